@@ -117,6 +117,15 @@ class ConsumerTimer(msgspec.Struct, frozen=True):
     setting: str = ""
 
 
+class PeriodicCopy(msgspec.Struct, frozen=True, kw_only=True):
+    """Followers copy some of the leader's state by a timer, apart from its log, so that state may be ahead of their
+    logs. The progress of delayed messages is an example."""
+
+    period_s: float
+    log_port: int
+    """The port through which only the log is copied."""
+
+
 class ReturnProcedure(msgspec.Struct, frozen=True, kw_only=True):
     """What an operator must do before a former leader returns, in a system whose nodes do not repair their logs."""
 
@@ -176,6 +185,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """How long a leader may wait for a silent follower before it counts that as out of sync."""
     redelivery_s: float | None = None
     """The longest time until another consumer gets what a dead one held."""
+    periodic_copy: PeriodicCopy | None = None
+    """None if followers get everything through the log."""
 
     # --- Where messages are.
     storing_roles: list[str] | None = None
@@ -311,7 +322,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         del stored["replaces_former_store"], stored["topic_copy_s"], stored["return_procedure"]
         del stored["to_retry_safely"], stored["to_redeliver_sooner"]
         optional = ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs")
-        for name in (*optional, "cleanup"):
+        for name in (*optional, "cleanup", "periodic_copy"):
             if not stored[name]:
                 del stored[name]
         if self.metadata_synced is None:

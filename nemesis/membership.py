@@ -13,7 +13,7 @@ from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified, c
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.request import FaultSpec, Request
-from nemesis.targets import RESTARTED, has_leader, in_each_group, resolve
+from nemesis.targets import RESTARTED, TargetError, has_leader, in_each_group, resolve
 from nemesis.waiting import election_evidence, moment_of, poll, roles_for
 from nemesis.world import Configuration, Members, Moment, Role, RoleReport, World
 
@@ -47,7 +47,7 @@ class Transfer:
         for node in nodes:
             report = roles[node]
             if not _followed_groups(report) or not report.alive:
-                raise FaultError(f"{node} is {'a ' if report.alive else 'a dead '}{report.role.value}, no follower")
+                raise TargetError(f"{node} is {'a ' if report.alive else 'a dead '}{report.role.value}, no follower")
         self._before = {
             node: {group: _term_of(roles, group) for group in _followed_groups(roles[node])} for node in nodes
         }

@@ -19,9 +19,9 @@ class ResourceFault(ProcessFault):
         descriptions, self._refused = await on_all_targets(self._targets, lambda target: self._heal_one(world, target))
         mended_ns = world.now_ns()
         world.ledger.remove_nodes(self._fault_id)
-        other_faults = {target.node: world.ledger.later_faults("", target.node) for target in self._targets}
-        self._left_to_others = {node: f"left to {', '.join(faults)}" for node, faults in other_faults.items() if faults}
+        self._leave_to_other_faults(world)
         reports = await self._await_role_reports(world)
+        self._leave_to_other_faults(world)  # one may have ended or paused a node during that wait
         gave_up = [node for node in self._names() if node in reports and reports[node].gave_up]
         restarts, refused = await on_all_targets(
             self._own_targets(), lambda target: self._restart_if_needed(world, target, gave_up)
@@ -36,6 +36,12 @@ class ResourceFault(ProcessFault):
     async def prove_healed(self, world: World) -> Proof:
         """Of all, also of those whose node is left to another fault."""
         return await self._prove(world, self._targets, self._check_healed, self._refused)
+
+    def _leave_to_other_faults(self, world: World) -> None:
+        """Take note of the targets that another fault affects now. Its healing makes them run again."""
+        for target in self._targets:
+            if faults := world.ledger.later_faults("", target.node):
+                self._left_to_others[target.node] = f"left to {', '.join(faults)}"
 
     async def _await_role_reports(self, world: World) -> Mapping[str, RoleReport]:
         """The role reports of all nodes. Only the node itself knows that it gave up, so a late answer is waited for."""

@@ -149,7 +149,9 @@ class RiskWindow:
     async def _await_gap(self, look: Callable[[], SendsSeen]) -> None:
         """Wait a while for a moment at which no send is under way. With slow disks, chance seldom meets one."""
         before = look()
-        for _ in range(round(GAP_WAIT_WINDOWS * self._request.longest_s / POLL_S)):
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + GAP_WAIT_WINDOWS * self._request.longest_s
+        while loop.time() < deadline:
             await asyncio.sleep(POLL_S)
             if (seen := look()) == before and seen.acknowledged >= len(seen.begun_ns):
                 return

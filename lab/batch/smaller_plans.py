@@ -7,9 +7,12 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from checkers.text.formatting import many
+from lab.batch.fewer_episodes import fewer_episodes, suspected_episodes
+from lab.generator.chained_episodes import episodes_of
 from lab.generator.faults import FaultPlan, fault_schedule, written_fault
 from lab.plans.command_keys import command_keys
 from lab.plans.duration import NS_PER_S, Duration
+from lab.plans.fault_tables import REACTIONS
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from lab.plans.topology import topology_of
 from lab.systems.registry import product_of
@@ -32,6 +35,8 @@ LEAST_CLUSTER: Final = {"groups": 1, "namesrvs": 1, "replicas": 3}
 
 def written_out(plan: Plan, seed: int) -> Plan:
     """Return the same plan with every fault listed explicitly, including those that were drawn at random."""
+    if episodes_of(plan) and not plan.nemesis.faults:
+        return replace(plan, text="", versions={})
     steps = [
         FaultStep(
             kind=fault.spec,
@@ -40,6 +45,12 @@ def written_out(plan: Plan, seed: int) -> Plan:
             lasting=None if fault.heal_ns is None else Duration(fault.heal_ns - fault.at_ns),
             after=fault.after,
             during=fault.during,
+            until=fault.until,
+            sends=fault.sends,
+            outlasts=fault.outlasts,
+            episode_leader=fault.episode_leader,
+            await_recovery=fault.await_recovery,
+            await_service=None if fault.await_service_ns is None else Duration(fault.await_service_ns),
             **command_keys(fault.command),
         )
         for fault in fault_schedule(plan, seed)
@@ -53,6 +64,10 @@ def smaller(plan: Plan, *, keeps_pauses: bool = False) -> Iterator[Plan]:
 
     `keeps_pauses` is for faults that a system promises to survive only if it has recovered from the one before.
     """
+    if episodes_of(plan):
+        yield from fewer_episodes(plan)
+        yield from fewer_clients(plan)
+        return
     shorteners = (trimmed,) if keeps_pauses else (closer, trimmed)
     healers = () if keeps_pauses and _ends_with_lone_fault(plan) else (healed_sooner,)
     shorter_plans = [shorter for shorten in (*shorteners, *healers) if (shorter := shorten(plan)) is not plan]
@@ -177,6 +192,9 @@ def fewer_faults(plan: Plan) -> Iterator[Plan]:
 
 def around(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
     """Yield the plan with only the faults that have these ids and their neighbours: a few of them, then more."""
+    if episodes_of(plan):
+        yield from suspected_episodes(plan, suspects)
+        return
     places = [place for place, step in enumerate(plan.fault) if step.id in suspects]
     for reach in NEIGHBOURS if places else ():
         kept = plan.fault[max(0, places[0] - reach) : places[-1] + reach + 1]
@@ -233,8 +251,16 @@ def _with_only(plan: Plan, kept: Sequence[FaultStep]) -> Plan:
                 steps.append(replace(step, after=last, during="", at=Duration(begin - ends[last])))
             else:
                 steps.append(replace(step, after="", during=last, at=Duration(max(0, begin - begins[last]))))
-    less = replace(plan, fault=tuple(steps))
+    less = replace(plan, fault=tuple(_ending_without_removed(step, steps) for step in steps))
     return replace(less, time_limit=max(plan.time_limit, _needed_limit(less)))
+
+
+def _ending_without_removed(step: FaultStep, kept: Sequence[FaultStep]) -> FaultStep:
+    """Return the step with an end that depends on no removed fault."""
+    ids = {other.id for other in kept}
+    until = step.until if step.until in (*REACTIONS, *ids) else ""
+    less = replace(step, until=until, outlasts=tuple(name for name in step.outlasts if name in ids))
+    return step if less == step else replace(less, lasting=step.lasting or QUIET)
 
 
 # --- clients and nodes
@@ -277,7 +303,14 @@ def render_step(step: FaultStep) -> str:
     when = f"at {step.at}"
     if _awaited(step):
         when = f"{step.at} after the {'healing' if step.after else 'beginning'} of {_awaited(step)}"
-    return f"{step.kind} {when}{f' for {step.lasting}' if step.lasting else ''}"
+    parts = [f"{step.kind} {when}"]
+    if step.outlasts:
+        parts.append(f"beyond {', '.join(step.outlasts)}")
+    if step.until:
+        parts.append(f"until {step.until}")
+    if step.lasting:
+        parts.append(f"for {step.lasting}{' at most' if step.until else ''}")
+    return " ".join(parts)
 
 
 def render_size(plan: Plan) -> str:

@@ -34,6 +34,7 @@ class FaultPlan:
 
     A fault with ``after`` or ``during`` begins ``delay_ns`` after the healing or the beginning of the fault with that
     id. Its other times are the earliest possible ones, but with ``until`` it is healed at ``heal_ns`` at the latest.
+    With ``outlasts``, the time from ``at_ns`` to ``heal_ns`` begins only when the faults with these ids are over.
     """
 
     id: str
@@ -47,6 +48,9 @@ class FaultPlan:
     await_service_ns: int | None = None
     await_recovery: bool = False
     command: Command | None = None  # of the kind command
+    sends: int | None = None
+    outlasts: tuple[str, ...] = ()
+    episode_leader: str = ""
 
     @property
     def kind(self) -> str:
@@ -57,6 +61,11 @@ class FaultPlan:
     def effects(self) -> Effects:
         """What the fault does and needs."""
         return effects_of(self.spec)
+
+    @property
+    def has_end(self) -> bool:
+        """Whether the plan says when it is healed."""
+        return self.heal_ns is not None or bool(self.until or self.outlasts)
 
     @property
     def begins_idle(self) -> bool:
@@ -91,6 +100,9 @@ def written_fault(plan: Plan, number: int, earlier: dict[str, FaultPlan]) -> lis
         await_recovery=step.await_recovery,
         await_service_ns=None if step.await_service is None else step.await_service.ns,
         command=parse_command(step),
+        sends=step.sends,
+        outlasts=step.outlasts,
+        episode_leader=step.episode_leader,
     )
     turns = again(first, None if step.every is None else step.every.ns)
     if step.until:
@@ -137,7 +149,7 @@ def _awaited(step: FaultStep, earlier: Mapping[str, FaultPlan]) -> FaultPlan | N
         hint = nearest(name, list(earlier)) if earlier else ""
         raise PlanError(f"{key} = {name!r}: no fault above this one has that id{hint}")
     awaited = earlier[name] if step.after else earlier.get(f"{name}.1", earlier[name])
-    if step.after and awaited.heal_ns is None and not awaited.until and not _is_permanent(awaited.spec):
+    if step.after and not awaited.has_end and not _is_permanent(awaited.spec):
         raise PlanError(f"after = {name!r}: that fault lasts until the load is over; give it for, or write during")
     return awaited
 
@@ -162,7 +174,7 @@ def with_leader(faults: tuple[FaultPlan, ...], assumed: str, actual: str) -> tup
 
     def renamed_fault(fault: FaultPlan) -> FaultPlan:
         command = fault.command and replace(fault.command, host=renamed(fault.command.host))
-        return replace(fault, spec=renamed(fault.spec), command=command)
+        return replace(fault, spec=renamed(fault.spec), command=command, episode_leader=renamed(fault.episode_leader))
 
     return tuple(map(renamed_fault, faults))
 

@@ -131,7 +131,7 @@ class OperationEpisodes:
             Step(_KILL, Aim.LEADER, DOWN_S, outlasts_failover=True),
         ]
         if REMOVE in self._kinds:
-            steps.append(Step(FaultWord.parse(REMOVE), self._rng.choice((Aim.LEADER, Aim.FOLLOWER)), None))
+            steps.append(Step(FaultWord.parse(REMOVE), Aim.OLDER_MEMBER, None))
         if _TRANSFER.family in self._envelope.reach:
             steps.append(Step(_TRANSFER, Aim.NEWEST, None))
         return [Episode((step,), self._serving_s()) for step in steps]

@@ -79,8 +79,8 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
         milestone = milestone_for_copy(base, signs) if promotion.needs_old_store else base.aging.until
     if milestone in signs and not corrupts:
         sizes = fitting_sizes(base, milestone, signs[milestone], sizes, rate_for)
-    load = _with_unset(base.load, Load(), message_bytes=min(sizes) if promotion else rng.choice(sizes))
-    load = _with_unset(
+    load = with_unset(base.load, Load(), message_bytes=min(sizes) if promotion else rng.choice(sizes))
+    load = with_unset(
         load,
         Load(),
         rate=rate_for(load.message_bytes),
@@ -91,13 +91,13 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
     )
     load_s = min(max(LOAD_S[0], ELECTIONS_PER_RUN * envelope.election_s), LOAD_S[1])
     plan = replace(
-        _with_unset(base, Plan(), time_limit=Duration.seconds(round(load_s))),
+        with_unset(base, Plan(), time_limit=Duration.seconds(round(load_s))),
         seed=seed,
         cluster=promoting_cluster(base.cluster, promotion.returns) if promotion else base.cluster,
         fault=(),
         nemesis=nemesis,
         load=load if base.load.sends_messages else _load_without_messages(base),
-        drain=_with_unset(base.drain, Drain(), ready_for=Duration.seconds(1)),
+        drain=with_unset(base.drain, Drain(), ready_for=Duration.seconds(1)),
         judge=replace(base.judge, expect=""),
     )
     return aged(plan, milestone, signs[milestone]) if milestone in signs else plan
@@ -106,7 +106,7 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
 def _load_without_messages(base: Plan) -> Load:
     """Return the load of a workload that a model judges. Short timeouts keep its clients active during short faults."""
     clients = CALLERS_PER_NODE * base.cluster.replicas
-    return _with_unset(base.load, Load(), rate=CALL_RATE, clients=clients, operation_timeout=Duration.seconds(1))
+    return with_unset(base.load, Load(), rate=CALL_RATE, clients=clients, operation_timeout=Duration.seconds(1))
 
 
 def _drawn_faults(
@@ -182,6 +182,6 @@ def log_uniform(rng: random.Random, low: float, high: float) -> float:
     return math.exp(rng.uniform(math.log(low), math.log(high)))
 
 
-def _with_unset(table: Table, defaults: Table, **values: Any) -> Table:
+def with_unset(table: Table, defaults: Table, **values: Any) -> Table:
     """Return the table with these values for the keys that still have their defaults."""
     return replace(table, **{key: values[key] for key in values if getattr(table, key) == getattr(defaults, key)})

@@ -44,6 +44,7 @@ class Aim(Enum):
     HELPER = auto()  # a node that is not a broker, such as a controller
     VICTIM = auto()  # the one node of a run whose data may be damaged
     NEWEST = auto()  # the member that has joined last, unless it leads
+    OLDER_MEMBER = auto()  # any but the one that has joined last; half of the time the leader
     MOMENT = auto()  # the node that the step's moment is about
     AS_WRITTEN = auto()  # the plan names the target
 
@@ -169,6 +170,10 @@ class Aiming:
                 chosen = rng.sample(followers, min(1, len(followers)))
             case Aim.NEWEST:
                 chosen = [node for node in state.replicas[-1:] if node in followers]
+            case Aim.OLDER_MEMBER:
+                older = [node for node in state.replicas[:-1] if node in free]
+                weights = [max(1, len(older) - 1) if node == state.leader else 1 for node in older]
+                chosen = rng.choices(older, weights) if older else []
             case Aim.MAJORITY:
                 chosen = rng.sample(free, min(len(free), majority(len(state.replicas))))
             case Aim.ALL:

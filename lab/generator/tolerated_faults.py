@@ -47,6 +47,7 @@ class Envelope:
     election_s: float
     fails_over: bool  # another node takes over from a leader that is hit
     has_name_servers: bool
+    claims: Claims  # from which it follows
     operations: tuple[Operation, ...] = ()  # those that lose nothing
     refused_operations: Mapping[Operation, str] = field(default_factory=dict)  # kinds of them, each with the reason
     topic_copy_s: float = 0.0  # as in the claims
@@ -101,6 +102,7 @@ def envelope_for(claims: Claims) -> Envelope:
         election_s=claims.election_s,
         fails_over=claims.fails_over,
         has_name_servers=claims.abilities.has_name_servers,
+        claims=claims,
     )
 
 

@@ -8,8 +8,11 @@ from msgspec.structs import replace
 from lab.generator.admin_operations import is_operation
 from lab.generator.faults import EVERY
 from lab.generator.search_plans import drawn_families
+from lab.generator.situations.catalogue import BY_ID
+from lab.generator.situations.plans import fault_words
 from lab.generator.target_choice import FaultWord
 from lab.generator.tolerated_faults import Envelope, Reach, family_of
+from lab.plan_checks.episodes import episode_mistakes, refused_situations
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import SAME, Plan
 from lab.plans.synonyms import nearest
@@ -24,6 +27,7 @@ SPARE_TARGETS: Final = ("", "one", "follower", "slave", "isolate-one", "isolate-
 
 def adaptive_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield the keys that contradict adaptive faults, and a first leader that the cluster cannot have."""
+    yield from episode_mistakes(plan)
     nemesis = plan.nemesis
     if nemesis.first_leader and nemesis.first_leader not in (brokers := topology_of(plan).brokers):
         words = (
@@ -50,6 +54,10 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
     from lab.systems import envelope_of  # imported late, like every system
 
     envelope = envelope_of(plan)
+    if refused := [*refused_situations(plan, envelope)]:
+        yield from refused
+        return
+    plan = _with_faults_of_situations(plan, envelope)
     for number, word in enumerate(plan.nemesis.faults):
         kind, target = family_of(word), FaultWord.parse(word).target
         reach = envelope.reach.get(kind)
@@ -68,6 +76,13 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
             continue
         words = f"{word} is more than the system promises to survive: {reason}. {' '.join(envelope.premises)}"
         yield Mistake(words, ("nemesis", "faults", number))
+
+
+def _with_faults_of_situations(plan: Plan, envelope: Envelope) -> Plan:
+    """Return the plan with the faults that its situations use, since those decide which disks and spares it gets."""
+    words = fault_words([BY_ID[name] for name in plan.nemesis.situations], envelope)
+    lacking = [word for word in words if word not in plan.nemesis.faults]
+    return replace(plan, nemesis=replace(plan.nemesis, faults=(*plan.nemesis.faults, *lacking)))
 
 
 def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
@@ -91,7 +106,9 @@ def with_adaptive_defaults(plan: Plan) -> Plan:
     moments, and may be too short for any operation to meet them."""
     from lab.systems import envelope_of
 
-    faults = plan.nemesis.faults or drawn_families(envelope_of(plan), plan.seed or 0)
+    envelope = envelope_of(plan)
+    plan = _with_faults_of_situations(plan, envelope)
+    faults = plan.nemesis.faults or drawn_families(envelope, plan.seed or 0)
     gates = {"attempts_per_fault": 0}
     if not plan.load.sends_messages:
         gates["ok_per_fault"] = 0

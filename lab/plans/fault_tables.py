@@ -17,7 +17,10 @@ SERVICE: Final = "service"
 DISK_USE: Final = "disk-use"
 NO_SPACE: Final = "no-space"
 OF_DISKS: Final = (DISK_USE, NO_SPACE)
-REACTIONS: Final = (FAILOVER, SERVICE, *OF_DISKS)
+ELECTION: Final = "election"
+SENDS: Final = "sends"
+USUAL_SENDS: Final = 10
+REACTIONS: Final = (FAILOVER, SERVICE, ELECTION, SENDS, *OF_DISKS)
 """What a fault can last until, apart from the beginning of another fault."""
 DISK_IN_USE: Final = Duration.seconds(10)
 SERVING: Final = Duration.seconds(3)
@@ -66,11 +69,28 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         str,
         key_doc(
             f"ends it before for has passed: {SERVICE} (every group has acknowledged for {SERVING}, and consumers get "
-            f"messages), {FAILOVER} (the same, after other nodes have taken over what its targets led), {DISK_USE} "
+            f"messages), {FAILOVER} (the same, after other nodes have taken over what its targets led), {ELECTION} "
+            f"(as soon as they have), {SENDS} (they have, and then some sends were acknowledged), {DISK_USE} "
             f"({DISK_IN_USE} after its targets have used their failing disks), {NO_SPACE} (they have needed space on "
             "their full disks, and the cluster has had time to react), or the id of a later fault that begins during "
             "this one",
             FAILOVER,
+        ),
+    ] = ""
+    sends: Annotated[
+        Annotated[int, Meta(ge=1, le=10**9)] | None,
+        key_doc(f"with until = {SENDS}: how many", 100, without=str(USUAL_SENDS)),
+    ] = None
+    outlasts: Annotated[
+        tuple[str, ...],
+        key_doc("the ids of faults that must be over before it is healed; for and until count from then", ["f2"]),
+    ] = ()
+    episode_leader: Annotated[
+        str,
+        key_doc(
+            "a node's name: if another node leads when this fault is due, the two swap names in it and in the faults "
+            "that follow; from here on, no fault begins after an await_recovery that has failed",
+            "broker-a-1",
         ),
     ] = ""
     await_service: Annotated[
@@ -154,6 +174,14 @@ class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
             True,
         ),
     ] = False
+    situations: Annotated[
+        tuple[str, ...],
+        key_doc(
+            "with adaptive: the run brings about these [situations](../search.md#situations) in place of random "
+            "faults, however long that takes",
+            ["stale-returns-first", "leader-cut-off"],
+        ),
+    ] = ()
     restarted_leads: Annotated[
         bool,
         key_doc(
@@ -189,7 +217,12 @@ def waits_for_cluster(steps: tuple[FaultStep, ...], nemesis: Nemesis) -> bool:
     """Return whether one of these faults begins or ends when the cluster has reached a state, as a roll does."""
     texts = (*(step.kind for step in steps), *(() if nemesis.adaptive else nemesis.faults))
     takes_long = any(effects_of(text).has(Effect.RESTARTS_PROCESS, Need.BROKER_GROUPS) for text in texts)
-    return takes_long or any(step.until or step.await_recovery or step.await_service is not None for step in steps)
+    return takes_long or any(map(_waits, steps))
+
+
+def _waits(step: FaultStep) -> bool:
+    waits_to_begin = step.await_recovery or step.await_service is not None or step.episode_leader
+    return bool(waits_to_begin or step.until or step.outlasts)
 
 
 def spec_of(step: FaultStep) -> str:

@@ -1,4 +1,4 @@
-"""The tables in the manual's chapters that follow from the code: the modes, the drills, and losses by design."""
+"""The tables in the manual's chapters that follow from the code: modes, situations, drills, and losses by design."""
 
 import re
 from collections.abc import Sequence
@@ -9,6 +9,7 @@ from checkers.text.tables import render_markdown
 from lab.batch.drills.catalogue import CHINESE, ENGLISH
 from lab.batch.drills.figures import PUBLISHED, read_columns
 from lab.batch.drills.rendering import render_table
+from lab.generator.situations.catalogue import SITUATIONS
 from lab.plans.system_names import ENTRIES
 from lab.reference.pages import FOLDER
 from lab.systems.interface.known_loss_texts import remedies_text, versions_text
@@ -20,7 +21,7 @@ _HEAD: Final = ("what is lost", "versions", "`lab run …`", "avoided by", "sour
 
 def updated_chapters() -> dict[Path, str]:
     """Return the text of each such chapter with an up-to-date table. Raises ValueError if one has no place for it."""
-    tables = {FOLDER.parent / "settings.md": _modes_table()}
+    tables = {FOLDER.parent / "settings.md": _modes_table(), FOLDER.parent / "search.md": _situations_table()}
     for page, language in (("drills.md", ENGLISH), ("drills.zh-CN.md", CHINESE)):
         tables[FOLDER.parent / page] = render_table(read_columns(PUBLISHED), language)
     for name in ENTRIES:
@@ -48,6 +49,11 @@ def _modes_table() -> str:
             versions = ", ".join(f"{word} {version}" for word, version in bounds.items() if version)
             rows.append((f"`{name}`", f"`{mode.name}`", mode.title, nodes, versions))
     return render_markdown(("system", "mode", "topology", "further nodes", "versions"), rows)
+
+
+def _situations_table() -> str:
+    rows = [(f"`{situation.id}`", situation.title, situation.exposes) for situation in SITUATIONS]
+    return render_markdown(("situation", "what happens", "exposes"), rows)
 
 
 def _losses_table(losses: Sequence[KnownLoss]) -> str:

@@ -1,7 +1,8 @@
 """Carries out adaptive faults: one episode after the other, each drawn when the cluster is ready for it.
 
 Drawing ends at the time limit, or if the cluster does not recover although all is healed: further faults would hide
-that. Promotions and changes of members follow the faults. What was injected is returned as an ordinary plan.
+that. Promotions and changes of members follow the faults. A plan that names situations gets their episodes instead.
+What was injected is returned as an ordinary plan.
 """
 
 import asyncio
@@ -10,15 +11,20 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from msgspec.structs import replace
+
 from lab.cluster.processes.log_tails import LogTails
+from lab.generator.chained_episodes import numbered, with_episodes
 from lab.generator.crash_episodes import CrashEpisodes, has_only_crashes
 from lab.generator.episodes import Episode, Episodes
-from lab.generator.faults import FaultPlan
+from lab.generator.faults import FaultPlan, fault_schedule
 from lab.generator.log_lines import line_pattern
 from lab.generator.operation_episodes import OperationEpisodes
 from lab.generator.recorded_schedule import InjectedFault, schedule_plan
+from lab.generator.situations.catalogue import BY_ID
+from lab.generator.situations.declaration import Outset
 from lab.generator.target_choice import Aim, Aiming, Step
-from lab.plans.plan import Plan
+from lab.plans.plan import FaultStep, Nemesis, Plan
 from lab.plans.topology import Group
 from lab.recording.randomness import random_stream
 from lab.run.fault_scheduler import Course, FaultScheduler
@@ -77,6 +83,7 @@ class AdaptiveFaults:
         self._state = PresentState(cluster)
         self._recover_s = min(cluster.system.declaration.recover_s, LONGEST_S)
         self._injected: list[InjectedFault] = []
+        self._played: list[list[FaultStep]] = []  # the episodes of situations
         self._lasting: list[tuple[InjectedFault, int]] = []  # those that last to the end, with their beginnings
         self._last_over = ("after", "", 0)  # the key and the id by which a plan names that event, and its time
         self._first_leader = ""
@@ -86,7 +93,12 @@ class AdaptiveFaults:
     async def run(self) -> None:
         """Inject and heal faults until the time limit has come or the load is stopped."""
         self._first_leader = self._state.leader(self._cluster.topology.groups[0]) or ""
-        episodes = self._run_crash_episodes() if has_only_crashes(self._cluster.plan) else self._run_episodes()
+        if self._cluster.plan.nemesis.situations:
+            episodes = self._run_situations()
+        elif has_only_crashes(self._cluster.plan):
+            episodes = self._run_crash_episodes()
+        else:
+            episodes = self._run_episodes()
         try:
             await self._scheduler.while_loaded(episodes, self._clock)
         finally:
@@ -94,7 +106,35 @@ class AdaptiveFaults:
 
     def schedule(self, plan: Plan) -> Plan:
         """Return this plan with the faults that were injected in place of the adaptive ones."""
+        if self._played:
+            return with_episodes(replace(plan, nemesis=Nemesis(skip_missed=True)), self._played)
         return schedule_plan(plan, self._injected, self._first_leader, self._clock.now() / 1e9)
+
+    async def _run_situations(self) -> None:
+        """Play the episode of each of the plan's situations, for as long as the cluster recovers between them."""
+        plan = self._cluster.plan
+        for name in plan.nemesis.situations:
+            if not await self._await_safety():
+                return
+            outset = self._outset()
+            first, *others = numbered(BY_ID[name].steps(outset), 1 + sum(map(len, self._played)))
+            steps = [replace(first, episode_leader=outset.leader), *others]
+            self._played.append(steps)
+            await self._scheduler.run_episode(fault_schedule(replace(plan, fault=tuple(steps)), 0), self._clock)
+            self._state.forget_answers(self._cluster.topology.brokers)
+
+    def _outset(self) -> Outset:
+        """Return the roles in a random group. Of partitions that share their nodes, it is always the first."""
+        topology = self._cluster.topology
+        group = topology.group_of(self._rng.choice(topology.aimed_groups).nodes[0])
+        assert group is not None
+        members = self._cluster.members(group)
+        leader = self._state.leader(group) or members[0]
+        followers = [node for node in members if node != leader]
+        self._rng.shuffle(followers)
+        spare = next(iter(group.spares), "")
+        name = group.name if len(self._cluster.plan.cluster.nodes) > 1 else ""
+        return Outset(self._envelope, self._cluster.plan.load, leader, tuple(followers), spare, name)
 
     async def _run_episodes(self) -> None:
         goal, needs_level, is_hasty = self._warm_sends, False, True

@@ -10,8 +10,8 @@ from typing import Final, Protocol
 from checkers.facts.restarts import ROLL
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_tables
-from lab.generator.faults import FaultPlan
-from lab.plans.fault_tables import REACTIONS
+from lab.generator.faults import FaultPlan, with_leader
+from lab.plans.fault_tables import ELECTION, REACTIONS, SENDS, USUAL_SENDS
 from lab.recording.event import LAB, NEMESIS, encode_line
 from lab.recording.journal import Journal
 from lab.workloads.load_clock import LoadClock
@@ -44,6 +44,14 @@ class Service(Protocol):
         self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
     ) -> Mapping[str, object]:
         """Wait until the cluster has reacted to a fault; ``leaders`` are those from before it."""
+
+    async def takeover(
+        self, clock: LoadClock, sends: int, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+    ) -> Mapping[str, object]:
+        """Wait until other nodes lead the groups that a fault's targets led, and then for so many acknowledgements."""
+
+    def leader_beside(self, node: str) -> str:
+        """Return the leader of this node's first group; empty if it has none."""
 
     async def after_fault(self, record: Record) -> None:
         """Take note that the fault with this record of its injection is healed."""
@@ -154,6 +162,8 @@ class FaultScheduler:
         self._open_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
         self._is_stopped: Callable[[], bool] = lambda: False
         self._courses = {fault.id: Course() for fault in faults}
+        self._episode_leaders = ("", "")  # of the present episode: as the plan names it, and in this run
+        self._has_given_up = False  # the cluster has not recovered for a step of an episode
         self.has_begun = False  # whether the injection of any fault has begun; an idle step is none
         self.healed_ns = 0  # when the last fault was over, in the time of the history
 
@@ -185,6 +195,12 @@ class FaultScheduler:
         await self.while_loaded(
             asyncio.gather(*(self._carry_out(fault, load_clock) for fault in self._faults)), load_clock
         )
+
+    async def run_episode(self, faults: tuple[FaultPlan, ...], load_clock: LoadClock) -> None:
+        """Carry out further faults, whose times count from now, and return when all are over."""
+        now_ns = load_clock.now()
+        self._courses |= {fault.id: Course() for fault in faults}
+        await asyncio.gather(*(self._carry_out(fault, load_clock, now_ns) for fault in faults))
 
     async def while_loaded(self, faults: Awaitable[object], load_clock: LoadClock) -> None:
         """Await the work of faults. If they may be skipped, none waits for its moment once the load is stopped."""
@@ -278,24 +294,24 @@ class FaultScheduler:
         """Return when an injection or a healing took effect, on the load's clock; its proof ends later."""
         return load_clock.now() - (0 if record.skipped else self._world.now_ns() - record.t_done_ns)
 
-    async def _carry_out(self, fault: FaultPlan, load_clock: LoadClock) -> None:
+    async def _carry_out(self, fault: FaultPlan, load_clock: LoadClock, zero_ns: int = 0) -> None:
         course = self._courses[fault.id]
         try:
-            if await self._await_time(fault, load_clock) and await self._await_overdue(fault, load_clock):
+            if await self._await_time(fault, load_clock, zero_ns) and await self._await_overdue(fault, load_clock):
                 course.released.reach(load_clock.now())
                 if self._may_begin is None or await self._may_begin(fault):
                     await self._inject_and_heal(fault, load_clock)
         finally:
             course.end(load_clock.now())
 
-    async def _await_time(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
+    async def _await_time(self, fault: FaultPlan, load_clock: LoadClock, zero_ns: int) -> bool:
         if fault.after:
             await (awaited := self._courses[fault.after]).over.reached.wait()
             self._courses[fault.id].is_abandoned = awaited.is_abandoned
             return not awaited.is_abandoned and await awaited.over.then(fault.delay_ns, load_clock)
         if fault.during:
             return await self._courses[fault.during].begun.then(fault.delay_ns, load_clock)
-        return await load_clock.until(fault.at_ns)
+        return await load_clock.until(zero_ns + fault.at_ns)
 
     async def _await_overdue(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
         """Wait for the faults that were to be healed before this one and may still have taken its target away; return
@@ -326,7 +342,7 @@ class FaultScheduler:
             is_under_way = course.released.reached.is_set() and not course.over.reached.is_set()
             if is_under_way and _needs_outcome_of(fault, earlier):
                 overdue.append(course)
-            if earlier.heal_ns is None or not earlier.at_ns < earlier.heal_ns <= fault.at_ns:
+            if earlier.outlasts or earlier.heal_ns is None or not earlier.at_ns < earlier.heal_ns <= fault.at_ns:
                 continue
             ends_nodes = restarts_nodes(earlier.effects) and course.begun.reached.is_set()
             changes_members = earlier.effects.has(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
@@ -335,15 +351,31 @@ class FaultScheduler:
                 overdue.append(course)
         return overdue
 
-    async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
-        service, notes = self._service, dict[str, object]()
-        if service is not None and fault.await_recovery:
+    async def _await_cluster(self, fault: FaultPlan, load_clock: LoadClock) -> Mapping[str, object]:
+        """Wait for the state of the cluster in which a fault is to begin; return the notes for its injection."""
+        service = self._service
+        notes: dict[str, object] = {}
+        if service is None or self._has_given_up:
+            return notes
+        if fault.await_recovery:
             notes["recovered"] = await service.recovery(load_clock)
-        if service is not None and fault.await_service_ns is not None:
+            if not notes["recovered"] and (fault.episode_leader or any(self._episode_leaders)):
+                self._has_given_up = True
+                self._say(f"{fault.id} and all later faults are left out, since the cluster has not recovered")
+                return notes
+        if fault.await_service_ns is not None:
             is_first = not self._has_open_faults()
             notes["service"] = await service.before_fault(load_clock, fault.await_service_ns, is_first=is_first)
-        if notes and load_clock.stopped.is_set():
+        if fault.episode_leader:
+            self._episode_leaders = (fault.episode_leader, service.leader_beside(fault.episode_leader))
+        return notes
+
+    async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
+        service = self._service
+        notes = await self._await_cluster(fault, load_clock)
+        if self._has_given_up or (notes and load_clock.stopped.is_set()):
             return
+        (fault,) = with_leader((fault,), *self._episode_leaders)
         leaders = service.leaders() if service is not None and fault.until else frozenset()
         course = self._courses[fault.id]
         record = await self.inject_now(fault, notes, lambda step: course.begun.reach(self.done_ns(step, load_clock)))
@@ -351,8 +383,11 @@ class FaultScheduler:
         course.begun.reach(since_ns)
         is_done = record.skipped or record.verified is Verified.TRUE
         course.is_abandoned = fault.effects.has(Effect.RESTARTS_PROCESS) and not is_done
-        if fault.id not in self.open or (fault.heal_ns is None and not fault.until):
+        if fault.id not in self.open or not fault.has_end:
             return
+        for name in fault.outlasts:
+            await self._courses[name].over.reached.wait()
+            since_ns = load_clock.now()
         # A fault that had to wait for its condition lasts as long as planned, too; a shorter one would show nothing.
         end_ns = None if fault.heal_ns is None else since_ns + fault.heal_ns - fault.at_ns
         seen = await self._await_end(fault, record, leaders, end_ns, load_clock)
@@ -375,7 +410,11 @@ class FaultScheduler:
                 async with asyncio.timeout(None if end_ns is None else (end_ns - load_clock.now()) / 1e9):
                     await self._courses[fault.until].begun.reached.wait()
             return None
-        assert end_ns is not None, "a plan is refused if a fault awaits a reaction without a limit"
+        if end_ns is None:  # it has only outlasted other faults
+            return None
+        if fault.until in (ELECTION, SENDS) and self._service is not None:
+            sends = (fault.sends or USUAL_SENDS) if fault.until == SENDS else 0
+            return {"reaction": await self._service.takeover(load_clock, sends, record, leaders, end_ns)}
         if fault.until and self._service is not None:
             return {"reaction": await self._service.reaction(load_clock, fault.until, record, leaders, end_ns)}
         await load_clock.until(end_ns)
@@ -385,7 +424,7 @@ class FaultScheduler:
 def _needs_outcome_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
     """Return whether a fault is a removal that must wait for a lasting change of members, which may stay half done."""
     removes = fault.effects.has(Effect.REMOVES_MEMBER, Effect.REMOVES_GROUP)
-    is_lasting_change = earlier.heal_ns is None and not earlier.until and earlier.effects.has(*CHANGES_MEMBERS)
+    is_lasting_change = not earlier.has_end and earlier.effects.has(*CHANGES_MEMBERS)
     return removes and is_lasting_change and earlier.at_ns + OVERLAP_NS <= fault.at_ns
 
 

@@ -187,7 +187,7 @@ class Run:
         plan = self.plan
         load = self._load
         service = None
-        if plan.awaits_service:
+        if plan.awaits_service or plan.nemesis.situations:
             service = ServiceWatch(self.cluster, load.pool.progress.values, load.report_operator, load.pool.is_idle)
         scheduler = self._make_scheduler(service)
         self._end_phase(Phase.TOPICS)
@@ -198,7 +198,7 @@ class Run:
         await load.age_stores()
         faults = asyncio.get_running_loop().create_task(self._run_faults(scheduler))
         faults.add_done_callback(lambda _: self._end_phase(Phase.FAULTS))
-        await self._end_load(faults, service)
+        await self._end_load(faults, service if plan.awaits_service else None)
         self._end_phase(Phase.RECOVERY)
         self.timings.load_ended = self._elapsed_s()
 

@@ -136,7 +136,9 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
         end = "for good" if is_permanent else "to the end" if fault.heal_ns is None else f"to {_seconds(fault.heal_ns)}"
         waits = _render_wait(fault, permanent_ids) + _render_service_waits(fault)
         yield f"{_seconds(fault.at_ns):>8} {end:<9} {masked_text(fault.spec)} ({fault.id}){waits}"
-    if plan.nemesis.adaptive:
+    if plan.nemesis.situations:
+        yield f"{'':>18} situations: {', '.join(plan.nemesis.situations)}"
+    elif plan.nemesis.adaptive:
         yield f"{'':>18} adaptive faults: {', '.join(plan.nemesis.faults) or 'one to three kinds, by the seed'}"
     yield f"{_seconds(plan.time_limit.ns):>8}           load ends; then healing, reading back, and judging"
     for mistake in impossible_faults(msgspec.structs.replace(plan, seed=None)):
@@ -152,6 +154,8 @@ def _render_wait(fault: FaultPlan, permanent_ids: set[str]) -> str:
 def _render_service_waits(fault: FaultPlan) -> str:
     begins = "" if fault.await_service_ns is None else f", waits up to {_seconds(fault.await_service_ns)} for service"
     begins = f", waits for the recovery{begins}" if fault.await_recovery else begins
+    if fault.outlasts:
+        begins += f", outlasts {', '.join(fault.outlasts)}"
     return begins + (f", ends earlier with {fault.until}" if fault.until else "")
 
 

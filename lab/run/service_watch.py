@@ -152,6 +152,38 @@ class ServiceWatch:
             return seen | {"producers": True, "consumers": has_deliveries}
         return seen | {"producers": False}
 
+    async def takeover(
+        self, clock: LoadClock, sends: int, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+    ) -> Mapping[str, object]:
+        """See `Service`. Each group that a target belongs to must acknowledge some of the sends."""
+        groups = self._cluster.roles.used_groups()
+        targets = set(record.targets)
+        led = {name for name, node in leaders if node in targets} & {group.name for group in groups}
+
+        def has_failed_over() -> bool:
+            return all(self._state.leader(group) not in (None, *targets) for group in groups if group.name in led)
+
+        self._state.hold(record.id, targets)
+        seen = {"failover": await _await(clock, has_failed_over, deadline_ns)} if led else {}
+        self._state.release(record.id)
+        if not sends or not all(seen.values()):
+            return seen
+        await clock.rest(COUNT_LAG_S)
+        earlier = self._acknowledged()
+        hit = {group.name for group in groups if targets.intersection(group.nodes)}
+
+        def has_acknowledged() -> bool:
+            by_group = self._by_group([self._acknowledged() - earlier])
+            counts = [count for name, count in by_group.items() if name in hit or not hit]
+            return all(counts) and sum(counts) >= sends
+
+        return seen | {"producers": await _await(clock, has_acknowledged, deadline_ns)}
+
+    def leader_beside(self, node: str) -> str:
+        """See `Service`."""
+        group = self._cluster.topology.group_of(node)
+        return "" if group is None else self._state.leader(group) or ""
+
     async def after_fault(self, record: Record) -> None:
         """See `Service`. An operator who has promoted a follower makes a follower of the leader that returns."""
         self._state.forget_answers(record.targets)

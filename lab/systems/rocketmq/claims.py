@@ -4,9 +4,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, Remedy, ReturnProcedure
+from checkers.claims import Abilities, Claims, ConsumerTimer, Limit, PeriodicCopy, Remedy, ReturnProcedure
 from checkers.remedy import REPLICAS, with_same_role_after_promotion
 from lab.plans.plan import CONTROLLER, COPIED, DLEDGER, EMPTY, MASTER_SLAVE, ROCKETMQ, SAME, Plan
+from lab.plans.topology import HA_PORT
 from lab.systems.rocketmq.cleanup import earliest_cleanup
 from lab.systems.rocketmq.description import failover_s, recovery_s
 from lab.systems.rocketmq.migration import brokers_after_move
@@ -26,6 +27,8 @@ REBALANCE_S: Final = 30.0
 """A broker looks for silent clients every 10 s, and consumers share their queues anew every 20 s."""
 TOPIC_COPY_S: Final = 65.0
 """A slave of 5.x copies its master's topics once a minute."""
+FREQUENT_COPY_S: Final = 13.0
+"""A slave of 4.x, or one with controllers, copies its master's tables at least every 10 s."""
 FIXED_MEMBERS: Final = "the lab cannot change the members of a group of Apache's brokers"
 EMPTIED: Final = (
     "The lab emptied the old master's store before it returned as a slave, since the end of its log may differ from "
@@ -77,6 +80,7 @@ def claims_of(plan: Plan) -> Claims:
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],
         replaces_former_store=mode == MASTER_SLAVE,
         topic_copy_s=TOPIC_COPY_S if is_release else 0.0,
+        periodic_copy=_periodic_copy(plan),
         untried_faults=member_refusals | refused_changes(plan),
         cleanup=earliest_cleanup(plan),
         operated_faults={"promote": EMPTIED} if plan.cluster.returns == EMPTY else {},
@@ -87,6 +91,14 @@ def claims_of(plan: Plan) -> Claims:
         to_sync=promise.to_sync,
         to_write=promise.to_write,
     )
+
+
+def _periodic_copy(plan: Plan) -> PeriodicCopy | None:
+    """Apache's slaves fetch the progress of delays, check-backs and consumers through the master's port for clients."""
+    if plan.cluster.system != ROCKETMQ or plan.cluster.mode == DLEDGER:
+        return None
+    is_rare = plan.cluster.mode == MASTER_SLAVE and resolved(plan).version >= (5,)
+    return PeriodicCopy(period_s=TOPIC_COPY_S if is_rare else FREQUENT_COPY_S, log_port=HA_PORT)
 
 
 def _return_procedure(plan: Plan) -> ReturnProcedure | None:

@@ -280,6 +280,25 @@ def test_a_node_that_gave_up_over_its_disk_is_started_anew_unless_another_fault_
     assert asyncio.run(story(FakeWorld(), held=True)) == (NodeState.DEAD, 1)
 
 
+def test_the_healing_of_a_slow_disk_does_not_start_a_node_that_loses_power_meanwhile():
+    async def story():
+        fake = FakeWorld()
+        disk = fault_run(fake, "disk:broker-a-0,how=slow")
+        await disk.inject()
+        roles = fake.role_reports.roles
+
+        async def roles_after_power_cut():
+            fake.role_reports.roles = roles
+            await fault_run(fake, "power:broker-a-0", "f2").inject()
+            return await roles()
+
+        fake.role_reports.roles = roles_after_power_cut
+        healed = await disk.heal()
+        return healed.verified, fake.processes.state("broker-a-0")
+
+    assert asyncio.run(story()) == (Verified.TRUE, NodeState.DEAD)
+
+
 def test_a_full_disk_is_proven_although_its_node_has_just_made_room():
     fake = FakeWorld()
     disks = fake.world.failing

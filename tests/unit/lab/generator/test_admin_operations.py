@@ -3,6 +3,7 @@
 import asyncio
 import dataclasses
 import json
+import random
 import tomllib
 
 import pytest
@@ -17,6 +18,7 @@ from lab.errors import PlanError
 from lab.generator.admin_operations import OPERATIONS, keeps_operations_whole, operations_among
 from lab.generator.operation_episodes import OperationEpisodes
 from lab.generator.search_plans import narrowed, search_plan
+from lab.generator.target_choice import Aiming, ClusterState
 from lab.plan_checks.adaptive import outside_envelope
 from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.checks import mistakes_of
@@ -186,6 +188,18 @@ def test_our_nodes_survive_the_operations_and_the_schedule_repeats_them(tables, 
     assert again.verdict.valid is not Validity.INVALID, again.verdict.why
     repeated, drawn = (sorted(kind for kind in proven(one) if kind != "transfer") for one in (again, run))
     assert repeated == drawn  # the target of a transfer may have won an election meanwhile
+
+
+@pytest.mark.parametrize("leader", ["a", "new"])
+def test_a_change_of_members_removes_any_member_but_the_new_one(leader):
+    plan = build_plan({**SMALL, "nemesis": {"adaptive": True, "faults": ["add", "remove"]}}, "test")
+    envelope = envelope_of(plan)
+    steps = [episode.steps[0] for episode in OperationEpisodes(plan, envelope, 1).closing()]
+    (removal,) = [step for step in steps if step.word.kind == "remove"]
+    members = ("a", "b", "c", "new")
+    state = ClusterState(members, leader, frozenset({leader}), (), frozenset(members))
+    aiming = Aiming(envelope, random.Random(1))
+    assert {aiming.aimed(removal, state).target for _ in range(50)} == {"a", "b", "c"}
 
 
 @pytest.mark.slow

@@ -1,0 +1,44 @@
+"""Generates the smaller plans of one that consists of episodes. Pure.
+
+Its faults end on outcomes, so there is no time to save, and a step without those that it waits for means nothing.
+"""
+
+from collections.abc import Collection, Iterator
+
+from msgspec.structs import replace
+
+from lab.generator.chained_episodes import Steps, episodes_of, with_episodes
+from lab.plans.plan import FaultStep, Plan
+
+
+def suspected_episodes(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
+    """Yield the plan with only one episode, for each that has a fault with one of these ids."""
+    episodes = episodes_of(plan)
+    for episode in episodes:
+        if len(episodes) > 1 and any(step.id in suspects for step in episode):
+            yield with_episodes(plan, [episode])
+
+
+def fewer_episodes(plan: Plan) -> Iterator[Plan]:
+    """Yield the plan with each episode alone, then without each episode, and then without each step that can go."""
+    episodes = episodes_of(plan)
+    if len(episodes) > 1:
+        yield from (with_episodes(plan, [episode]) for episode in episodes)
+    if len(episodes) > 2:
+        for left_out in reversed(episodes):
+            yield with_episodes(plan, [episode for episode in episodes if episode is not left_out])
+    for place, episode in enumerate(episodes):
+        for step in reversed(episode[1:]):
+            if shorter := _without(episode, step.id):
+                yield with_episodes(plan, [*episodes[:place], shorter, *episodes[place + 1 :]])
+
+
+def _without(episode: Steps, name: str) -> list[FaultStep]:
+    """Return the episode without this step; nothing if another step would then lack its beginning or its end."""
+    kept = []
+    for step in episode:
+        if name in (step.after, step.during, step.until) or (step.outlasts == (name,) and step.lasting is None):
+            return []
+        if step.id != name:
+            kept.append(replace(step, outlasts=tuple(other for other in step.outlasts if other != name)))
+    return kept

@@ -1,0 +1,62 @@
+"""Joins episodes into the faults of one plan, and takes such a plan apart again. Pure.
+
+An episode begins with a step that has ``episode_leader``, and waits for the end of the episode before it.
+"""
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from lab.generator.faults import fault_schedule
+from lab.plans.duration import NS_PER_S, Duration
+from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Plan
+
+Steps = Sequence[FaultStep]
+
+
+def numbered(steps: Steps, first_number: int) -> list[FaultStep]:
+    """Return the steps with the ids f1, f2 and so on from this number, also where they refer to each other."""
+    ids = {step.id: f"f{number}" for number, step in enumerate(steps, first_number)}
+    return [
+        replace(
+            step,
+            id=ids[step.id],
+            after=ids.get(step.after, ""),
+            during=ids.get(step.during, ""),
+            until=ids.get(step.until, step.until),
+            outlasts=tuple(ids[name] for name in step.outlasts),
+        )
+        for step in steps
+    ]
+
+
+def with_episodes(plan: Plan, episodes: Sequence[Steps]) -> Plan:
+    """Return the plan with these episodes as its faults. Each begins when the cluster has recovered from the last."""
+    steps: list[FaultStep] = []
+    previous = ""
+    for episode in episodes:
+        steps += [replace(episode[0], after=previous, await_recovery=True), *episode[1:]]
+        previous = _last_to_end(episode).id
+    chained = replace(plan, fault=tuple(steps))
+    latest_ns = max((fault.at_ns for fault in fault_schedule(chained, 0)), default=0)
+    return replace(chained, time_limit=max(MIN_TIME_LIMIT, Duration.seconds(latest_ns // NS_PER_S + 1)))
+
+
+def episodes_of(plan: Plan) -> list[list[FaultStep]]:
+    """Return the episodes of a plan; none unless its first fault begins one."""
+    episodes: list[list[FaultStep]] = []
+    for step in plan.fault:
+        if step.episode_leader:
+            episodes.append([])
+        elif not episodes:
+            break
+        episodes[-1].append(step)
+    return episodes
+
+
+def _last_to_end(episode: Steps) -> FaultStep:
+    """Return the last step for whose end no other one waits."""
+    awaited: set[str] = set()
+    for step in episode:
+        awaited |= {step.after, *step.outlasts}
+    return next(step for step in reversed(episode) if step.id not in awaited)

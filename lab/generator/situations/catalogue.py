@@ -1,0 +1,198 @@
+"""All situations, and the conditions under which a system's claims call for them."""
+
+from typing import Final
+
+from lab.generator.situations import evidence, steps
+from lab.generator.situations.declaration import COMPACTED_BYTES, LoadNeed, Situation
+from lab.generator.tolerated_faults import Envelope, Reach
+
+
+def _elects_safely(envelope: Envelope) -> str:
+    if envelope.claims.successor_has_all:
+        return ""
+    return "the next leader may lack messages" if envelope.fails_over else "the system elects no leader"
+
+
+def _replicas_vote(envelope: Envelope) -> str:
+    return "" if envelope.claims.successor == "majority" else "the replicas do not vote"
+
+
+def _spares_a_follower(envelope: Envelope) -> str:
+    claims = envelope.claims
+    return "" if claims.needed_replicas < claims.replicas else "a send needs every replica"
+
+
+def _has_two_followers(envelope: Envelope) -> str:
+    return "" if envelope.claims.replicas > 2 else "it needs three replicas"
+
+
+def _restarted_may_lead(envelope: Envelope) -> str:
+    return "a restarted replica waits for the former leader" if envelope.claims.restarted_need_leader else ""
+
+
+def _syncs(envelope: Envelope) -> str:
+    return "" if envelope.claims.leader_synced else "acknowledged messages are not synced"
+
+
+def _has_no_power_cut(envelope: Envelope) -> str:
+    return "the power cut of all nodes includes it" if envelope.reach.get("power") is Reach.ANY else ""
+
+
+def _transfers(envelope: Envelope) -> str:
+    return envelope.left_out.get("transfer", "")
+
+
+def _is_promoted(envelope: Envelope) -> str:
+    claims = envelope.claims
+    return "" if claims.successor == "by-hand" and claims.replicas > 1 else "no operator chooses another leader"
+
+
+def _replaces_leader(envelope: Envelope) -> str:
+    return _elects_safely(envelope) if _is_promoted(envelope) else ""
+
+
+def _has_leader(envelope: Envelope) -> str:
+    return "the system has no leader" if envelope.claims.successor == "leaderless" else ""
+
+
+def _redelivers(envelope: Envelope) -> str:
+    claims = envelope.claims
+    return "a consumer that dies may lose messages" if claims.to_acknowledge_late or claims.to_keep_progress else ""
+
+
+SITUATIONS: Final = (
+    Situation(
+        id="smallest-quorum",
+        title="only the smallest quorum has a message, and its leader returns last",
+        exposes="votes that ignore the log; truncation to an old commit position",
+        conditions=(_elects_safely, _has_two_followers, _spares_a_follower),
+        steps=steps.smallest_quorum,
+        has_occurred=evidence.smallest_quorum,
+        needs=frozenset({LoadNeed.SMALL_MESSAGES}),
+    ),
+    Situation(
+        id="followers-lose-power",
+        title="the followers lose power within an fsync, and go on without their leader",
+        exposes="followers that confirm before they sync",
+        conditions=(_elects_safely, _syncs, _restarted_may_lead, _spares_a_follower),
+        steps=steps.followers_lose_power,
+        has_occurred=evidence.followers_lose_power,
+    ),
+    Situation(
+        id="all-lose-power",
+        title="all nodes lose power within an fsync",
+        exposes="a missing or late fsync; a log that is compacted before the store is synced",
+        conditions=(_syncs,),
+        steps=steps.all_lose_power,
+        has_occurred=evidence.all_lose_power,
+        needs=frozenset({LoadNeed.LARGE_MESSAGES}),
+    ),
+    Situation(
+        id="all-killed",
+        title="all nodes are killed at once",
+        exposes="messages that are only in memory",
+        conditions=(_has_no_power_cut,),
+        steps=steps.all_killed,
+        has_occurred=evidence.all_killed,
+    ),
+    Situation(
+        id="retry-across-leaders",
+        title="an acknowledgement is lost, and the retry reaches a new or restarted leader",
+        exposes="message ids or sequence numbers that only the leader remembers",
+        conditions=(_has_leader,),
+        steps=steps.retry_across_leaders,
+        has_occurred=evidence.retry_across_leaders,
+        needs=frozenset({LoadNeed.RETRIES}),
+    ),
+    Situation(
+        id="consumers-hold-messages",
+        title="the leader changes or restarts while consumers hold messages",
+        exposes="deliveries that count as acknowledged; lost progress of a group",
+        conditions=(_has_leader, _redelivers),
+        steps=steps.consumers_hold_messages,
+        has_occurred=evidence.consumers_hold_messages,
+        needs=frozenset({LoadNeed.CONSUMERS}),
+    ),
+    Situation(
+        id="stale-returns-first",
+        title="a stale replica returns first",
+        exposes="unclean elections",
+        conditions=(_elects_safely, _spares_a_follower),
+        steps=steps.stale_returns_first,
+        has_occurred=evidence.stale_returns_first,
+    ),
+    Situation(
+        id="voters-restart",
+        title="the voters crash right after an election, and then meet the old leader",
+        exposes="terms and votes that are not stored",
+        conditions=(_elects_safely, _replicas_vote, _spares_a_follower),
+        steps=steps.voters_restart,
+        has_occurred=evidence.voters_restart,
+    ),
+    Situation(
+        id="leader-paused",
+        title="a paused leader wakes after its successor has acknowledged",
+        exposes="leases; acknowledgements and reads of an old term",
+        conditions=(_elects_safely, _spares_a_follower),
+        steps=steps.leader_paused,
+        has_occurred=evidence.leader_paused,
+    ),
+    Situation(
+        id="leader-cut-off",
+        title="a successor acknowledges while the old leader is cut off",
+        exposes="commits without a quorum; conflicting entries that are kept",
+        conditions=(_elects_safely, _spares_a_follower),
+        steps=steps.leader_cut_off,
+        has_occurred=evidence.leader_cut_off,
+        ends_run=True,
+    ),
+    Situation(
+        id="caught-up-replica-leads",
+        title=f"a replica leads after it has caught up on {COMPACTED_BYTES // 10**6} MB, usually by a snapshot",
+        exposes="gaps in a snapshot or a catch-up",
+        conditions=(_elects_safely, _spares_a_follower, _transfers),
+        steps=steps.caught_up_replica_leads,
+        has_occurred=evidence.caught_up_replica_leads,
+        needs=frozenset({LoadNeed.LARGE_MESSAGES}),
+        ends_run=True,
+    ),
+    Situation(
+        id="leader-loses-disk",
+        title="the leader loses its disk, and a successor acknowledges",
+        exposes="fewer copies than promised; an incomplete copy for an empty node",
+        conditions=(_elects_safely, _spares_a_follower),
+        steps=steps.leader_loses_disk,
+        has_occurred=evidence.leader_loses_disk,
+        ends_run=True,
+    ),
+    Situation(
+        id="partition-after-member-change",
+        title="a partition follows a change of members",
+        exposes="a quorum of the former members; a new member that lacks messages",
+        conditions=(_elects_safely,),
+        steps=steps.partition_after_member_change,
+        has_occurred=evidence.partition_after_member_change,
+        ends_run=True,
+    ),
+    Situation(
+        id="promotion-during-lag",
+        title="a follower is promoted while it lags",
+        exposes="asynchronous replication",
+        conditions=(_is_promoted,),
+        steps=steps.promotion_during_lag,
+        has_occurred=evidence.promotion_during_lag,
+        ends_run=True,
+    ),
+    Situation(
+        id="pending-at-failover",
+        title="a delayed or half-committed message is pending at a failover after a lag",
+        exposes="progress that is copied apart from the log",
+        conditions=(_replaces_leader,),
+        steps=steps.pending_at_failover,
+        has_occurred=evidence.pending_at_failover,
+        needs=frozenset({LoadNeed.WAITING_MESSAGES}),
+        ends_run=True,
+    ),
+)
+"""In the order in which a run plays them."""
+BY_ID: Final = {situation.id: situation for situation in SITUATIONS}

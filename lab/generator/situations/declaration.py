@@ -1,0 +1,96 @@
+"""The types with which a situation is declared."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from enum import Enum
+from typing import Final
+
+from lab.generator.admin_operations import is_operation
+from lab.generator.situations.timeline import Timeline
+from lab.generator.tolerated_faults import Envelope, Reach
+from lab.plans.plan import FaultStep, Load
+from nemesis.catalogue import effects_of, kind_of
+from nemesis.effects import Need
+from nemesis.targets import names_clients
+
+COMPACTED_BYTES: Final = 12_000_000
+"""After so many bytes, a replication log has usually been compacted or rolled."""
+_WORDS: Final = {"destroy": "destroy,rejoin=yes"}
+
+
+class LoadNeed(Enum):
+    """What a situation needs of the load. The values complete the sentence "It needs …"."""
+
+    CONSUMERS = "a consumer group"
+    RETRIES = "producers that retry"
+    WAITING_MESSAGES = "delayed messages or transactions"
+    LARGE_MESSAGES = "large messages"
+    SMALL_MESSAGES = "small messages"
+
+
+@dataclass(frozen=True, slots=True)
+class Outset:
+    """A healthy group just before an episode, with its system's envelope and the load."""
+
+    envelope: Envelope
+    load: Load
+    leader: str
+    followers: tuple[str, ...]  # in a random order
+    spare: str  # the node that `add` would start
+    group: str = ""  # its name, if other groups have other nodes
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Situation:
+    """One situation: which claims call for it, how it is brought about, and how a history shows it."""
+
+    id: str
+    title: str  # a clause
+    exposes: str  # the mistakes that it shows, for the manual
+    conditions: tuple[Callable[[Envelope], str], ...]  # each returns why a system does not get it, or ""
+    steps: Callable[[Outset], list[FaultStep]]
+    has_occurred: Callable[[Timeline], bool]
+    needs: frozenset[LoadNeed] = frozenset()
+    ends_run: bool = False
+    """No episode may follow, since it could repair the harm, take the harmed replica out of the final read, or exceed
+    the promise."""
+
+    def refusal(self, envelope: Envelope) -> str:
+        """Return why a system with this envelope does not get the situation; empty if its claims call for it."""
+        for condition in self.conditions:
+            if reason := condition(envelope):
+                return reason
+        for word in self.kinds(envelope):
+            if reason := _why_not_tolerated(kind_of(word), envelope):
+                return reason
+        return ""
+
+    def kinds(self, envelope: Envelope) -> tuple[str, ...]:
+        """Return the entries of ``nemesis.faults`` that prepare a cluster for the episode."""
+        followers = tuple(f"follower-{number}" for number in range(1, envelope.claims.replicas))
+        steps = self.steps(Outset(envelope, Load(), "leader", followers, "spare"))
+        return tuple(dict.fromkeys(_word_of(step.kind) for step in steps))
+
+
+def _word_of(fault: str) -> str:
+    """Return a fault without the nodes that it names."""
+    kind = kind_of(fault)
+    if names_clients(fault) or effects_of(fault).has(Need.PORT_FILTER):
+        return fault
+    return _WORDS.get(kind, kind)
+
+
+def _why_not_tolerated(kind: str, envelope: Envelope) -> str:
+    """Return why an episode must not use this kind of fault on any nodes that it likes; empty if it may.
+
+    Only one node is ever destroyed, and no other fault is active meanwhile.
+    """
+    if is_operation(kind):
+        refused = envelope.refused_operations
+        return next((reason for operation, reason in refused.items() if kind in operation.kinds), "")
+    reach = envelope.reach.get(kind)
+    if reach is None:
+        return f"it needs the fault {kind}, but {envelope.left_out[kind]}"
+    if reach is Reach.ANY or (kind == "destroy" and reach is Reach.ONE):
+        return ""
+    return f"the fault {kind} may hit {reach.value}"

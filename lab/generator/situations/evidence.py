@@ -1,0 +1,176 @@
+"""Tells for each situation whether it occurred in a group.
+
+The tests read proven faults, the nodes' answers and the clients' operations, and never the plan's intent. So an episode
+that went wrong does not count, and random faults that brought a situation about do.
+"""
+
+from typing import Final
+
+from checkers.facts.fault_effects import SILENCES, Effect
+from lab.generator.situations.declaration import COMPACTED_BYTES
+from lab.generator.situations.timeline import ProvenFault, Span, Timeline
+from lab.plans.duration import NS_PER_S
+
+AT_ONCE_NS: Final = 2 * NS_PER_S
+"""Two events that are at most this far apart follow each other at once."""
+_ABSENCES: Final = (*SILENCES, Effect.CUTS_NETWORK)
+
+
+def leader_cut_off(timeline: Timeline) -> bool:
+    """A successor acknowledged while the leader ran behind a partition."""
+    failovers = _failovers(timeline, Effect.CUTS_NETWORK)
+    return any(leader not in timeline.down_at(fault.end) for fault, leader in failovers)
+
+
+def leader_paused(timeline: Timeline) -> bool:
+    """A successor acknowledged while the leader was frozen."""
+    return bool(_failovers(timeline, Effect.FREEZES_PROCESS))
+
+
+def leader_loses_disk(timeline: Timeline) -> bool:
+    """A successor acknowledged while the leader was away without its store."""
+    return bool(_failovers(timeline, Effect.LOSES_STORE))
+
+
+def smallest_quorum(timeline: Timeline) -> bool:
+    """Sends were acknowledged while followers were cut off or behind slow links, until the leader ended. Its successor
+    acknowledged before it returned."""
+    for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
+        slow_links = [fault for fault in timeline.faults_with(Effect.DEGRADES_NETWORK) if timeline.taken_away(fault)]
+        cuts = [fault for fault in timeline.faults_with(Effect.CUTS_NETWORK) if timeline.taken_away(fault) - {leader}]
+        if any(_has_missed_sends(timeline, lag, crash) for lag in (*slow_links, *cuts)):
+            return True
+    return False
+
+
+def stale_returns_first(timeline: Timeline) -> bool:
+    """A follower missed acknowledged sends until the leader ended, and was back while all others were down."""
+    for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
+        for absence in timeline.faults_with(*_ABSENCES):
+            stale = timeline.taken_away(absence) - {leader}
+            running = timeline.replicas - timeline.down_at(absence.end + AT_ONCE_NS // 2)
+            if running and running <= stale and _has_missed_sends(timeline, absence, crash):
+                return True
+    return False
+
+
+def followers_lose_power(timeline: Timeline) -> bool:
+    """All followers lost power during the fsync of a send. The leader ended before they were back, and they went on."""
+    for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
+        for power in _power_cuts_in_fsync(timeline):
+            if timeline.taken_away(power) == timeline.replicas - {leader} and power.is_active_at(crash.active):
+                return True
+    return False
+
+
+def voters_restart(timeline: Timeline) -> bool:
+    """All other replicas crashed right after they had replaced a leader that was cut off."""
+    for cut, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
+        for crash in timeline.faults_with(Effect.ENDS_PROCESS):
+            if not cut.is_active_at(crash.begin) or timeline.taken_away(crash) != timeline.replicas - {leader}:
+                continue
+            elections = timeline.takeovers_in(crash.begin - AT_ONCE_NS, crash.active)
+            if crash.awaited_election or any(takeover.node != leader for takeover in elections):
+                return True
+    return False
+
+
+def all_lose_power(timeline: Timeline) -> bool:
+    """All replicas lost power during the fsync of a send."""
+    return any(timeline.replicas <= power.targets for power in _power_cuts_in_fsync(timeline))
+
+
+def all_killed(timeline: Timeline) -> bool:
+    """One fault ended all replicas right after an acknowledgement."""
+    crashes = [fault for fault in timeline.faults_with(Effect.ENDS_PROCESS) if timeline.replicas <= fault.targets]
+    return any(timeline.acknowledged_in(crash.begin - AT_ONCE_NS, crash.active) for crash in crashes)
+
+
+def caught_up_replica_leads(timeline: Timeline) -> bool:
+    """A replica missed `COMPACTED_BYTES` of acknowledged messages, and took over later."""
+    for absence in timeline.faults_with(*_ABSENCES):
+        missed = sum(absence.active <= send.end <= absence.end for send in timeline.acknowledged)
+        later_leaders = {takeover.node for takeover in timeline.takeovers if takeover.time > absence.end}
+        if missed * timeline.message_bytes >= COMPACTED_BYTES and later_leaders & timeline.taken_away(absence):
+            return True
+    return False
+
+
+def partition_after_member_change(timeline: Timeline) -> bool:
+    """After a change of members, a partition separated the leader from another replica."""
+    changes = timeline.faults_with(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
+    for fault in timeline.faults_with(Effect.CUTS_NETWORK):
+        leader = timeline.leader_at(fault.begin)
+        separates = any((leader, node) in fault.cut for node in timeline.replicas)
+        if separates and any(change.active <= fault.begin for change in changes):
+            return True
+    return False
+
+
+def consumers_hold_messages(timeline: Timeline) -> bool:
+    """A message was delivered before the leader failed, and was still not handled when a node took over."""
+    for fault, _ in timeline.faults_of_leader(*_ABSENCES):
+        takeover = next((one for one in timeline.takeovers if one.time > fault.active), None)
+        if takeover and any(held.begin < fault.begin and takeover.time < held.end for held in timeline.held):
+            return True
+    return False
+
+
+def retry_across_leaders(timeline: Timeline) -> bool:
+    """A send began while the leader got requests and could not answer them, and succeeded after another takeover."""
+    for fault in timeline.faults_with(Effect.CUTS_NETWORK):
+        leader = timeline.leader_at(fault.begin)
+        is_one_way = [(leader, host) in fault.cut and (host, leader) not in fault.cut for host in timeline.clients]
+        if not (is_one_way and all(is_one_way)):
+            continue
+        for change in timeline.faults_with(Effect.TRANSFERS_LEADERSHIP, Effect.ENDS_PROCESS):
+            sends = [send for send in timeline.acknowledged if fault.active < send.begin < change.begin < fault.end]
+            if any(timeline.takeovers_in(change.begin, send.end) for send in sends):
+                return True
+    return False
+
+
+def promotion_during_lag(timeline: Timeline) -> bool:
+    """The leader got sends that it could not replicate, and ended. Then a follower was promoted."""
+    last_promotion = max((fault.begin for fault in timeline.faults_with(Effect.PROMOTES)), default=0)
+    return any(lag.end <= last_promotion and _has_sends_in(timeline, lag) for lag in _lags_before_failover(timeline))
+
+
+def pending_at_failover(timeline: Timeline) -> bool:
+    """Messages that wait in the broker were sent just before a lag, which outlasted the periodic copies and ended with
+    a failover."""
+    lags = [lag for lag in _lags_before_failover(timeline) if lag.end - lag.begin >= timeline.periodic_copy_ns]
+    return any(timeline.acknowledged_in(lag.begin - timeline.waiting_ns, lag.begin) for lag in lags)
+
+
+def _failovers(timeline: Timeline, effect: Effect) -> list[tuple[ProvenFault, str]]:
+    """Return the faults of a leader during which a successor acknowledged, each with that leader."""
+    return [pair for pair in timeline.faults_of_leader(effect) if timeline.has_successor_acknowledged(*pair)]
+
+
+def _has_missed_sends(timeline: Timeline, lag: ProvenFault, crash: ProvenFault) -> bool:
+    """Return whether a fault lasted until a crash, and sends were acknowledged meanwhile."""
+    return lag.is_active_at(crash.begin) and timeline.acknowledged_in(lag.active, crash.active) > 0
+
+
+def _power_cuts_in_fsync(timeline: Timeline) -> list[ProvenFault]:
+    power_cuts = timeline.faults_with(Effect.LOSES_UNSYNCED)
+    return [fault for fault in power_cuts if fault.held_fsyncs and _has_sends_in(timeline, fault.held_fsyncs)]
+
+
+def _has_sends_in(timeline: Timeline, span: Span) -> bool:
+    """Return whether a send that the broker may have stored was under way in this time."""
+    sends = (*timeline.acknowledged, *timeline.unanswered)
+    return any(send.begin <= span.end and span.begin <= send.end for send in sends)
+
+
+def _lags_before_failover(timeline: Timeline) -> list[Span]:
+    """Return the times from a fault of the leader's links to its crash during that fault, if another node took over."""
+    of_links = timeline.faults_with(Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK)
+    lags = []
+    for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
+        if timeline.leader_at(crash.end + AT_ONCE_NS) == leader:
+            continue
+        active = [fault for fault in of_links if fault.is_active_at(crash.begin)]
+        lags += [Span(fault.active, crash.begin) for fault in active if leader in timeline.taken_away(fault)]
+    return lags

@@ -1,0 +1,84 @@
+"""Divides situations among the runs of a search, and makes the plan of such a run."""
+
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from lab.generator.admin_operations import PROMOTE, WITH_STORE, promoting_cluster
+from lab.generator.search_plans import MESSAGE_BYTES, rate_for, search_plan, with_unset
+from lab.generator.situations.catalogue import SITUATIONS
+from lab.generator.situations.declaration import LoadNeed, Situation
+from lab.generator.situations.steps import sends_until_compaction
+from lab.generator.tolerated_faults import Envelope
+from lab.plans.duration import Duration
+from lab.plans.plan import MIN_TIME_LIMIT, Load, Nemesis, Plan
+
+MOST_PER_RUN: Final = 4
+CLIENTS: Final = 24
+"""So many producers keep up the rate behind a slow link."""
+RETRYING_TIMEOUT: Final = Duration.seconds(8)
+"""A send with its retries must outlast a transfer of the leadership."""
+BUSY_SHARE: Final = 0.95  # of a consumer's time
+_SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES})
+
+
+def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:
+    """Return the situations of the run that has the first wanted one, in the order in which it plays them.
+
+    All wanted ones are spread evenly over as few runs as possible. A run has at most one that must be its last.
+    """
+    separate = wanted[0].needs & _SEPARATE_LOADS
+    fitting = [one for one in SITUATIONS if one in wanted and one.needs & _SEPARATE_LOADS == separate]
+    runs = [[one] for one in fitting if one.ends_run]
+    while len(runs) * MOST_PER_RUN < len(fitting):
+        runs.append([])
+    for situation in fitting:
+        if not situation.ends_run:
+            min(reversed(runs), key=len).append(situation)
+    chosen = next(run for run in runs if wanted[0] in run)
+    return tuple(sorted(chosen, key=SITUATIONS.index))
+
+
+def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[Situation]) -> Plan:
+    """Return the plan of a run that plays these situations. The keys of ``base`` stay, unless they have their defaults.
+
+    ``base`` must have the workload, the consumers and the retries that the situations need.
+    """
+    needs = frozenset[LoadNeed]().union(*(situation.needs for situation in chosen))
+    words = fault_words(chosen, envelope)
+    loaded = replace(base, load=_load_for(base.load, needs)) if base.load.sends_messages else base
+    plan = replace(
+        search_plan(loaded, envelope, seed),
+        cluster=base.cluster,
+        time_limit=MIN_TIME_LIMIT,
+        nemesis=Nemesis(faults=words, situations=tuple(one.id for one in chosen), adaptive=True, skip_missed=True),
+    )
+    if PROMOTE in words:
+        procedure = envelope.claims.return_procedure
+        returns = procedure.returns if procedure and base.cluster.returns == WITH_STORE else ""
+        plan = replace(plan, cluster=promoting_cluster(base.cluster, returns))
+    if "power" in words and plan.load.message_bytes >= max(MESSAGE_BYTES) and not plan.aging.is_wanted:
+        plan = replace(plan, aging=replace(plan.aging, messages=sends_until_compaction(plan.load)))
+    return plan
+
+
+def fault_words(situations: Sequence[Situation], envelope: Envelope) -> tuple[str, ...]:
+    """Return the entries of ``nemesis.faults`` for a run with these situations."""
+    words: list[str] = []
+    for situation in situations:
+        words += situation.kinds(envelope)
+    return tuple(dict.fromkeys(words))
+
+
+def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
+    size = max(MESSAGE_BYTES) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
+    load = with_unset(load, Load(), message_bytes=size)
+    load = with_unset(load, Load(), rate=rate_for(load.message_bytes))
+    if LoadNeed.SMALL_MESSAGES in needs:
+        load = with_unset(load, Load(), clients=CLIENTS)
+    if LoadNeed.RETRIES in needs:
+        load = with_unset(load, Load(), operation_timeout=RETRYING_TIMEOUT)
+    if LoadNeed.CONSUMERS in needs and load.consumes:
+        load = with_unset(load, Load(), handling=Duration.seconds(round(BUSY_SHARE * load.consumers / load.rate, 3)))
+    return load

@@ -1,0 +1,248 @@
+"""The episode of each situation, as the steps of an ordinary plan.
+
+A fault lasts until clients depend on what the remaining nodes have decided. If it ended sooner, the node with the only
+good copy would be back in time to repair the harm. An episode's first step waits for no other one, and the step
+`LAST` ends after all others.
+"""
+
+import math
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from lab.generator.recorded_schedule import rounded_duration
+from lab.generator.situations.declaration import COMPACTED_BYTES, Outset
+from lab.generator.tolerated_faults import Reach
+from lab.plans.duration import Duration
+from lab.plans.fault_tables import ELECTION, SENDS, FaultStep
+from lab.plans.plan import Load
+
+LAST: Final = "last"
+DOWN_S: Final = 1.0
+LAG_S: Final = 2.0  # long enough for every producer to send
+LONGEST_DELAY_S: Final = 0.6
+DELAY_SHARE: Final = 0.04
+"""The share of a failover's time by which a link can be delayed without causing an election."""
+STALE_DELAY_FACTOR: Final = 1.7
+"""It is below 2, so the faster followers have not heard of the commit of any message that the slower ones lack."""
+HEAD_START_SHARE: Final = 0.4
+"""Stale replicas run alone for this share of a failover's time, so that they are the first candidates."""
+LONGEST_FILLING_S: Final = 60
+REJOINING_S: Final = 6.0  # until a follower that has caught up counts as in sync again
+RELEASE_S: Final = 12.0  # until a broker has released the messages that waited when a lag began
+
+
+def leader_cut_off(outset: Outset) -> list[FaultStep]:
+    """Cut the leader off from all but the clients. In the end it leads again, so that they read what it has kept."""
+    return _then_led_by(outset, outset.leader, _until_sends(outset, "away", _isolation(outset.leader)))
+
+
+def leader_paused(outset: Outset) -> list[FaultStep]:
+    """Freeze the leader, with sends that it has not replicated, until its successor acknowledges."""
+    return [_until_sends(outset, LAST, f"pause:{outset.leader},window=replication")]
+
+
+def smallest_quorum(outset: Outset) -> list[FaultStep]:
+    """Let only the followers that a send needs get the newest messages, and keep the leader away from the election."""
+    stale, holders = _stale_and_holders(outset)
+    kill_leader = f"kill:{outset.leader}"
+    if outset.envelope.claims.successor == "in-sync":
+        return [
+            _step("stale", _isolation(*stale), until=LAST),
+            _until_sends(outset, LAST, kill_leader, during="stale", outlasts=("stale",), await_service=_limit(outset)),
+        ]
+    delay_ms = 1000 * min(LONGEST_DELAY_S, DELAY_SHARE * outset.envelope.election_s)
+    slow = f"line:{outset.leader},way=out,to={_joined(*holders)},delay={delay_ms:.0f}ms"
+    slower = f"line:{outset.leader},way=out,to={_joined(*stale)},delay={STALE_DELAY_FACTOR * delay_ms:.0f}ms"
+    return [
+        _step("slow", slow, outlasts=("stale",)),
+        _step("slower", slower, during="slow", outlasts=("stale",)),
+        _step("stale", _kill(*stale), 2 * DOWN_S, during="slower", at_s=LAG_S),
+        _step("holders", _kill(*holders), _head_start_s(outset), during="slower", at_s=LAG_S, outlasts=("stale",)),
+        _until_sends(outset, LAST, kill_leader, during="holders", at_s=0.2, outlasts=("slow", "slower", "holders")),
+    ]
+
+
+def stale_returns_first(outset: Outset) -> list[FaultStep]:
+    """Keep followers away while the others acknowledge, end those, and give the stale ones time to take over."""
+    stale, holders = _stale_and_holders(outset)
+    claims = outset.envelope.claims
+    when_stale: dict[str, Any] = {"during": "stale", "await_service": _limit(outset)}
+    has_separate_electors = claims.successor == "in-sync" and claims.replication_port is None
+    if has_separate_electors or not holders:
+        others = _kill(outset.leader, *holders)
+        return [
+            _step("stale", _isolation(*stale), until=LAST),
+            _step(LAST, others, claims.election_s, until=ELECTION, outlasts=("stale",), **when_stale),
+        ]
+    return [
+        _step("stale", _kill(*stale), until=LAST),
+        _until_sends(outset, LAST, _kill(outset.leader), outlasts=("holders",), **when_stale),
+        _step("holders", _kill(*holders), _head_start_s(outset), during=LAST, outlasts=("stale",)),
+    ]
+
+
+def followers_lose_power(outset: Outset) -> list[FaultStep]:
+    """Cut the followers' power while their fsyncs wait, and let them go on without the leader."""
+    return [
+        _step("power", f"power:{_joined(*outset.followers)},window=fsync", 2 * DOWN_S),
+        _until_sends(outset, LAST, _kill(outset.leader), during="power", outlasts=("power",)),
+    ]
+
+
+def voters_restart(outset: Outset) -> list[FaultStep]:
+    """Cut the leader off, and crash the others as soon as they have elected. They then meet the former leader."""
+    voters = _joined(*outset.followers)
+    kind = "power" if outset.envelope.reach.get("power") is Reach.ANY else "kill"
+    crash = f"{kind}:{voters},when=elected,of={voters},within={math.ceil(_limit(outset).s)}s"
+    return [
+        _step(LAST, _isolation(outset.leader), outlasts=("crash",)),
+        _step("crash", crash, DOWN_S, during=LAST),
+    ]
+
+
+def all_lose_power(outset: Outset) -> list[FaultStep]:
+    """Cut the power of all replicas while their fsyncs wait."""
+    return [_step(LAST, f"power:{_joined(outset.leader, *outset.followers)},window=fsync", DOWN_S)]
+
+
+def all_killed(outset: Outset) -> list[FaultStep]:
+    """Kill all replicas at once."""
+    return [_step(LAST, _kill(outset.leader, *outset.followers), DOWN_S)]
+
+
+def caught_up_replica_leads(outset: Outset) -> list[FaultStep]:
+    """Keep a follower away until the log that it lacks is compacted, and make it the leader once it has caught up."""
+    follower = outset.followers[0]
+    sends = sends_until_compaction(outset.load)
+    limit_s = _limit(outset).s + 2 * sends / outset.load.rate
+    return _then_led_by(outset, follower, _step("away", _kill(follower), limit_s, until=SENDS, sends=sends))
+
+
+def leader_loses_disk(outset: Outset) -> list[FaultStep]:
+    """Destroy the leader's store. It returns only after the election, since it might vote for a stale replica."""
+    destruction = f"destroy:{outset.leader},rejoin=yes,window=replication"
+    step = _step("away", destruction, 2 * _limit(outset).s, until=SENDS)
+    if outset.envelope.claims.successor == "in-sync":
+        step = replace(step, at=rounded_duration(REJOINING_S), await_service=_limit(outset))
+    return _then_led_by(outset, outset.leader, step)
+
+
+def partition_after_member_change(outset: Outset) -> list[FaultStep]:
+    """Add a member, and cut the leader off with just enough followers for a majority of the former members."""
+    claims = outset.envelope.claims
+    companions = outset.followers[: claims.replicas // 2] if claims.successor == "majority" else ()
+    cut = _isolation(outset.leader, *companions)
+    partition = _step("away", cut, claims.election_s, until=SENDS, after="add", await_recovery=True)
+    return [
+        _step("add", f"add:{outset.group}" if outset.group else "add"),
+        *_then_led_by(outset, outset.spare, partition),
+    ]
+
+
+def consumers_hold_messages(outset: Outset) -> list[FaultStep]:
+    """Kill a busy consumer, and all brokers before they redeliver: any of them may keep the group's state."""
+    return [
+        _step(LAST, "kill:busy-consumer", outlasts=("brokers",)),
+        _step("brokers", "kill:all", DOWN_S, during=LAST, at_s=0.3),
+    ]
+
+
+def retry_across_leaders(outset: Outset) -> list[FaultStep]:
+    """Drop the answers to the clients, and replace the leader, so that the retries of stored sends reach another."""
+    cut = _step(LAST, "partition:one-way-in:clients", outlasts=("leader",))
+    if not (outset.followers and "transfer" in outset.envelope.reach):
+        return [cut, _step("leader", _kill(outset.leader), DOWN_S, during=LAST, at_s=0.5)]
+    return [
+        _step("answers", cut.kind, outlasts=("transfer",)),
+        _step("transfer", f"transfer:{outset.followers[0]}", during="answers", at_s=0.7),
+        # Some clients retry only when their connection breaks.
+        _step(LAST, _kill(outset.leader), DOWN_S, during="transfer", at_s=0.3, outlasts=("answers",)),
+    ]
+
+
+def promotion_during_lag(outset: Outset) -> list[FaultStep]:
+    """Stop the replication for longer than a client waits, kill the leader, and promote a follower."""
+    return _failover_after(outset, _replication_cut(outset), LAG_S + outset.load.operation_timeout.s)
+
+
+def pending_at_failover(outset: Outset) -> list[FaultStep]:
+    """Stop the copying of the log, but not the periodic copies of the broker's progress, and then fail over."""
+    claims = outset.envelope.claims
+    if claims.periodic_copy is None:
+        return _failover_after(outset, _replication_cut(outset), DOWN_S)
+    lag_s = claims.periodic_copy.period_s + RELEASE_S
+    if claims.fails_over and claims.lag_s:  # a follower that is out of sync would not be elected
+        lag_s = min(lag_s, claims.lag_s / 2)
+    return _failover_after(outset, f"block:brokers,port={claims.periodic_copy.log_port}", lag_s)
+
+
+def sends_until_compaction(load: Load) -> int:
+    """Return how many sends fill `COMPACTED_BYTES`, or as many as the load makes in `LONGEST_FILLING_S`."""
+    return min(math.ceil(COMPACTED_BYTES / load.message_bytes), LONGEST_FILLING_S * load.rate)
+
+
+def _failover_after(outset: Outset, lag: str, lag_s: float) -> list[FaultStep]:
+    """Return a lag, the kill of the leader during it, and a promotion if the system needs one.
+
+    The lag outlasts the failover, since the leader's kernel still delivers what the process had sent.
+    """
+    kill = _kill(outset.leader)
+    if outset.envelope.fails_over:
+        return [
+            _step(LAST, lag, outlasts=("leader",)),
+            _step("leader", kill, _limit(outset).s, until=ELECTION, during=LAST, at_s=lag_s),
+        ]
+    return [
+        _step("lag", lag, outlasts=("promotion",)),
+        _step(LAST, kill, during="lag", at_s=lag_s, outlasts=("lag", "promotion")),
+        _step("promotion", f"promote:{outset.followers[0]}", during=LAST, at_s=DOWN_S),
+    ]
+
+
+def _then_led_by(outset: Outset, node: str, fault: FaultStep) -> list[FaultStep]:
+    """Return a fault, and after the recovery from it a transfer to this node, if the system has transfers."""
+    if "transfer" not in outset.envelope.reach:
+        return [replace(fault, id=LAST)]
+    return [fault, _step(LAST, f"transfer:{node}", after=fault.id, await_recovery=True)]
+
+
+def _stale_and_holders(outset: Outset) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Divide the followers into those without which sends are still acknowledged, and the others."""
+    claims = outset.envelope.claims
+    spare_count = min(claims.replicas - claims.needed_replicas, max(1, len(outset.followers) // 2))
+    return outset.followers[:spare_count], outset.followers[spare_count:]
+
+
+def _limit(outset: Outset) -> Duration:
+    """Return the longest wait for a failover and its first acknowledgements; an election may fail once."""
+    return rounded_duration(2 * outset.envelope.election_s + outset.load.operation_timeout.s)
+
+
+def _head_start_s(outset: Outset) -> float:
+    return HEAD_START_SHARE * outset.envelope.election_s
+
+
+def _until_sends(outset: Outset, name: str, fault: str, **keys: Any) -> FaultStep:
+    return _step(name, fault, _limit(outset).s, until=SENDS, **keys)
+
+
+def _step(name: str, fault: str, lasting_s: float | None = None, *, at_s: float = 0.0, **keys: Any) -> FaultStep:
+    lasting = None if lasting_s is None else rounded_duration(lasting_s)
+    return FaultStep(id=name, kind=fault, at=rounded_duration(at_s), lasting=lasting, **keys)
+
+
+def _replication_cut(outset: Outset) -> str:
+    return f"partition:[[{outset.leader}],[{','.join(outset.followers)}]]"
+
+
+def _isolation(*nodes: str) -> str:
+    return f"partition:isolate:{_joined(*nodes)},clients=free"
+
+
+def _kill(*nodes: str) -> str:
+    return f"kill:{_joined(*nodes)}"
+
+
+def _joined(*nodes: str) -> str:
+    return "+".join(nodes)

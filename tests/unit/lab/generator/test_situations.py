@@ -1,0 +1,170 @@
+"""Which situations a system's claims call for, their plans, and their evidence."""
+
+import dataclasses
+
+import pytest
+from msgspec.structs import replace
+
+from checkers.claims import Claims, PeriodicCopy
+from checkers.facts.fault_effects import Effect
+from lab.batch.smaller_plans import around, smaller, written_out
+from lab.errors import PlanError
+from lab.generator.chained_episodes import episodes_of, numbered, with_episodes
+from lab.generator.situations.catalogue import BY_ID, SITUATIONS
+from lab.generator.situations.declaration import Outset
+from lab.generator.situations.plans import next_situations
+from lab.generator.situations.timeline import ProvenFault, Span, Takeover, Timeline
+from lab.generator.tolerated_faults import envelope_for, with_operations
+from lab.plan_checks.checked_plan import check_plan
+from lab.plans.planfile import build_plan
+from tests.simulated import SMALL
+
+S = 10**9
+PLAN = build_plan({**SMALL, "simulated": True}, "test")
+SYNCED = {"written": True, "synced": True, "leader_synced": True}
+RAFT = Claims(replicas=3, copies=2, successor="majority", election_s=10, **SYNCED)
+IN_SYNC = Claims(replicas=3, copies=2, successor="in-sync", all_in_sync=True, written=True, election_s=30)
+PAIR = Claims(replicas=2, copies=2, successor="by-hand", **SYNCED)
+OF_CLIENTS = {"retry-across-leaders", "consumers-hold-messages"}
+
+
+def envelope_of(claims):
+    return with_operations(envelope_for(claims), PLAN, claims)
+
+
+def called_for(claims):
+    return [situation for situation in SITUATIONS if not situation.refusal(envelope_of(claims))]
+
+
+def steps_of(situation, claims):
+    followers = tuple(f"broker-a-{number}" for number in range(1, claims.replicas))
+    return situation.steps(Outset(envelope_of(claims), PLAN.load, "broker-a-0", followers, "broker-a-3"))
+
+
+def recorded_plan(situations, claims):
+    episodes = []
+    for situation in situations:
+        first, *others = numbered(steps_of(situation, claims), 1 + sum(map(len, episodes)))
+        episodes.append([replace(first, episode_leader="broker-a-0"), *others])
+    return with_episodes(PLAN, episodes)
+
+
+@pytest.mark.parametrize(
+    ("claims", "expected"),
+    [
+        (RAFT, set(BY_ID) - {"all-killed", "promotion-during-lag"}),
+        (IN_SYNC, set(BY_ID) - {"all-lose-power", "followers-lose-power", "voters-restart", "promotion-during-lag"}),
+        (replace(IN_SYNC, successor="any"), set()),
+        (PAIR, {"all-lose-power", "promotion-during-lag", "pending-at-failover", *OF_CLIENTS}),
+        (replace(PAIR, copies=1), {"all-lose-power", *OF_CLIENTS}),
+        (Claims(written=True), {"all-killed", *OF_CLIENTS}),
+        (Claims(), set()),
+    ],
+)
+def test_a_system_gets_only_the_situations_that_it_promises_to_survive(claims, expected):
+    assert {situation.id for situation in called_for(claims)} == expected
+
+
+def test_four_runs_play_all_situations_of_a_raft_group_with_plain_messages():
+    wanted = [situation for situation in called_for(RAFT) if situation.id != "pending-at-failover"]
+    for _ in range(4):
+        chosen = next_situations(wanted)
+        assert wanted[0] in chosen
+        assert not any(situation.ends_run for situation in chosen[:-1])
+        wanted = [situation for situation in wanted if situation not in chosen]
+    assert not wanted
+
+
+def test_the_lag_before_a_promotion_outlasts_the_periodic_copy_and_spares_its_port():
+    claims = replace(PAIR, periodic_copy=PeriodicCopy(period_s=60, log_port=7))
+    lag, kill, _ = steps_of(BY_ID["pending-at-failover"], claims)
+    assert lag.kind == "block:brokers,port=7"
+    assert kill.at.s > 60
+
+
+@pytest.mark.parametrize("claims", [RAFT, IN_SYNC])
+def test_all_episodes_are_ordinary_plans(claims):
+    plan = check_plan(recorded_plan(called_for(claims), claims)).plan
+    assert len(episodes_of(plan)) == len(called_for(claims))
+
+
+def test_shrinking_keeps_the_waits_of_an_episode():
+    plan = written_out(recorded_plan([BY_ID["stale-returns-first"], BY_ID["leader-cut-off"]], RAFT), 1)
+    (alone,) = around(plan, ["f4"])
+    assert [(step.id, step.after, step.until) for step in alone.fault] == [("f4", "", "sends"), ("f5", "f4", "")]
+    assert next(smaller(alone)).fault == alone.fault[:1]
+    for less in smaller(plan):
+        check_plan(less)
+
+
+@pytest.mark.parametrize(
+    ("tables", "refusal"),
+    [
+        ({"nemesis": {"situations": ["leader-paused"]}}, "needs nemesis.adaptive"),
+        ({"nemesis": {"adaptive": True, "situations": ["leader-pause"]}}, "leader-paused"),
+        ({"nemesis": {"adaptive": True, "situations": ["leader-loses-disk", "leader-paused"]}}, "must be the last"),
+        ({"nemesis": {"adaptive": True, "situations": ["promotion-during-lag"]}}, "no operator"),
+        ({"nemesis": {"adaptive": True, "situations": ["pending-at-failover"]}}, "delayed messages"),
+        ({"fault": [{"kind": "kill", "at": "1s", "outlasts": ["f2"]}]}, "has that id"),
+        ({"fault": [{"kind": "kill", "at": "1s", "outlasts": ["f2"]}, {"kind": "kill", "after": "f1"}]}, "each other"),
+        ({"fault": [{"kind": "kill", "at": "1s", "sends": 5}]}, "needs until"),
+    ],
+)
+def test_an_impossible_plan_is_refused(tables, refusal):
+    with pytest.raises(PlanError, match=refusal):
+        check_plan(build_plan({**SMALL, "simulated": True, **tables}, "test"))
+
+
+def fault(effect, nodes, begin_s, end_s, **keys):
+    return ProvenFault(frozenset({effect}), frozenset(nodes), begin_s * S, begin_s * S, end_s * S, **keys)
+
+
+def kill(nodes, begin_s, end_s):
+    return fault(Effect.ENDS_PROCESS, nodes, begin_s, end_s)
+
+
+def cut(node, begin_s, end_s, others="abc"):
+    pairs = frozenset((node, other) for other in others if other != node)
+    return fault(Effect.CUTS_NETWORK, node, begin_s, end_s, cut=pairs)
+
+
+def power(nodes, held_fsyncs):
+    return fault(Effect.LOSES_UNSYNCED, nodes, 9, 12, held_fsyncs=held_fsyncs)
+
+
+WINDOW = Span(8 * S, 9 * S)
+FAILOVER_AT_15_S = Timeline(
+    replicas=frozenset("abc"),
+    faults=(),
+    takeovers=(Takeover("a", 0), Takeover("b", 15 * S)),
+    acknowledged=[*(Span(at_s * S, at_s * S + 1) for at_s in (2, 5, 8, 17)), Span(9 * S, 16 * S)],
+    held=[Span(9 * S, 16 * S)],
+    clients=frozenset("x"),
+    message_bytes=5_000_000,
+    waiting_ns=2 * S,
+    periodic_copy_ns=5 * S,
+)
+EVIDENCE = {  # the faults that stay the same, the one that completes the situation, and one that just misses it
+    "leader-cut-off": ([], cut("a", 10, 20), cut("a", 10, 16)),
+    "leader-paused": ([], fault(Effect.FREEZES_PROCESS, "a", 10, 20), fault(Effect.FREEZES_PROCESS, "c", 10, 20)),
+    "leader-loses-disk": ([], fault(Effect.LOSES_STORE, "a", 10, 20), kill("a", 10, 20)),
+    "smallest-quorum": ([kill("a", 10, 20)], cut("c", 4, 11), cut("c", 4, 9)),
+    "stale-returns-first": ([kill("c", 4, 11)], kill("ab", 10, 14), kill("a", 10, 14)),
+    "followers-lose-power": ([power("bc", WINDOW)], kill("a", 10, 20), kill("a", 13, 20)),
+    "voters-restart": ([cut("a", 10, 25)], kill("bc", 16, 17), kill("bc", 20, 21)),
+    "all-lose-power": ([], power("abc", WINDOW), power("abc", None)),
+    "all-killed": ([], kill("abc", 9, 10), kill("ab", 9, 10)),
+    "caught-up-replica-leads": ([], kill("b", 1, 9), kill("b", 4, 9)),
+    "partition-after-member-change": ([fault(Effect.ADDS_MEMBER, "d", 5, 30)], cut("a", 6, 9), cut("a", 1, 4)),
+    "consumers-hold-messages": ([], kill("a", 10, 20), kill("a", 8, 20)),
+    "retry-across-leaders": ([kill("a", 10, 20)], cut("a", 8, 12, "x"), cut("c", 8, 12, "x")),
+    "promotion-during-lag": ([kill("a", 10, 20), fault(Effect.PROMOTES, "b", 14, 30)], cut("a", 7, 15), cut("a", 7, 9)),
+    "pending-at-failover": ([kill("a", 10, 20)], cut("a", 3, 15), cut("a", 6, 15)),
+}
+
+
+@pytest.mark.parametrize("name", BY_ID)
+def test_a_near_miss_is_no_evidence(name):
+    common, completing, missing = EVIDENCE[name]
+    assert BY_ID[name].has_occurred(dataclasses.replace(FAILOVER_AT_15_S, faults=[*common, completing]))
+    assert not BY_ID[name].has_occurred(dataclasses.replace(FAILOVER_AT_15_S, faults=[*common, missing]))
