@@ -39,6 +39,8 @@ class ExcuseKind(StrEnum):
     """A group serves nobody during the grace period after the start of the load, a fault or a healing."""
     IDLE_TIME = "idle-time"
     """No acknowledgement is owed during a proven step `idle`, in which no send began."""
+    NO_CONSUMER = "no-consumer"
+    """A consumer group gets nothing while all its members for a queue have recorded that `deploy` stopped them."""
     LAST_SECOND = "last-second"
     """Consumers get nothing in the last second of the load, after all faults. The only messages that wait were
     delivered before, or were on their way during a fault."""

@@ -39,11 +39,12 @@ class Subscription(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
         return not self.labels or label in self.labels
 
 
-class GroupMember(msgspec.Struct, frozen=True, kw_only=True):
+class GroupMember(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The client thread of a consumer, and the subscriptions with which it joins its group."""
 
     thread: int
     subscriptions: tuple[Subscription, ...]
+    is_spare: bool = False  # it joins only if a step adds it
 
 
 class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -66,6 +67,15 @@ class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     def of_group(self, group: str) -> tuple[Subscription, ...]:
         """Return the subscriptions of a consumer group, one for each of its topics."""
         return tuple(subscription for subscription in self.subscriptions if subscription.group == group)
+
+    def filters_of_members(self, group: str) -> dict[int, tuple[str, ...]]:
+        """Return by thread the filters with which the members of a group begin to read the first topic."""
+        filters = {}
+        for member in self.members:
+            for one in () if member.is_spare else member.subscriptions:
+                if one.group == group and one.topic == self.topics[0].name:
+                    filters[member.thread] = one.labels
+        return filters
 
     def label_of(self, topic: str, value: str) -> str:
         """Return the label of the message with this value; empty if it has none."""

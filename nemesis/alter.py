@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from nemesis.active_faults import ZONES
 from nemesis.effects import Effect, Effects
 from nemesis.fault import UNKNOWN_OUTCOME, Done, MissedError, Proof, UnsupportedError
+from nemesis.interference import InterferenceWatch
 from nemesis.kind import Kind
 from nemesis.option_values import unknown_word
 from nemesis.request import FaultSpec, Request
@@ -49,7 +49,7 @@ class Alter:
             brokers = await _await_brokers(world, admin)
             requests = await admin.requests(self._change)
             begun_ns = world.now_ns()
-            watch = _InterferenceWatch(world)
+            watch = InterferenceWatch(world)
             watching = asyncio.ensure_future(watch.run())
             try:
                 for request in requests:
@@ -94,39 +94,6 @@ async def _await_brokers(world: World, admin: TopicAdmin) -> Sequence[str]:
     return brokers
 
 
-class _InterferenceWatch:
-    """Notes the first thing that may keep the cluster from answering: another fault, or the end of a node."""
-
-    def __init__(self, world: World) -> None:
-        self._world = world
-        processes = world.processes
-        awake = (node for node in processes.nodes() if processes.state(node) is NodeState.RUNNING)
-        self._incarnations = {node: processes.incarnation(node) for node in awake}
-        self.reason = ""
-
-    async def run(self) -> None:
-        """Poll until another fault or the end of a node is seen, since a fault may begin and end during one request."""
-        while not self.has_seen():  # noqa: ASYNC110 - neither faults nor exits have an event
-            await asyncio.sleep(self._world.patience.poll_s)
-
-    def has_seen(self) -> bool:
-        """Look once more, and return whether anything has interfered so far."""
-        self.reason = self.reason or self._present_reason()
-        return bool(self.reason)
-
-    def _present_reason(self) -> str:
-        """Return what disturbs the cluster now: a node that was paused or has ended, or an active fault; empty if
-        nothing does."""
-        processes = self._world.processes
-        for node, incarnation in self._incarnations.items():
-            if processes.state(node) is NodeState.PAUSED:
-                return f"{node} was paused meanwhile"
-            if processes.state(node) is not NodeState.RUNNING or processes.incarnation(node) != incarnation:
-                return f"{node} ended meanwhile"
-        faults = [fault for fault in self._world.ledger.active() if fault != ZONES]
-        return f"the fault {faults[0]} was active" if faults else ""
-
-
 @dataclass(slots=True)
 class _Attempt:
     """One request, from its first sending until the brokers report its value or the time is over."""
@@ -141,7 +108,7 @@ class _Attempt:
     values: dict[str, int] = field(default_factory=dict)  # what the brokers have last reported
     silent: dict[str, str] = field(default_factory=dict)  # the brokers that did not, each with the reason
 
-    async def carry_out(self, watch: _InterferenceWatch) -> None:
+    async def carry_out(self, watch: InterferenceWatch) -> None:
         """Send the request, and poll the brokers until all report its value or the time is over. A failed request is
         sent again.
 
@@ -221,7 +188,8 @@ ALTER_KIND: Final = Kind(
     word=Alter.kind,
     says="an operator changes a topic, as the word behind the colon says. limit: a limit gets a value that removes "
     "nothing; replicas: every broker gets a replica; partitions: a further partition, to which the lab sends "
-    "nothing; create-topic and delete-topic: another topic is created or deleted",
+    "nothing; create-topic and delete-topic: another topic is created or deleted; create-group and "
+    "delete-group: the same for another consumer group of the load's topic, which has no members",
     healing="",
     proven="the brokers report the change; if a node ends or another fault is active before that, the outcome is "
     "recorded as unknown",

@@ -36,6 +36,7 @@ from collections.abc import Callable, Mapping
 
 from nemesis import vocabulary
 from nemesis.command_lever import Command
+from nemesis.consumer_lever import DEPLOY, ConsumerChange
 from nemesis.effects import Effect, Need
 from nemesis.fault import Fault
 from nemesis.file_moments import FILE, FileMoment
@@ -49,7 +50,7 @@ from nemesis.request import Request, names_in
 from nemesis.shape_parsing import SHAPES as SHAPES
 from nemesis.shape_parsing import TARGETED_SHAPES
 from nemesis.suggest import synonym
-from nemesis.targets import MOMENT_WORDS, THAT_NODE, WORDS
+from nemesis.targets import CONSUMER, MOMENT_WORDS, THAT_NODE, WORDS
 from nemesis.vocabulary import all_kinds, declared_kind
 from nemesis.vocabulary import effects_of as effects_of
 from nemesis.vocabulary import kind_of as kind_of
@@ -82,6 +83,8 @@ def parse(
             raise CatalogueError(f"{text}: did you mean {meant}?", meant)
         raise unknown_word(text, "fault", kind, KINDS)
     asked, options = _parse_options(text, kind, rest)
+    if asked.removesuffix("s") == CONSUMER and (meant := _deployment_meant(kind, options)):
+        raise CatalogueError(f"{text}: the step that does this to consumers is {meant}", meant)
     when = {key: options.pop(key) for key in _WHEN if key in options}
     after_s = parse_after(text, asked, when)
     option_text = ",".join(f"{key}={value}" for key, value in when.items())
@@ -115,6 +118,12 @@ def parse(
         watched=names_in(text, trigger.of) if "of" in when else (),
         make=lambda: AtMoment(inner.make(), make, trigger, described, needs_roles=bool(needs_roles)),
     )
+
+
+def _deployment_meant(kind: str, options: Mapping[str, str]) -> str:
+    """Return the step that does to consumers what this fault does to nodes; empty if there is none."""
+    change = ConsumerChange.STOP if options.get("signal", "").upper().endswith("TERM") else kind
+    return f"{DEPLOY}:{change}" if change in tuple(ConsumerChange) else ""
 
 
 def _check_crash(text: str, options: Mapping[str, str]) -> None:

@@ -62,6 +62,8 @@ class Effect(StrEnum):
     """An operator changes a topic, or creates or deletes another one. That alone excuses nothing."""
     ADDS_PARTITIONS = "adds-partitions"
     """The load's topic gets a further partition, to which the lab sends nothing. Consumers may rebalance."""
+    CHANGES_CONSUMERS = "changes-consumers"
+    """Consumers on the target hosts leave or join their groups in order. The other clients there go on."""
 
 
 class Need(StrEnum):
@@ -81,6 +83,9 @@ class Need(StrEnum):
     """The nodes read a wall clock that the lab can set."""
     RESOURCE_LIMITS = "resource-limits"
     SPARE_NODE = "spare-node"
+    SPARE_CONSUMER = "spare-consumer"
+    REBALANCING = "rebalancing"
+    """The members of a consumer group divide its messages among themselves, however many they are."""
     RUNNING_TARGET = "running-target"
     """The fault waits if the healing that is to start its target is late."""
     PROMOTION = "promotion"

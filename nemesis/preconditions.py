@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from nemesis.block import Block
+from nemesis.deploy import Deploy
 from nemesis.effects import Effect
 from nemesis.fault import Fault, FaultError
 from nemesis.moments import AtMoment
@@ -41,6 +42,9 @@ async def check_preconditions(spec: FaultSpec, world: World) -> None:
     """
     fault = spec.fault()
     if isinstance(fault, AtMoment) or has_moment_target(spec.asked) or spec.effects.has(Effect.STOPS_LOAD):
+        return
+    if isinstance(fault, Deploy):
+        fault.chosen_consumers(world)
         return
     word = spec.asked.split(",")[0]
     if world.broker_groups is not None and spec.effects.has(Effect.ADDS_GROUP, Effect.REMOVES_GROUP):

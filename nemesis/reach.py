@@ -32,6 +32,7 @@ WITHOUT_TARGET: Final = (
     Effect.REMOVES_GROUP,
     Effect.STOPS_LOAD,
     Effect.ALTERS_TOPIC,
+    Effect.CHANGES_CONSUMERS,
 )
 """The effects of the faults that name no node."""
 _VERBS: Final[Mapping[type, str]] = {Terminate: "send SIGTERM to", Destroy: "destroy"}

@@ -19,6 +19,13 @@ class TopicChange(StrEnum):
     PARTITIONS = "partitions"
     CREATE_TOPIC = "create-topic"
     DELETE_TOPIC = "delete-topic"
+    CREATE_GROUP = "create-group"
+    DELETE_GROUP = "delete-group"
+
+    @property
+    def is_of_group(self) -> bool:
+        """Whether it concerns another consumer group of the load's topic, which has no members."""
+        return self in (TopicChange.CREATE_GROUP, TopicChange.DELETE_GROUP)
 
     @property
     def step(self) -> str:
@@ -29,10 +36,10 @@ class TopicChange(StrEnum):
 @dataclass(frozen=True, slots=True)
 class TopicRequest:
     """One request of an operator. ``value`` is what brokers report once it is carried out: the limit, the number of
-    replicas or partitions, or 1 for a topic that exists and 0 for one that does not."""
+    replicas or partitions, or 1 for a topic or group that exists and 0 for one that does not."""
 
     change: TopicChange
-    topic: str
+    topic: str  # or the name of the consumer group
     value: int
     text: str  # such as "raise the replicas of orders to 3"
 

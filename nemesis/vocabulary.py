@@ -41,6 +41,7 @@ MODULES: Final[Mapping[str, str]] = {
     "add-group": "nemesis.broker_groups",
     "remove-group": "nemesis.broker_groups",
     "alter": "nemesis.alter",
+    "deploy": "nemesis.deploy",
     "idle": "nemesis.idle",
     "command": "nemesis.command",
 }

@@ -18,6 +18,7 @@ from typing import Protocol
 
 from nemesis.active_faults import ActiveFaults
 from nemesis.command_lever import Commands, TopicWatch
+from nemesis.consumer_lever import Consumers
 from nemesis.disk_levers import FIRST_JOURNALED_STATE as FIRST_JOURNALED_STATE
 from nemesis.disk_levers import Arises as Arises
 from nemesis.disk_levers import Canaries as Canaries
@@ -401,6 +402,7 @@ class World:
     topics: TopicAdmin | None = None  # None: the system cannot change its topics
     topic_watch: TopicWatch | None = None  # None: the load is not the lab's own
     clients_stay_connected: bool = False  # a partition cuts clients off only if it says so
+    consumers: Consumers | None = None  # None: the load is not the lab's own
 
 
 # Names of earlier releases, by which other programs import these classes.

@@ -44,6 +44,8 @@ def absent_hosts(history: History, window: Window) -> list[str]:
 
 def hits_only_clients(history: History, window: Window) -> bool:
     """Tell whether a fault takes clients away and leaves the cluster alone."""
+    if window.has_only(Effect.CHANGES_CONSUMERS):
+        return True
     return spares_load(history, window) or 0 < len(absent_hosts(history, window)) == len(window.targets)
 
 

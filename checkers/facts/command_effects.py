@@ -58,7 +58,7 @@ def command_effects(facts: Facts) -> list[CommandEffect]:
 def disturbing_steps(facts: Facts) -> list[Window]:
     """Return the faults that disturb a node of the cluster, and the commands around their effects."""
     steps = [window for window in facts.cluster_windows if not window.is_command]
-    faults = [step for step in steps if not step.has_only(Effect.ADDS_PARTITIONS, *TOLERATED)]
+    faults = [step for step in steps if not step.has_only(Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS, *TOLERATED)]
     return [*faults, *(effect.command for effect in command_effects(facts))]
 
 

@@ -34,6 +34,7 @@ class Effect(StrEnum):
     RUNS_COMMAND = "runs-command"
     ALTERS_TOPIC = "alters-topic"
     ADDS_PARTITIONS = "adds-partitions"
+    CHANGES_CONSUMERS = "changes-consumers"
 
 
 SILENCES: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS)

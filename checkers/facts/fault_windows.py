@@ -407,8 +407,8 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
     recorded_effects = _recorded_effects(value)
     effects = effects_by_name(kind, asked) if recorded_effects is None else recorded_effects
     permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS)) and effects.isdisjoint(NEEDS_HEALING)
-    is_command = Effect.RUNS_COMMAND in effects
-    over = max(end_time if is_command else span.load_end, first_event.time)
+    ends_at_once = Effect.RUNS_COMMAND in effects or (permanent and Effect.CHANGES_CONSUMERS in effects)
+    over = max(end_time if ends_at_once else span.load_end, first_event.time)
     return Window(
         id=window_id,
         kind=kind,
@@ -421,7 +421,7 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
         heal_end=over,
         injected=proof,
         healed=Proof.NOT_NEEDED if permanent else Proof.MISSING,
-        heal_seen=is_command,
+        heal_seen=ends_at_once,
         permanent=permanent,
         ops=tuple(sorted({first_event.index, event.index})),
         evidence={"inject": value.get("evidence")},

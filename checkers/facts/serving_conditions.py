@@ -288,7 +288,7 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
 
 def _may_disturb(window: Window, names: set[str]) -> bool:
     """Tell whether a fault may keep some of these nodes and hosts from working or from reaching each other."""
-    if window.has_only(Effect.PROMOTES, Effect.ADDS_PARTITIONS, *TOLERATED):
+    if window.has_only(Effect.PROMOTES, Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS, *TOLERATED):
         return False
     if any(a in names and b in names for a, b in window.cut or ()):
         return True

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 import numpy as np
 
+from checkers.facts.deployments import FilterPeriod, filter_periods
 from checkers.facts.drain import split_queue
-from checkers.history.columns import History, Mask
+from checkers.history.columns import NEVER, History, Mask
 from checkers.history.meta import Meta
 
 
@@ -15,8 +18,18 @@ def queues_of_topic(history: History, topic: str) -> list[int]:
 
 
 def unsubscribed_values(history: History, group: str) -> Mask:
-    """Mark the values of the messages that a consumer group must not get: they were sent to another topic than its
-    own, or its filter rejects their label. Nothing is marked in a history without subscriptions."""
+    """Mark the values of the messages that a consumer group need not get: they were sent to another topic than its
+    own, or a filter that it has had since their sends rejects them. Nothing is marked without subscriptions."""
+    return _rejected_values(history, group, np.any)
+
+
+def forbidden_values(history: History, group: str) -> Mask:
+    """Mark those of the `unsubscribed_values` that the group must not get, since each of those filters rejects them."""
+    return _rejected_values(history, group, np.all)
+
+
+def _rejected_values(history: History, group: str, combine: Callable[..., Mask]) -> Mask:
+    """`combine` makes one decision of those of the filters."""
     marked = np.zeros(len(history.values), dtype=bool)
     routes = history.meta.traits.routes
     if routes is None or group not in routes.groups:
@@ -25,13 +38,20 @@ def unsubscribed_values(history: History, group: str) -> Mask:
     queues = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
     subscriptions = {subscription.topic: subscription for subscription in routes.of_group(group)}
     for topic in routes.topics:
-        values = sends.value[np.isin(queues, queues_of_topic(history, topic.name))]
+        of_topic = np.isin(queues, queues_of_topic(history, topic.name))
+        values = sends.value[of_topic]
         subscription = subscriptions.get(topic.name)
         if subscription is None:
             marked[values] = True
         elif subscription.labels:
-            labels = (topic.label_of(str(history.values[value])) for value in values.tolist())
-            marked[values] = [not subscription.accepts(label) for label in labels]
+            labels = [topic.label_of(str(history.values[value])) for value in values.tolist()]
+            periods = [FilterPeriod(frozenset(subscription.labels), int(NEVER))]
+            if topic is routes.topics[0]:
+                periods = filter_periods(history, group, subscription.labels)
+            sent = history.events.time[sends.invoked[of_topic]]
+            rejects = np.array([~np.isin(labels, list(period.labels)) for period in periods])
+            applies = np.array([sent < period.until for period in periods])
+            marked[values] = combine(rejects, axis=0, where=applies)
     return marked
 
 

@@ -101,6 +101,8 @@ FEATURES: Final = (
     # A change of a topic excuses no outage, and may add queues to the routes.
     Feature(name="topic-changes", events=(FAULT,), when=has_effect("alters-topic")),
     Feature(name="topic-changes", events=(FAULT,), when=has_effect("adds-partitions")),
+    # Consumers leave and join their groups, and change their filters.
+    Feature(name="consumer-changes", events=(FAULT,), when=has_effect("changes-consumers")),
     # A step whose request alone is proven has tested nothing.
     Feature(name="unconfirmed-steps", events=(FAULT,), when=has_key("evidence", "unknown_outcome")),
     # A cluster that served only after a restart has not recovered, although the final read succeeds.

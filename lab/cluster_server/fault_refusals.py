@@ -19,6 +19,7 @@ from lab.plans.fault_tables import FaultStep, Nemesis
 from lab.plans.topology import groups_of_faults, has_effect
 from lab.run.testcluster import TestCluster
 from nemesis.catalogue import FaultSpec
+from nemesis.consumer_lever import Duty
 from nemesis.effects import Effect, Need
 from nemesis.fault import FaultError
 from nemesis.preconditions import NoClientProcessError, TargetDownError, check_preconditions
@@ -56,7 +57,7 @@ class FaultRefusals:
             raise self._lack_error(spec, lack)
         if ability := _missing_ability(spec, world):
             raise PlanError(f"{spec.text}: this machine cannot {ability} of these nodes; see `lab doctor`")
-        if spec.effects.has(Effect.STOPS_LOAD) and world.producers is None:
+        if spec.effects.has(Effect.STOPS_LOAD, Effect.CHANGES_CONSUMERS) and world.producers is None:
             raise PlanError(f"{spec.text}: the cluster has no load; {self._load_advice()}")
         try:
             await check_preconditions(spec, world)
@@ -95,6 +96,9 @@ class FaultRefusals:
             return _unprepared(spec, f"{spec.names[0]} has had the topic since the start")
         if effects.has(Effect.ADDS_MEMBER) and not self._has_unused_spare(spec.names):
             return NO_SPARES
+        members = () if world.consumers is None else world.consumers.members()
+        if effects.has(Need.SPARE_CONSUMER) and all(member.duty is not Duty.SPARE for member in members):
+            return _unprepared(spec, "the load has no spare consumer")
         return None
 
     def _has_unused_spare(self, group_names: Sequence[str]) -> bool:

@@ -74,6 +74,8 @@ def checked_trial(tables: Mapping[str, Any], source: Source, application: Applic
         raise PlanError("[aging] needs the lab's own load, and here your program sends the messages; leave it out")
     if has_effect(written, Effect.STOPS_LOAD):
         raise PlanError("idle needs the lab's own load, and here your program sends the messages; leave it out")
+    if has_effect(written, Effect.CHANGES_CONSUMERS):
+        raise PlanError("deploy changes the lab's own consumers, and here your program consumes; leave it out")
     nemesis = replace(checked.plan.nemesis, faults=written.nemesis.faults or checked.plan.nemesis.faults)
     return checked, replace(checked.plan, fault=written.fault, nemesis=nemesis)
 

@@ -47,7 +47,7 @@ class Inject(Request[Injection], tag="hurt"):
         from nemesis.effects import Effect  # imported late, so that the other commands start quickly
         from nemesis.vocabulary import effects_of
 
-        return ",when=" in self.fault or effects_of(self.fault).has(Effect.RESTARTS_PROCESS)
+        return ",when=" in self.fault or effects_of(self.fault).has(Effect.RESTARTS_PROCESS, Effect.CHANGES_CONSUMERS)
 
 
 class InjectIntoPrograms(Request[Injection], tag="hurt-programs"):

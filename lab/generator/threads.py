@@ -7,10 +7,12 @@ Thread ``j`` of ``n`` starts as process ``j`` of the history. After an unknown o
 from dataclasses import dataclass
 from enum import Enum
 
-from checkers.workload_routes import Subscription
+from msgspec.structs import replace
+
+from checkers.workload_routes import GroupMember, Routes, Subscription
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
-from lab.plans.topology import Queue, Topology
+from lab.plans.topology import Queue, Topology, spare_consumers
 from nemesis.targets import CONSUMER, PRODUCER
 from nemesis.world import Role, RoleReport
 
@@ -39,6 +41,8 @@ class Thread:
     host: str
     queues: tuple[Queue, ...]
     subscriptions: tuple[Subscription, ...] = ()  # of a consumer; all are of one group
+    consumer: int = 0  # its number among the consumers with these subscriptions, from 1
+    is_spare: bool = False  # it consumes only after a step has added it
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,7 +71,8 @@ def threads_of(plan: Plan, topology: Topology) -> Threads:
 
     def add(kind: Kind, index: int, queues: tuple[Queue, ...], subscriptions: tuple[Subscription, ...] = ()) -> None:
         host = topology.clients[index % len(topology.clients)]
-        threads.append(Thread(len(threads), kind, host, queues, subscriptions))
+        consumer = index + 1 if subscriptions else 0
+        threads.append(Thread(len(threads), kind, host, queues, subscriptions, consumer, consumer > load.consumers))
 
     if not load.sends_messages:
         for index in range(load.clients):
@@ -79,13 +84,13 @@ def threads_of(plan: Plan, topology: Topology) -> Threads:
         add(kind, index, topology.queues)
     for subscriptions in _subscriptions_of_members(plan):
         subscribed = _subscribed(topology.queues, subscriptions)
-        for index in range(load.consumers):
+        for index in range(load.consumers + spare_consumers(plan)):
             if load.consume == "push":
                 add(Kind.PUSH, index, subscribed, subscriptions)
                 add(Kind.HANDLE, index, subscribed, subscriptions)
             elif load.pops or plan.cluster.has_system_file:
                 add(Kind.PULL, index, subscribed, subscriptions)
-            else:
+            elif index < load.consumers:
                 share = _share(topology, index, load.consumers)
                 add(Kind.PULL, index, _subscribed(share, subscriptions), subscriptions)
     for index in range(load.late_clients):
@@ -95,6 +100,15 @@ def threads_of(plan: Plan, topology: Topology) -> Threads:
     for index, queue in enumerate(topology.queues):
         add(Kind.DRAIN, index, (queue,))
     return Threads(tuple(threads))
+
+
+def routes_with_members(plan: Plan, topology: Topology) -> Routes:
+    """Return the topics and subscriptions of a plan's load, with the thread of each member of a consumer group."""
+    members = tuple(
+        GroupMember(thread=thread.number, subscriptions=thread.subscriptions, is_spare=thread.is_spare)
+        for thread in threads_of(plan, topology).of(Kind.PULL, Kind.PUSH)
+    )
+    return replace(routes_of(plan.load), members=members)
 
 
 def _subscriptions_of_members(plan: Plan) -> list[tuple[Subscription, ...]]:
@@ -116,7 +130,7 @@ def client_reports(plan: Plan, topology: Topology) -> list[RoleReport]:
     threads = threads_of(plan, topology)
     hosts = {
         PRODUCER: {thread.host for thread in threads.of(Kind.SEND, Kind.LOG, Kind.CALL)},
-        CONSUMER: {thread.host for thread in threads.of(Kind.PULL, Kind.HANDLE)},
+        CONSUMER: {thread.host for thread in threads.of(Kind.PULL, Kind.HANDLE) if not thread.is_spare},
     }
     return [
         RoleReport(

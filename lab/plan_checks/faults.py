@@ -5,6 +5,7 @@ from collections.abc import Iterator
 
 from lab.errors import PlanError
 from lab.generator.faults import FaultPlan, again, drawn_faults, written_fault
+from lab.plan_checks.deployments import why_impossible
 from lab.plan_checks.fault_targets import why_unreachable
 from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import MASTER_SLAVE, Plan
@@ -123,6 +124,8 @@ def _is_word(error: CatalogueError) -> bool:
 
 def _possible(spec: FaultSpec, plan: Plan, topology: Topology) -> None:
     fault_words = re.split(r"[][:/+, ]+", without_pattern(spec.asked))
+    if reason := why_impossible(spec.text, plan):
+        raise PlanError(f"{spec.text}: {reason}")
     product_of(plan).refuse_fault(spec, plan, fault_words)
     if spec.effects.has(Need.OWN_DISK) and disk_of(plan) == "folder":
         cuts_power = spec.effects.has(Effect.LOSES_UNSYNCED)

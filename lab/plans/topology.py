@@ -278,6 +278,11 @@ def has_effect(plan: Plan, *members: Effect | Need) -> bool:
     return any(_faults(plan, *members))
 
 
+def spare_consumers(plan: Plan) -> int:
+    """Return how many consumers wait to be added: one for each such step that the plan lists or may draw."""
+    return sum(_faults(plan, Need.SPARE_CONSUMER))
+
+
 def needs_slow_links(plan: Plan) -> bool:
     """Return whether the plan needs network links that delay or lose packets."""
     return has_effect(plan, Need.SLOW_LINKS) or bool(plan.sites.latency.ns or plan.sites.latencies)

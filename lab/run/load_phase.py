@@ -26,6 +26,7 @@ from lab.run.store_aging import age_stores
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
 from lab.show import Live, Show, Silent
+from lab.workers.deployed_consumers import WorkerConsumers
 from lab.workers.idle_producers import WorkerProducers
 from lab.workers.levers import NodesAndWorkers
 from lab.workers.messages import Begin, Guarantees, Joined, JoinGroup, Progress, Ready
@@ -182,6 +183,7 @@ class LoadPhase:
             processes=processes,
             sends=sends,
             producers=WorkerProducers(self.pool),
+            consumers=WorkerConsumers(self.pool, self.threads, plan.load.topic),
             topic_watch=self.observers.extents,
             clients_stay_connected=not plan.load.sends_messages,
         )

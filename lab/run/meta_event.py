@@ -7,14 +7,12 @@ from typing import Any, Final
 import msgspec
 
 from checkers.history.meta import with_declared
-from checkers.workload_routes import GroupMember
 from checkers.workload_traits import Traits
 from lab.generator.faults import fault_schedule
-from lab.generator.threads import Kind, threads_of
+from lab.generator.threads import Kind, routes_with_members, threads_of
 from lab.plan_checks.demands import waived_by_load
 from lab.plan_checks.simulation import NOT_JUDGED
 from lab.plans.duration import NS_PER_S
-from lab.plans.load_routes import routes_of
 from lab.plans.plan import FAST_HEAL, Plan
 from lab.plans.topology import NAMESRV, Topology, site_latencies
 from lab.recording.event import FORMAT
@@ -91,9 +89,7 @@ def _with_routes(plan: Plan, topology: Topology, traits: Traits) -> Traits:
     """Return the traits with the topics, subscriptions and members of a workload that declares its own."""
     if not plan.load.declared.has_routes:
         return traits
-    consumers = threads_of(plan, topology).of(Kind.PULL, Kind.PUSH)
-    members = tuple(GroupMember(thread=thread.number, subscriptions=thread.subscriptions) for thread in consumers)
-    return msgspec.structs.replace(traits, routes=msgspec.structs.replace(routes_of(plan.load), members=members))
+    return msgspec.structs.replace(traits, routes=routes_with_members(plan, topology))
 
 
 def bounds(plan: Plan) -> dict[str, float]:

@@ -1,6 +1,7 @@
 """Chooses the requests of the step alter, and sends them to the leaders."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import Final
 
@@ -27,7 +28,7 @@ class TopicOperator:
         self._limits_set = 0
         self._partitions_added = 0
         self._topics_named = 0
-        self._other_topics: list[str] = []  # those whose creation was requested, and not their deletion
+        self._creations: defaultdict[TopicChange, list[TopicRequest]] = defaultdict(list)  # without a deletion so far
         self._leaders: list[str] = []
 
     async def brokers(self) -> Sequence[str]:
@@ -57,12 +58,12 @@ class TopicOperator:
                 return [self._replicas_request()]
             case TopicChange.PARTITIONS:
                 return [self._partition_request()]
-            case TopicChange.CREATE_TOPIC:
-                return [self._new_topic_request()]
+            case TopicChange.CREATE_TOPIC | TopicChange.CREATE_GROUP:
+                return [self._creation_request(change)]
             case TopicChange.DELETE_TOPIC:
-                creations = [] if await self._has_other_topic() else [self._new_topic_request()]
-                topic = self._other_topics.pop()
-                return [*creations, TopicRequest(change, topic, 0, f"delete the {self._topic_word} {topic}")]
+                return await self._deletion_requests(change, TopicChange.CREATE_TOPIC)
+            case TopicChange.DELETE_GROUP:
+                return await self._deletion_requests(change, TopicChange.CREATE_GROUP)
 
     async def send(self, request: TopicRequest) -> None:
         """Send a request to the leaders that `brokers` has found. After a LeverError they are looked up again, for the
@@ -78,10 +79,9 @@ class TopicOperator:
         broker need not know it."""
         return await self._calls.reported(request, node)
 
-    @property
-    def _topic_word(self) -> str:
-        """The system's word for a topic, such as "stream"."""
-        return self._cluster.system.declaration.words.topic
+    def _noun(self, change: TopicChange) -> str:
+        """Return the word for what a change creates or deletes, such as "stream"."""
+        return "consumer group" if change.is_of_group else self._cluster.system.declaration.words.topic
 
     def _brokers(self) -> list[str]:
         """Return the brokers of the groups in use, including those without a replica."""
@@ -122,21 +122,22 @@ class TopicOperator:
         queues = plural(self._cluster.system.declaration.words.queue)
         return TopicRequest(TopicChange.PARTITIONS, topic, count, f"raise the {queues} of {topic} to {count}")
 
-    def _new_topic_request(self) -> TopicRequest:
-        """Return a request that creates a topic with a new name, and remember that name for a later deletion."""
+    def _creation_request(self, change: TopicChange) -> TopicRequest:
+        """Return a request that creates a topic or a group with a new name, and remember it for a later deletion."""
         self._topics_named += 1
-        self._other_topics.append(OTHER_TOPIC.format(number=self._topics_named))
-        return self._creation_request(self._other_topics[-1])
+        name = OTHER_TOPIC.format(number=self._topics_named)
+        request = TopicRequest(change, name, 1, f"create the {self._noun(change)} {name}")
+        self._creations[change].append(request)
+        return request
 
-    def _creation_request(self, topic: str) -> TopicRequest:
-        """Return the request that creates a topic with this name."""
-        return TopicRequest(TopicChange.CREATE_TOPIC, topic, 1, f"create the {self._topic_word} {topic}")
+    async def _deletion_requests(self, deletion: TopicChange, creation: TopicChange) -> list[TopicRequest]:
+        """Return the requests that delete the newest topic or group of the lab, after creating one if none exists."""
+        earlier = self._creations[creation]
+        creations = [] if earlier and await self._exists(earlier[-1]) else [self._creation_request(creation)]
+        name = earlier.pop().topic
+        return [*creations, TopicRequest(deletion, name, 0, f"delete the {self._noun(deletion)} {name}")]
 
-    async def _has_other_topic(self) -> bool:
-        """Return whether some broker has the extra topic that the lab last asked to create. Only then does its later
-        absence prove a deletion."""
-        if not self._other_topics:
-            return False
-        creation = self._creation_request(self._other_topics[-1])
+    async def _exists(self, creation: TopicRequest) -> bool:
+        """Return whether some broker has what a request has created. Only then does its absence prove a deletion."""
         questions = (self._calls.reported(creation, node) for node in self._brokers())
         return creation.value in await asyncio.gather(*questions, return_exceptions=True)

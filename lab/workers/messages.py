@@ -6,6 +6,7 @@ from lab.plans.topology import Queue
 from lab.workloads.client_process import Sentinel
 from lab.workloads.outcomes import Guarantee, Refusals
 from lab.workloads.recorded_calls import FinalReads, Unread
+from nemesis.consumer_lever import Presence
 
 
 @dataclass(frozen=True, slots=True)
@@ -13,6 +14,31 @@ class JoinGroup:
     """Start the consumers before the load; answer Joined when they are ready, or after so many seconds."""
 
     timeout_s: float
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MemberOrder:
+    """Whether a member shall be in its consumer group, and with which filter for the load's first topic."""
+
+    number: int = 0  # later orders have higher ones; 0 stands for the start of the load
+    consumes: bool
+    labels: tuple[str, ...] = ()
+    unserved: tuple[str, ...] = ()  # the queues that no member of the group reads once this one has left
+
+
+@dataclass(frozen=True, slots=True)
+class OrderMembers:
+    """The newest order of each thread that has got one. `Progress` reports their results."""
+
+    orders: dict[int, MemberOrder]
+
+
+@dataclass(frozen=True, slots=True)
+class MemberReport:
+    """The number of the last order that a member has obeyed, and its state."""
+
+    order: int
+    presence: Presence
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +50,7 @@ class Begin:
     is_load_stopped: bool = False  # for a worker that is started again during the drain
     is_idle: bool = False
     expected_faults: tuple[str, ...] = ()  # see `ExpectFault`; for a worker that is started again
+    member_orders: dict[int, MemberOrder] = field(default_factory=dict)  # likewise, see `OrderMembers`
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,6 +209,7 @@ class Progress:
     received: dict[str, int] = field(default_factory=dict)  # by queue, in the consumer group
     refusals: Refusals = field(default_factory=Refusals)
     rejected: int = 0
+    members: dict[int, MemberReport] = field(default_factory=dict)  # by thread
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,6 +227,7 @@ Command = (
     | Begin
     | ExpectFault
     | SetIdle
+    | OrderMembers
     | Guarantees
     | StopLoad
     | PlaceSentinels

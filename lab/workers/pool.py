@@ -25,6 +25,7 @@ from lab.workers.messages import (
     Crashed,
     ExpectFault,
     Guarantees,
+    OrderMembers,
     Ping,
     Progress,
     Quit,
@@ -132,6 +133,8 @@ class WorkerPool:
             self._begin = replace(self._begin, is_idle=command.is_idle)
         elif self._begin is not None and isinstance(command, ExpectFault):
             self._begin = replace(self._begin, expected_faults=(*self._begin.expected_faults, command.spec))
+        elif self._begin is not None and isinstance(command, OrderMembers):
+            self._begin = replace(self._begin, member_orders=command.orders)
         for host in hosts or self._pipes:
             if host in self._killed or host in self._starting:
                 continue

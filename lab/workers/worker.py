@@ -37,6 +37,8 @@ from lab.workers.messages import (
     JoinGroup,
     JournalSize,
     LoadEnded,
+    MemberOrder,
+    OrderMembers,
     Ping,
     PlaceSentinels,
     Progress,
@@ -50,8 +52,9 @@ from lab.workers.messages import (
     SuspendConsumers,
     Suspended,
 )
+from lab.workers.running_member import RunningMember
 from lab.workloads.client_process import ClientProcess, Tally, WorkerContext
-from lab.workloads.clients import ClientsFactory, Clocks, GroupConsumer, Host
+from lab.workloads.clients import ClientsFactory, Clocks, Host
 from lab.workloads.draining import drain_queue, place_sentinel
 from lab.workloads.load_clock import LoadClock
 from lab.workloads.recorded_calls import FinalReads
@@ -145,7 +148,7 @@ class Worker:
         self._clients = spec.clients.make(host)
         self._context = self._clients.context
         self._load: list[asyncio.Task[None]] = []
-        self._consumers: list[GroupConsumer] = []
+        self._members: list[RunningMember] = []
         self._consuming: list[asyncio.Task[None]] = []
         self._background: set[asyncio.Task[None]] = set()
         self._drains: dict[str, ClientProcess] = {}
@@ -212,6 +215,8 @@ class Worker:
                 self._expect_faults(command.spec)
             case SetIdle():
                 self._load_clock.is_idle = command.is_idle
+            case OrderMembers():
+                self._pass_orders(command.orders)
             case Guarantees():
                 self._context.guarantees = dict(command.of)
             case StopLoad():
@@ -263,6 +268,12 @@ class Worker:
         if command.is_load_stopped:
             self._load_clock.stopped.set()
         self._expect_faults(*command.expected_faults)
+        self._pass_orders(command.member_orders)
+
+    def _pass_orders(self, orders: dict[int, MemberOrder]) -> None:
+        for member in self._members:
+            if order := orders.get(member.thread.number):
+                member.take(order)
 
     def _expect_faults(self, *specs: str) -> None:
         for fault in map(parse, specs):
@@ -281,14 +292,15 @@ class Worker:
         clocks = Clocks(self._load_clock, self._consume_clock, begin_ns - self._spec.start_ns)
         loop = asyncio.get_running_loop()
         self._load = [loop.create_task(self._watched(work)) for work in self._clients.load(clocks)]
-        if not self._consumers:
+        if not self._members:
             self._start_consumers(clocks)
         self._spawn(self._end_of_load())
 
     def _start_consumers(self, clocks: Clocks) -> None:
-        for consumer, work in self._clients.consumers(clocks):
-            self._consumers.append(consumer)
-            self._consuming.append(asyncio.get_running_loop().create_task(self._watched(work)))
+        for work in self._clients.consumers(clocks):
+            member = RunningMember(work, self._spec.threads.all[work.process.thread])
+            self._members.append(member)
+            self._consuming.append(asyncio.get_running_loop().create_task(self._watched(member.run(clocks.consuming))))
 
     async def _await_consumers(self, timeout_s: float) -> None:
         try:
@@ -342,10 +354,11 @@ class Worker:
     async def _consume_until(self, command: ConsumeUntil) -> None:
         loop = asyncio.get_running_loop()
         behind: dict[str, int] = {}
-        for consumer in self._consumers:
+        consumers = [member.consumer for member in self._members if member.consumes]
+        for consumer in consumers:
             consumer.aim(command.goal)
         deadline = loop.time() + max(0.0, (command.deadline_ns - self._context.journal.monotonic()) / 1e9)
-        for consumer in self._consumers:
+        for consumer in consumers:
             try:
                 async with asyncio.timeout_at(deadline):
                     await consumer.reached.wait()
@@ -373,6 +386,7 @@ class Worker:
                     dict(tally.received),
                     tally.refusals,
                     tally.rejected,
+                    {member.thread.number: member.report() for member in self._members},
                 )
             )
             await asyncio.sleep(PROGRESS_S)

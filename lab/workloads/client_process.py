@@ -17,6 +17,7 @@ from lab.plans.plan import Plan
 from lab.plans.topology import Queue
 from lab.recording.event import Event
 from lab.recording.journal import Journal
+from lab.workloads.membership import Membership
 from lab.workloads.outcomes import Completion, Guarantee, Refusals, broken
 from lab.workloads.values import value_in
 
@@ -102,6 +103,7 @@ class RecordedProcess(ABC):
         self.number = context.first_process + thread
         self.retired = 0
         self.subscriptions: tuple[Subscription, ...] = ()  # of a consumer: the present ones, all of one group
+        self.membership = Membership()  # likewise
 
     @property
     def group(self) -> str:

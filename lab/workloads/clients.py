@@ -35,6 +35,16 @@ class GroupConsumer(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
+class ConsumerWork:
+    """A consumer with the process that records its polls. `run` consumes while the `Membership` of that process lasts,
+    and then leaves the group. It is called again for each later one."""
+
+    consumer: GroupConsumer
+    process: ClientProcess
+    run: Callable[[], Work]
+
+
+@dataclass(frozen=True, slots=True)
 class Host:
     """What the clients of one host are made with."""
 
@@ -101,7 +111,7 @@ class Clients(ABC):
         """Make the final reads of a workload without messages, if their thread runs on this host."""
         return Unread()
 
-    def consumers(self, clocks: Clocks) -> list[tuple[GroupConsumer, Work]]:
+    def consumers(self, clocks: Clocks) -> list[ConsumerWork]:
         """Return the members of the consumer group with their work; a system without consumer groups has none."""
         return []
 

@@ -66,12 +66,19 @@ def _with_idle_step(scenario, step):
 
 
 def _with_harmless_step(scenario, truth, rng):
-    harmless = [step for step in supported_steps() if not disturbs(step)]
+    harmless = [step for step in supported_steps() if not disturbs(step) and _has_consumers_for(scenario, step)]
     step = rng.choice(harmless)
     period = _period_near_event(truth, rng)
     if effects_of(step).has(Need.RUNNING_TARGET):
         period = _begun_before_faults(period, truth.record)
     return with_step(scenario, step, period)
+
+
+def _has_consumers_for(scenario, step):
+    effects = effects_of(step)
+    needed = 2 if effects.has(Need.REBALANCING) and not effects.has(Need.SPARE_CONSUMER) else 1
+    is_plain = not scenario.transactions
+    return not effects.has(Effect.CHANGES_CONSUMERS) or (is_plain and scenario.shape.consumers >= needed)
 
 
 def _begun_before_faults(period, record):

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from math import inf
 from pathlib import Path
 
-from nemesis.vocabulary import kind_of
+from nemesis.effects import Effect
+from nemesis.vocabulary import effects_of, kind_of
 from tests.model.additions import with_additions
 from tests.model.answer import Answer, answer_about
 from tests.model.baselines import baseline_of
@@ -61,7 +62,10 @@ class JudgedRun:
         truth = self.truth
         if not truth.scenario.shape.is_work_queue or truth.has_broker_faults():
             return False
-        kinds = {kind_of(step.kind) for step in truth.scenario.steps if not disturbs(step.kind)}
+        of_cluster = (
+            step.kind for step in truth.scenario.steps if not effects_of(step.kind).has(Effect.CHANGES_CONSUMERS)
+        )
+        kinds = {kind_of(step) for step in of_cluster if not disturbs(step)}
         instants = [row["from"][0] for row in self.answer.faults if row["kind"] in kinds]
         return bool(instants) and all(map(self._was_emptied_at, instants))
 

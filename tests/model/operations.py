@@ -75,7 +75,9 @@ class WithOperations:
     """The methods of a system file for `alter` and `finalize`. The broker keeps the values, and acts on none."""
 
     def topic_changes(self, settings):
-        return dict.fromkeys(("limit", "partitions", "create-topic", "delete-topic"), "")
+        return dict.fromkeys(
+            ("limit", "partitions", "create-topic", "delete-topic", "create-group", "delete-group"), ""
+        )
 
     async def alter_topic(self, node, topic, change, value):
         await asyncio.sleep(REQUEST_S)
@@ -93,7 +95,7 @@ class WithOperations:
 
 
 def _value_key(topic, change):
-    return topic, "exists" if change in ("create-topic", "delete-topic") else change
+    return topic, "exists" if change.startswith(("create-", "delete-")) else change
 
 
 def _broker_behind(node):

@@ -14,12 +14,14 @@ ROUTER = ContextVar("router")
 @dataclass
 class Router:
     """What the broker knows beside its logs. The group `skipping` misses every tenth message, the group `unfiltered`
-    gets all messages of its topics, and the group `unserved` cannot reach the broker."""
+    gets all messages of its topics, and the group `unserved` cannot reach the broker. A new filter is
+    ignored if `on_new_filter` is "ignore", and with "reset" the group goes on at the end of the topic."""
 
     sharing: str = ""
     skipping: str = ""
     unfiltered: str = ""
     unserved: str = ""
+    on_new_filter: str = ""
     topics: list = field(default_factory=list)  # each is the model's partition with its index
     labels: dict = field(default_factory=dict)  # by body
     filters: dict = field(default_factory=dict)  # by topic and group
@@ -94,7 +96,12 @@ class Subscriber:
         self._broker = BROKER.get()
         self._router = ROUTER.get()
         self._log = self._broker.partitions[_number(topic)]
-        self._router.filters.setdefault(topic, {})[group] = labels
+        filters = self._router.filters.setdefault(topic, {})
+        if filters.setdefault(group, labels) != labels and self._router.on_new_filter == "reset":
+            for entry in self._log.readable(self._log.leader):
+                self._router.finish(topic, group, entry)
+        if self._router.on_new_filter != "ignore":
+            filters[group] = labels
 
     async def receive(self, timeout_s):
         try:

@@ -132,3 +132,35 @@ def test_the_pauses_of_the_idle_topic_are_no_downtime(tmp_path, at_s):
     answer, _ = answer_and_record(tmp_path, replace(SOUND, faults=(Fault("kill:broker-a-2", at_s, 2.0),)))
     assert answer.summary.verdict == "valid", answer.summary.why
     assert answer.faults[0]["rto"]["rto"][1] <= ELECTION_S
+
+
+NEW_FILTER = Fault("deploy:roll,filter=paid+packed", 4.0, 0.0)
+
+
+@pytest.mark.slow_after_first
+@pytest.mark.parametrize(
+    ("on_new_filter", "expected"), [("", set()), ("reset", {"skipped"}), ("ignore", {"misrouted"})]
+)
+def test_a_roll_onto_another_filter_owes_what_both_filters_match_and_then_the_new_one(
+    tmp_path, on_new_filter, expected
+):
+    backlog = Fault("deploy:stop,group=readers", 2.0, 4.0)
+    scenario = replace(SOUND, faults=(), steps=(backlog, NEW_FILTER))
+    answer, _ = answer_and_record(tmp_path, scenario, Router(on_new_filter=on_new_filter))
+    assert violations(answer) == expected
+    assert answer.summary.verdict == ("invalid" if expected else "valid"), answer.summary.why
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("unserved", "verdict"), [("", "valid"), ("readers-audit", "invalid")])
+def test_a_stopped_consumer_excuses_only_the_stall_of_its_own_group(tmp_path, unserved, verdict):
+    scenario = replace(SOUND, time_limit_s=25, faults=(), steps=(Fault("deploy:stop,group=readers", 2.0, 20.0),))
+    answer, _ = answer_and_record(tmp_path, scenario, Router(unserved=unserved))
+    assert answer.summary.verdict == verdict, answer.summary.why
+
+
+@pytest.mark.slow
+def test_a_consumer_stays_removed_when_its_host_is_killed_and_restarted(tmp_path):
+    steps = (Fault("deploy:add", 1.0, 0.0), Fault("deploy:remove", 2.0, 0.0))
+    answer, _ = answer_and_record(tmp_path, replace(SOUND, faults=(Fault("kill:client-1", 4.0, 1.0),), steps=steps))
+    assert answer.summary.verdict == "valid", answer.summary.why

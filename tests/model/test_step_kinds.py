@@ -7,6 +7,7 @@ import pytest
 from nemesis.effects import Effect, Effects
 from nemesis.idle import IDLE
 from nemesis.kind import Option
+from nemesis.vocabulary import effects_of
 from tests.model.additions import FAULT_S, with_step
 from tests.model.excuses import judged_run
 from tests.model.record import Period
@@ -15,13 +16,15 @@ from tests.model.test_comparison import POWER_CUT
 
 CALM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, replicas=3, readers=0), sends=60)
 SAFE = CALM.with_settings({"sync": "true", "copies": "majority"})
+CONSUMED = replace(SAFE, shape=replace(SAFE.shape, consumers=2))
 
 
 @pytest.mark.slow_after_first
 @pytest.mark.parametrize("step", supported_steps())
 def test_the_model_carries_out_the_step_and_records_a_fault_only_if_it_disturbs(step):
     """A run is valid only if the lab has proven its step. `step_kinds.py` says what to do if a new kind fails here."""
-    run = judged_run(with_step(SAFE, step, Period(1.0, 1.0 + FAULT_S)))
+    scenario = CONSUMED if effects_of(step).has(Effect.CHANGES_CONSUMERS) else SAFE
+    run = judged_run(with_step(scenario, step, Period(1.0, 1.0 + FAULT_S)))
     assert run.verdict == "valid", run.answer.summary.why
     assert bool(run.truth.record.hits) == disturbs(step)
 

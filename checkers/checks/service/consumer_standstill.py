@@ -203,7 +203,7 @@ def reads_show_outages(facts: Facts) -> bool:
     history, meta = facts.history, facts.history.meta
     if history.lab("receive") or len(meta.consumer_groups) > 1:  # one group's reads would hide another's outage
         return False
-    is_absent = any(absent_hosts(history, window) for window in facts.windows)
+    is_absent = any(absent_hosts(history, window) or window.has(Effect.CHANGES_CONSUMERS) for window in facts.windows)
     return not meta.consumer_groups or (
         meta.abilities.consumers_read_in_order and meta.handling_ns is None and not is_absent
     )

@@ -19,6 +19,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
+from checkers.checks.service.changed_consumers import rebalance_text, vacancy_excuse
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.excused_silences import grace_excuses, idle_excuses
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
@@ -318,6 +319,9 @@ def _queues_of(facts: Facts, group: str) -> Mask:
 
 
 def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
+    if vacancy := vacancy_excuse(facts, stall.group, stall.consumer_group, (stall.begin, stall.end)):
+        findings.excuses.append(vacancy)
+        return
     idle_ns = facts.idle.idle_ns(stall.begin, stall.end) if stall.what == "send" else 0
     length = f"for {(stall.end - stall.begin - idle_ns) / 1e9:.2f} s{' of load' if idle_ns else ''}"
     length += f", from {seconds_text(stall.begin)} to {seconds_text(stall.end)}"
@@ -335,7 +339,7 @@ def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findin
         else f"nothing was delivered from {stall.group}{receiver} although {stall.count} acknowledged messages waited"
     )
     excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, pauses) or _overload_excuse(facts, stall)
-    excuse = excuse or _rebalance_excuse(facts, stall)
+    excuse = excuse or rebalance_text(facts, stall.group, stall.consumer_group, (stall.begin, stall.end))
     text = f"{summary} {length}, although a quorum ran and was reachable{roles_text}{excuse}"
     ops = _stalled_sends(facts, stall)
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
@@ -370,20 +374,6 @@ def _pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
         return ""
     pause_text = f"stalled for {total_seconds(near_pauses):.1f} s until {seconds_text(near_pauses[-1][1])}"
     return f"; but this machine {pause_text}: the machine may be the reason"
-
-
-def _rebalance_excuse(facts: Facts, stall: Stall) -> str:
-    """Return a text that excuses a stall of consumers because the topic got a partition; empty if that does not explain
-    it. A rebalance may take a grace period, but no event shows that there was one."""
-    settings = facts.history.meta.progress
-    grace = round(settings.grace_s * 1e9)
-    steps = [step for step in facts.windows if step.has(Effect.ADDS_PARTITIONS)]
-    if not steps or not stall.consumer_group:
-        return ""
-    rebalances = merge_spans((step.inject_begin, step.inject_end + grace) for step in steps)
-    if any(end - begin > settings.window_s * 1e9 for begin, end in subtract_spans(rebalances, stall.begin, stall.end)):
-        return ""
-    return "; but the consumers may have rebalanced after alter:partitions: a run without that step decides"
 
 
 def _overload_excuse(facts: Facts, stall: Stall) -> str:

@@ -18,8 +18,9 @@ from checkers.checks.declaration import Checker
 from checkers.facts.aging import aged_stores
 from checkers.facts.client_absences import EVENT, absent_hosts, runs_on, stops_clients
 from checkers.facts.commands import failure_text
+from checkers.facts.deployments import work_of_absent_member
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA
+from checkers.facts.fault_effects import HARMS_STORE, LOSES_DATA, Effect
 from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_windows import Proof, Window, skipped_faults, wanted_faults
 from checkers.facts.idle_time import sends_during_idle_step
@@ -318,7 +319,9 @@ def _contradiction(facts: Facts, window: Window) -> tuple[str, tuple[int, ...]] 
 
 
 def _event_of_stopped_client(facts: Facts, window: Window) -> int | None:
-    """Return the first invocation by a client that a kill or a pause had stopped, None if there is none."""
+    """Return the first invocation by a client that a fault had stopped, None if there is none."""
+    if window.has(Effect.CHANGES_CONSUMERS):
+        return work_of_absent_member(facts.history, window)
     history, events = facts.history, facts.history.events
     for host in absent_hosts(history, window) if stops_clients(window) else ():
         for begin, end in surely_down(facts, host):

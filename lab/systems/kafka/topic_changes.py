@@ -12,7 +12,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined,unused-ignore]
     ResourceType,
 )
 
-from lab.systems.kafka import reassignment, topics
+from lab.systems.kafka import other_groups, reassignment, topics
 from lab.systems.kafka.clients import options
 from lab.systems.kafka.log_limits import limits_of
 from lab.systems.kafka.protocol import TOPIC_RESOURCE, configs, metadata
@@ -50,6 +50,10 @@ def alter(broker: Node, topic: str, change: TopicChange, value: int) -> None:
         return reassignment.spread(broker, topic, range(value))
     if change is TopicChange.CREATE_TOPIC:
         return topics.create(broker, topic)
+    if change is TopicChange.CREATE_GROUP:
+        return other_groups.create(broker, topic)
+    if change is TopicChange.DELETE_GROUP:
+        return other_groups.delete(broker, topic)
     admin = AdminClient(options([broker]))
     if change is TopicChange.LIMIT:
         entry = ConfigEntry(LIMIT, str(value), incremental_operation=AlterConfigOpType.SET)
@@ -79,4 +83,6 @@ def reported_value(broker: Node, topic: str, change: TopicChange) -> int:
         return min(len(partition.in_sync) for partition in metadata(broker, topic))
     if change is TopicChange.PARTITIONS:
         return len(metadata(broker, topic))
+    if change.is_of_group:
+        return int(other_groups.exists(broker, topic))
     return int(topics.has_topic(broker, topic))

@@ -94,7 +94,8 @@ class System:
         return {name: "" for name in names if not name.startswith(("KV_", "OBJ_"))}  # those are buckets
 
     def topic_changes(self, settings: Settings) -> dict[str, str]:
-        return offered_changes(settings.resolved(DECLARED), settings.roles["broker"])
+        has_labels = bool(settings.labels.get(settings.topic))
+        return offered_changes(settings.resolved(DECLARED), settings.roles["broker"], has_labels=has_labels)
 
     async def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
         await alter(node, topic, TopicChange(change), value)

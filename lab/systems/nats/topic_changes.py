@@ -14,10 +14,10 @@ LIMIT: Final = "max_msgs"
 FIELDS: Final = {TopicChange.LIMIT: LIMIT, TopicChange.REPLICAS: "num_replicas"}
 REQUEST_S: Final = 5.0
 LAST_WITHOUT_RAFT_SYNC: Final = (2, 10, 22)
-NOT_FOUND: Final = "stream not found"
+NOT_FOUND: Final = ("stream not found", "consumer not found")
 
 
-def offered_changes(values: Resolved, servers: int) -> dict[str, str]:
+def offered_changes(values: Resolved, servers: int, *, has_labels: bool = False) -> dict[str, str]:
     """Return the changes of a stream, each with the reason why it cannot work with these settings, or with an empty
     string."""
     reasons = {change: "" for change in TopicChange if change is not TopicChange.PARTITIONS}
@@ -29,6 +29,9 @@ def offered_changes(values: Resolved, servers: int) -> dict[str, str]:
         reasons[TopicChange.REPLICAS] = "a stream with persist_mode=async has one replica"
     elif values.has("sync_interval", "always") and values.version <= LAST_WITHOUT_RAFT_SYNC:
         reasons[TopicChange.REPLICAS] = "this version does not sync the Raft log of replicas, which weakens the promise"
+    if values.has("topic.retention", "workqueue") and not has_labels:
+        reason = "a work queue has one consumer for each subject; use a workload with labels, such as routing"
+        reasons |= {change: reason for change in TopicChange if change.is_of_group}
     return {change.value: reason for change, reason in reasons.items()}
 
 
@@ -41,16 +44,43 @@ async def alter(leader: Node, topic: str, change: TopicChange, value: int) -> No
         values = leader.settings.resolved(DECLARED)
         fields = {name: api_value(values[f"topic.{name}"]) for name in ("storage", "num_replicas")}
         await request(leader, f"STREAM.CREATE.{topic}", {"name": topic, "subjects": [topic], **fields}, REQUEST_S)
+    elif change is TopicChange.CREATE_GROUP:
+        await _create_consumer(leader, topic)
+    elif change is TopicChange.DELETE_GROUP:
+        await _delete(leader, f"CONSUMER.DELETE.{leader.settings.topic}.{topic}")
     elif change is TopicChange.DELETE_TOPIC:
-        try:
-            await request(leader, f"STREAM.DELETE.{topic}", None, REQUEST_S)
-        except RuntimeError as error:
-            if str(error) != NOT_FOUND:  # the answer to a repetition
-                raise
+        await _delete(leader, f"STREAM.DELETE.{topic}")
     elif (stream := stream_in(monitoring(leader, "jsz?streams=true&config=true"), topic)) is None:
         raise LookupError(f"{leader.name} does not have the stream {topic}")
     else:
         await request(leader, f"STREAM.UPDATE.{topic}", stream["config"] | {FIELDS[change]: value}, REQUEST_S)
+
+
+async def _delete(leader: Node, subject: str) -> None:
+    try:
+        await request(leader, subject, None, REQUEST_S)
+    except RuntimeError as error:
+        if str(error) not in NOT_FOUND:  # the answers to a repetition
+            raise
+
+
+async def _create_consumer(leader: Node, name: str) -> None:
+    """Create a durable consumer of the load's stream. On a work queue its filter is the subject without a label, which
+    no other consumer has."""
+    stream = leader.settings.topic
+    config = {"durable_name": name, "ack_policy": "explicit"}
+    if leader.settings.resolved(DECLARED).has("topic.retention", "workqueue"):
+        config["filter_subject"] = stream
+    body = {"stream_name": stream, "config": config}
+    await request(leader, f"CONSUMER.DURABLE.CREATE.{stream}.{name}", body, REQUEST_S)
+
+
+def _count_consumers(node: Node, name: str) -> int | None:
+    """Return how many consumers with this name a server has for the load's stream; None if it lacks the stream."""
+    stream = stream_in(monitoring(node, "jsz?streams=true&consumers=true"), node.settings.topic)
+    if stream is None:
+        return None
+    return sum(consumer["name"] == name for consumer in stream.get("consumer_detail") or ())
 
 
 def reported_value(node: Node, topic: str, change: TopicChange) -> int | None:
@@ -58,6 +88,8 @@ def reported_value(node: Node, topic: str, change: TopicChange) -> int | None:
 
     The leader counts the replicas that have caught up.
     """
+    if change.is_of_group:
+        return _count_consumers(node, topic)
     stream = stream_in(monitoring(node, "jsz?streams=true&config=true"), topic)
     if stream is None:
         return 0 if change in (TopicChange.REPLICAS, TopicChange.DELETE_TOPIC) else None

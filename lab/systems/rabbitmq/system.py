@@ -98,11 +98,14 @@ class System:
 
     async def declare(self, node: Node, topic: str) -> None:
         """Declare a queue with the plan's arguments, and a binding for each of its labels."""
+        await self._declare_bound(node, topic, node.settings.labels.get(topic, ()))
+
+    async def _declare_bound(self, node: Node, topic: str, labels: Sequence[str]) -> None:
         arguments = self.queue_arguments(node)
         async with await self.connect(node) as connection:
             channel = await connection.channel()
             queue = await channel.declare_queue(topic, durable=True, arguments=arguments, timeout=15)
-            for label in node.settings.labels.get(topic, ()):
+            for label in labels:
                 await queue.bind(LABEL_EXCHANGE, label, timeout=15)
 
     def queue_arguments(self, node: Node) -> dict[str, Any]:
@@ -128,7 +131,7 @@ class System:
         return {name: WHY_INCOMPLETE[facts.index(True)] if any(facts) else "" for name, *facts in queues}
 
     def topic_changes(self, settings: Settings) -> dict[str, str]:
-        return offered_changes(self.values(settings))
+        return offered_changes(self.values(settings), has_labels=bool(settings.labels.get(settings.topic)))
 
     async def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
         if change == TopicChange.LIMIT:
@@ -138,6 +141,8 @@ class System:
                 members.add(node, replace(node, name=name, address=address), COOKIE)
         elif change == TopicChange.CREATE_TOPIC:
             await self.declare(node, topic)
+        elif change == TopicChange.CREATE_GROUP:
+            await self._declare_bound(node, topic, node.settings.labels[node.settings.topic])
         else:
             async with await self.connect(node) as connection:
                 await (await connection.channel()).queue_delete(topic, timeout=15)

@@ -18,7 +18,7 @@ LIMIT: Final = "max-length"
 LIMIT_POLICY: Final = "brokerlab-limit"
 
 
-def offered_changes(values: Resolved) -> dict[str, str]:
+def offered_changes(values: Resolved, *, has_labels: bool = False) -> dict[str, str]:
     """Return the changes of a queue, each with the reason why it cannot work with these settings, or with an empty
     string."""
     reasons = {change: "" for change in TopicChange if change is not TopicChange.PARTITIONS}
@@ -28,6 +28,9 @@ def offered_changes(values: Resolved) -> dict[str, str]:
         reasons[TopicChange.LIMIT] = f"it sets an operator policy, which would replace the {applied[0]}"
     if not is_quorum(values):
         reasons[TopicChange.REPLICAS] = "the lab changes the members of quorum queues only"
+    if not has_labels:
+        reason = "another group is another queue with the same bindings; use a workload with labels, such as routing"
+        reasons |= {change: reason for change in TopicChange if change.is_of_group}
     return {change.value: reason for change, reason in reasons.items()}
 
 

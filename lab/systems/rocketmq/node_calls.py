@@ -313,6 +313,20 @@ class RocketMQNodes(ABC):
             return f"{node}: {'no answer' if answer is None else answer.remark}"
         return ""
 
+    async def delete_group(self, node: str, group: str) -> None:
+        """Delete a consumer group with its offsets on one master. Raises LeverError."""
+        try:
+            await self._admin(READ_TIMEOUT_S).delete_group(node, group, clean_offset=True)
+        except CommandFailed as error:
+            raise LeverError(f"{node}: {error.reason}") from None
+
+    async def has_group(self, node: str, group: str) -> bool:
+        """Return whether a broker has a consumer group. Raises LeverError."""
+        try:
+            return group in await self._admin(READ_TIMEOUT_S).consumer_groups(node)
+        except CommandFailed as error:
+            raise LeverError(f"{node}: {error.reason}") from None
+
     @abstractmethod
     async def held_back(self, master: NodeStatus) -> list[str]:
         """Return a sentence for each kind of stored message that may still appear: in transactions, or delayed."""

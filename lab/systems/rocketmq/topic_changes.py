@@ -35,8 +35,16 @@ class RocketMQTopicChanges:
         elif request.change is TopicChange.DELETE_TOPIC:
             await _await_all(nodes.delete_topic(node, topic) for node in leaders)
             await _await_all(nodes.delete_topic(node, topic) for node in self._topology.namesrvs)
+        elif request.change is TopicChange.CREATE_GROUP:
+            await _await_all(self._create_group(node, topic) for node in leaders)
+        elif request.change is TopicChange.DELETE_GROUP:
+            await _await_all(nodes.delete_group(node, topic) for node in leaders)
         else:  # a new topic has one queue, which is also the value of its request
             await _await_all(nodes.update_topic(node, topic, request.value) for node in leaders)
+
+    async def _create_group(self, node: str, group: str) -> None:
+        if failure := await self._nodes.create_group(node, group):
+            raise LeverError(failure)
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
         """Return a broker's current value of what the request changes: the retention in hours, the number of queues, or
@@ -51,6 +59,8 @@ class RocketMQTopicChanges:
             raise LeverError(f"{node} does not answer")
         if not status.master:
             return None
+        if request.change.is_of_group:
+            return int(await self._nodes.has_group(node, request.topic))
         queues = await self._nodes.queue_count(node, request.topic)
         return queues if request.change is TopicChange.PARTITIONS else min(queues, 1)
 

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from lab.errors import SetupError
@@ -16,7 +17,7 @@ from lab.systems.system_files.consumers import FileConsumer
 from lab.systems.system_files.error_kinds import is_answer
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.workloads.client_process import Batch, ClientProcess, Entries, Sentinel, WorkerContext
-from lab.workloads.clients import Clients, Clocks, GroupConsumer, Host, Work
+from lab.workloads.clients import Clients, Clocks, ConsumerWork, Host
 from lab.workloads.outcomes import Completion
 from lab.workloads.reading import value_text
 
@@ -76,10 +77,10 @@ class FileClients(Clients):
         """See `Clients`."""
         return FileProcess(self.context, thread.number, *self._arguments)
 
-    def consumers(self, clocks: Clocks) -> list[tuple[GroupConsumer, Work]]:
+    def consumers(self, clocks: Clocks) -> list[ConsumerWork]:
         """See `Clients`."""
         self._members = [self._consumer(thread) for thread in self.threads if thread.kind in MEMBERS]
-        return [(member, member.run(clocks.consuming)) for member in self._members]
+        return [ConsumerWork(member, member.process, partial(member.run, clocks.consuming)) for member in self._members]
 
     def _consumer(self, thread: Thread) -> FileConsumer:
         file, nodes, _ = self._arguments
@@ -89,8 +90,10 @@ class FileClients(Clients):
 
     async def await_consumers(self) -> None:
         """See `Clients`."""
+        spares = {thread.number for thread in self.threads if thread.is_spare}
         for member in self._members:
-            await member.is_ready.wait()
+            if member.process.thread not in spares:
+                await member.is_ready.wait()
 
     async def suspend_consumers(self) -> None:
         """See `Clients`."""

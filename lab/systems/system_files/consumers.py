@@ -138,13 +138,14 @@ class FileConsumer:
     def __init__(
         self, process: ClientProcess, file: SystemFile, nodes: Sequence[Node], queues: Sequence[Queue]
     ) -> None:
-        self._process = process
+        self.process = process
         self._file = file
         self._nodes = nodes
         self._queues = [str(queue) for queue in queues]
         self._load = process.context.plan.load
         self._member: Member | None = None
         self._joins = 0
+        self._is_running = False
         self._has_acknowledged = False
         self._shall_suspend = False
         self._has_left = asyncio.Event()
@@ -155,7 +156,8 @@ class FileConsumer:
         """Return when the member has left the group. It does so only after a receive without messages, because its
         library may hold some that the server has already removed."""
         self._shall_suspend = True
-        await self._has_left.wait()
+        if self._is_running:
+            await self._has_left.wait()
 
     def resume(self) -> None:
         """Join the group again."""
@@ -171,8 +173,9 @@ class FileConsumer:
         return {}
 
     async def run(self, clock: LoadClock) -> None:
-        """Consume until the clock is stopped. Raises SetupError after a mistake in the system file."""
-        while not clock.stopped.is_set():
+        """Consume while the membership lasts. Raises SetupError after a mistake in the system file."""
+        self._is_running = True
+        while self.process.membership.lasts(clock):
             member = self._member = self._member or self._new_member()
             is_last = self._shall_suspend  # an earlier receive may have been asked before the load had ended
             began_ns = clock.now()
@@ -180,7 +183,7 @@ class FileConsumer:
             if is_last and not deliveries:
                 await self._stay_away(clock)
             for delivery in deliveries or ():
-                if not await handle(self._process, clock, self._queues[delivery.partition], [self._entry(delivery)]):
+                if not await handle(self.process, clock, self._queues[delivery.partition], [self._entry(delivery)]):
                     break
                 if self._member is member:  # a consumer that was closed has no use for its receipts
                     await self._acknowledge(member, delivery)
@@ -188,55 +191,62 @@ class FileConsumer:
                 await clock.rest(FAILURE_PAUSE_S)
             else:
                 await rest_after_round(self._load, clock, len(deliveries), began_ns)
+        if self.process.membership.leaving.is_set():
+            await self._close_member()
+        self._is_running = False
         self._leave()
 
+    async def _close_member(self) -> None:
+        if self._member is not None:
+            await self._member.close()
+            self._member = None
+
     async def _stay_away(self, clock: LoadClock) -> None:
-        member, self._member = self._member, None
-        if member is not None:
-            await member.close()
+        await self._close_member()
         self._has_left.set()
         while self._shall_suspend and await clock.rest(FAILURE_PAUSE_S):
             pass
 
     def _new_member(self) -> Member:
         self._joins += 1
-        name = f"consumer-{self._process.number}-{self._joins}"
-        journal = self._process.context.journal
-        creation = msgspec.to_builtins(GroupCreation(group=self._process.group, t_asked=journal.now()))
+        name = f"consumer-{self.process.number}-{self._joins}"
+        journal = self.process.context.journal
+        creation = msgspec.to_builtins(GroupCreation(group=self.process.group, t_asked=journal.now()))
 
         def record_creation() -> None:
             journal.write(LAB, "info", GROUP_CREATED, creation)
 
-        first = self._process.thread + self._joins
-        subscription = next(iter(self._process.subscriptions), None)
+        first = self.process.thread + self._joins
+        subscription = next(iter(self.process.subscriptions), None)
         return Member(
             self._file, self._nodes, first, self._load, name, on_creation=record_creation, subscription=subscription
         )
 
     async def _receive(self, member: Member) -> list[Delivery] | None:
         """Return the next messages; None if the server could not be asked."""
-        extras = {"mode": "subscribe", "group": self._process.group, "member": member.name}
-        self._process.invoke("poll", None, **extras)
+        extras = {"mode": "subscribe", "group": self.process.group, "member": member.name}
+        self.process.invoke("poll", None, **extras)
         try:
             deliveries = await member.receive()
         except CallFailedError as failure:
-            self._process.complete("poll", None, self._failed("fail", member, failure), **extras)
+            self.process.complete("poll", None, self._failed("fail", member, failure), **extras)
             return None
         self.is_ready.set()
-        self._process.context.tally.polled += len(deliveries)
-        self._process.complete("poll", self._entries(deliveries), Completion("ok"), **extras)
+        self.process.membership.has_joined = True
+        self.process.context.tally.polled += len(deliveries)
+        self.process.complete("poll", self._entries(deliveries), Completion("ok"), **extras)
         return deliveries
 
     async def _acknowledge(self, member: Member, delivery: Delivery) -> None:
-        value, extras = self._value(delivery), {"group": self._process.group, "queue": self._queues[delivery.partition]}
-        self._process.invoke("ack", value, **extras)
+        value, extras = self._value(delivery), {"group": self.process.group, "queue": self._queues[delivery.partition]}
+        self.process.invoke("ack", value, **extras)
         try:
             await member.acknowledge(delivery)
         except CallFailedError as failure:
-            self._process.complete("ack", value, self._failed("info", member, failure), **extras)
+            self.process.complete("ack", value, self._failed("info", member, failure), **extras)
         else:
             self._has_acknowledged = True
-            self._process.complete("ack", value, Completion("ok"), **extras)
+            self.process.complete("ack", value, Completion("ok"), **extras)
 
     def _failed(self, kind: str, member: Member, failure: CallFailedError) -> Completion:
         """Leave the group unless the consumer reconnects by itself; return the completion of the failed call."""
@@ -249,7 +259,7 @@ class FileConsumer:
     def _leave(self) -> None:
         old, self._member = self._member, None
         if old is not None:
-            self._process.context.close_in_background(old.close())
+            self.process.context.close_in_background(old.close())
 
     def _entries(self, deliveries: Sequence[Delivery]) -> dict[str, Entries]:
         entries: dict[str, Entries] = {}

@@ -13,7 +13,8 @@ from typing import Any, Final
 
 import msgspec
 
-from lab.generator.threads import threads_of
+from checkers.member_changes import MEMBER_CHANGE, MemberChange
+from lab.generator.threads import Thread, routes_with_members, threads_of
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Load, Plan
 from lab.plans.topology import Queue, Topology
@@ -66,6 +67,13 @@ class Progress:
         self._empty_ns: dict[int, list[int]] = {thread: [] for thread in members}  # when empty answers came
         self._eventful_ns = 0  # when a member last did anything else than to get an empty answer
 
+    def note_change(self, change: MemberChange) -> None:
+        """Take note that a member has left the group, or begins to join it."""
+        if change.consumes:
+            self._empty_ns[change.thread] = []
+        else:
+            self._empty_ns.pop(change.thread, None)
+
     def add(self, event: Event) -> None:
         """Take note of one event."""
         if not isinstance(event.process, int):
@@ -81,19 +89,23 @@ class Progress:
         if event.f == "handle" and event.process % self._threads in self._empty_ns:
             self._handled.update(_values(event))
         elif event.f == "drain" and event.queue:
-            self._stored[event.queue] = {value for value in _values(event) if self._is_wanted(event.queue, value)}
+            self._stored[event.queue] = set(_values(event))
         elif event.f == "send" and event.sentinel and event.queue:
             self._sentinels[event.queue] = event.value
 
     def unhandled(self) -> dict[str, int]:
         """Return for each queue how many messages of the final read nobody has handled."""
-        return {queue: len(self._stored.get(queue, set()) - self._handled) for queue in self._queues}
+        return {queue: self._unhandled_count(queue) for queue in self._queues}
+
+    def _unhandled_count(self, queue: str) -> int:
+        left = self._stored.get(queue, set()) - self._handled
+        return sum(self._is_wanted(queue, value) for value in left)
 
     def quiet_ns(self) -> int:
         """Return for how long every member has got only empty answers."""
         return min(
             sum(min(end - begin, GAP_MAX_NS) for begin, end in pairwise(times) if begin > self._eventful_ns)
-            for times in self._empty_ns.values()
+            for times in self._empty_ns.values() or [[]]
         )
 
     def _lacks_end_marker(self, queue: str) -> bool:
@@ -121,16 +133,24 @@ def _values(event: Event) -> Iterator[str]:
     return (value for entries in event.value.values() for _, value in entries)
 
 
+def _begins_in(thread: Thread, group: str) -> bool:
+    return thread.subscriptions[0].group == group and not thread.is_spare
+
+
 def progress_of_groups(
     plan: Plan, topology: Topology, redelivery_s: float | None, journals: Path
 ) -> list["GroupProgress"]:
     """Return what follows each consumer group of a plan."""
     threads = threads_of(plan, topology)
     groups = []
-    for name in routes_of(plan.load).groups:
+    routes = routes_with_members(plan, topology)
+    for name in routes.groups:
         assert redelivery_s is not None, "a plan with consumers is refused without it"
-        members = [thread.number for thread in threads.of(*MEMBERS) if thread.subscriptions[0].group == name]
-        groups.append(GroupProgress(plan.load, topology.queues, members, len(threads), redelivery_s, journals, name))
+        members = [thread.number for thread in threads.of(*MEMBERS) if _begins_in(thread, name)]
+        filters = routes.filters_of_members(name)
+        groups.append(
+            GroupProgress(plan.load, topology.queues, members, len(threads), redelivery_s, journals, name, filters)
+        )
     return groups
 
 
@@ -146,9 +166,11 @@ class GroupProgress:
         redelivery_s: float,
         journals: Path,
         group: str = "",
+        filters: Mapping[int, tuple[str, ...]] | None = None,
     ) -> None:
         self._group = group or load.group
         self._routes = routes_of(load)
+        self._filters = dict(filters or {})  # of the members that read the first topic, by thread
         self._topics = [subscription.topic for subscription in self._routes.of_group(self._group)]
         names = [str(queue) for queue in queues if queue.topic in self._topics]
         self._quiet_ns = int((redelivery_s + MARGIN_S) * 1e9)
@@ -185,7 +207,11 @@ class GroupProgress:
         }
 
     def _is_wanted(self, queue: str, value: str) -> bool:
-        return self._routes.is_for(self._group, Queue.parse(queue).topic, value)
+        topic = Queue.parse(queue).topic
+        if topic == self._routes.topics[0].name and any(self._filters.values()):
+            label = self._routes.label_of(topic, value)
+            return any(label in labels for labels in self._filters.values())
+        return self._routes.is_for(self._group, topic, value)
 
     def _read_journals(self) -> None:
         """Add the complete lines that were written since the last call."""
@@ -197,4 +223,11 @@ class GroupProgress:
                         break
                     self._bytes_read[path] += len(line)
                     with contextlib.suppress(msgspec.DecodeError):  # the merge of the journals reports damage
-                        self._progress.add(self._decoder.decode(line))
+                        self._add(self._decoder.decode(line))
+
+    def _add(self, event: Event) -> None:
+        if event.f != MEMBER_CHANGE:
+            self._progress.add(event)
+        elif (change := msgspec.convert(event.value, MemberChange)).group == self._group:
+            self._progress.note_change(change)
+            self._filters[change.thread] = change.labels

@@ -166,9 +166,10 @@ class OptionalMethods(Protocol):
         ...
 
     def topic_changes(self, settings: Settings) -> Mapping[str, str]:
-        """Return the changes that `alter_topic` can make, of ``limit``, ``replicas``, ``partitions``, ``create-topic``
-        and ``delete-topic``. Each has an empty string, or the reason why it cannot work with these settings. With
-        `alter_topic` and `topic_value`, this enables the step ``alter``."""
+        """Return the changes that `alter_topic` can make, of ``limit``, ``replicas``, ``partitions``, ``create-topic``,
+        ``delete-topic``, ``create-group`` and ``delete-group``. Each has an empty string, or the reason why it cannot
+        work with these settings. With `alter_topic` and `topic_value`, this enables the step ``alter``. For the last
+        two, their argument ``topic`` is the name of a consumer group of `Settings.topic`."""
         ...
 
     def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:

@@ -127,18 +127,31 @@ class System:
 
     def topic_changes(self, settings: Settings) -> dict[str, str]:
         """A key has no settings, and is on every replica."""
-        return {TopicChange.CREATE_TOPIC.value: "", TopicChange.DELETE_TOPIC.value: ""}
+        values = settings.resolved(DECLARED)
+        is_list = values.has(RECEIVE, BRPOP) or values.has(RECEIVE, BLMOVE)
+        reason = "a list has no consumer groups" if is_list else ""
+        of_groups = {change.value: reason for change in TopicChange if change.is_of_group}
+        return {TopicChange.CREATE_TOPIC.value: "", TopicChange.DELETE_TOPIC.value: ""} | of_groups
 
     def alter_topic(self, node: Node, topic: str, change: str, value: int) -> None:
         """Another topic is an empty stream with a consumer group."""
         with server_of(node) as server:
             if change == TopicChange.DELETE_TOPIC:
                 server.delete(topic)
+            elif change == TopicChange.DELETE_GROUP:
+                server.xgroup_destroy(node.settings.topic, topic)
+            elif change == TopicChange.CREATE_GROUP:
+                if not self.topic_value(node, topic, change):
+                    server.xgroup_create(node.settings.topic, topic, id="0", mkstream=True)
             elif not server.exists(topic):
                 server.xgroup_create(topic, "brokerlab", mkstream=True)
 
     def topic_value(self, node: Node, topic: str, change: str) -> int:
         with server_of(node) as server:
+            if TopicChange(change).is_of_group and server.exists(node.settings.topic):
+                return sum(
+                    group["name"] in (topic, topic.encode()) for group in server.xinfo_groups(node.settings.topic)
+                )
             return int(server.exists(topic))
 
     def pending(self, nodes: Sequence[Node], topic: str) -> list[Pending]:

@@ -44,6 +44,10 @@ class ConsumerGroupMember:
         """The run's plan."""
         return self.pulls.context.plan
 
+    def forget_queues(self) -> None:
+        """Note that a new consumer takes this member's place."""
+        self._assigned = ()
+
     def aim(self, goal: dict[Queue, int]) -> None:
         """Set ``reached`` as soon as this member's assigned queues are handled and committed up to these offsets."""
         self._goal = dict(goal)
@@ -94,6 +98,7 @@ class ConsumerGroupMember:
         """Record the member's assigned queues, including those of its retry topic."""
         self._seek.update(str(queue) for queue in queues if queue not in self._assigned)
         self._assigned = queues
+        self.pulls.membership.has_joined = True
         self._check_goal()
 
     def handled(self, queue: MessageQueue, messages: Sequence[Message], result: ConsumeResult) -> None:

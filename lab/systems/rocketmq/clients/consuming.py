@@ -57,10 +57,11 @@ class Consumer:
         }
 
     async def run(self, load_clock: LoadClock) -> None:
-        """Consume until the load's clock is stopped."""
+        """Consume while the membership lasts. A consumer that is asked to leave commits first."""
         load = self.process.context.plan.load
         position = 0
-        while not load_clock.stopped.is_set():
+        self.process.membership.has_joined = not self.queues
+        while self.process.membership.lasts(load_clock):
             began_ns = load_clock.now()
             message_count = 0
             failed = False
@@ -69,6 +70,7 @@ class Consumer:
                 position += 1
                 pulled = await self._consume(queue, load_clock)
                 failed = failed or pulled is None
+                self.process.membership.has_joined |= pulled is not None
                 message_count += pulled or 0
                 if load_clock.stopped.is_set():
                     return
@@ -77,6 +79,9 @@ class Consumer:
                 await load_clock.rest(FAILURE_PAUSE_S)
             else:
                 await rest_after_round(load, load_clock, message_count, began_ns)
+        if self.process.membership.leaving.is_set():
+            self._commit_at = 0
+            await self._commit_due(load_clock)
 
     async def _consume(self, queue: Queue, load_clock: LoadClock) -> int | None:
         if not self._goal and await self.process.is_out_of_service(queue):

@@ -27,7 +27,7 @@ from lab.systems.rocketmq.clients.pop.producing import PopProducing
 from lab.systems.rocketmq.clients.process import RoamingProducer, RocketMQContext, RocketMQProcess
 from lab.systems.rocketmq.clients.push_consumer import PushConsumerDriver
 from lab.systems.rocketmq.clients.transactions import LocalTransactions, TransactionCalls
-from lab.workloads.clients import Clients, ClientsFactory, Clocks, GroupConsumer, Host, Work
+from lab.workloads.clients import Clients, ClientsFactory, Clocks, ConsumerWork, Host, Work
 from lab.workloads.outcomes import broken
 from nemesis.effects import Effect
 
@@ -94,20 +94,20 @@ class OwnClients(Clients):
             return RoamingProducer(self.context, thread.number)
         return RocketMQProcess(self.context, thread.number)
 
-    def consumers(self, clocks: Clocks) -> list[tuple[GroupConsumer, Work]]:
+    def consumers(self, clocks: Clocks) -> list[ConsumerWork]:
         """Return the pull consumers and the push consumers. The thread before that of a handler has its pulls."""
-        consumers: list[tuple[GroupConsumer, Work]] = []
+        consumers: list[ConsumerWork] = []
         for thread in self.threads:
             if thread.kind is Kind.PULL:
                 process = self.process(thread)
                 process.subscriptions = thread.subscriptions
                 consumer = Consumer(process, thread.queues, process.group)
-                consumers.append((consumer, consumer.run(clocks.consuming)))
+                consumers.append(ConsumerWork(consumer, process, partial(consumer.run, clocks.consuming)))
             elif thread.kind is Kind.HANDLE:
                 pulls = RocketMQProcess(self.context, thread.number - 1)
                 pulls.subscriptions = thread.subscriptions
                 member = ConsumerGroupMember(pulls, self.process(thread), thread.queues)
-                consumers.append((member, self._push(member, clocks)))
+                consumers.append(ConsumerWork(member, pulls, partial(self._push, member, clocks)))
         return consumers
 
     def _push(self, member: ConsumerGroupMember, clocks: Clocks) -> Work:
@@ -159,10 +159,10 @@ class PopClients(OwnClients):
         """See `Clients`."""
         return [self._produce(clocks)] if any(thread.kind is Kind.SEND for thread in self.threads) else []
 
-    def consumers(self, clocks: Clocks) -> list[tuple[GroupConsumer, Work]]:
+    def consumers(self, clocks: Clocks) -> list[ConsumerWork]:
         """See `Clients`."""
         consumers = [self._consuming(thread) for thread in self.threads if thread.kind is Kind.PULL]
-        return [(consumer, consumer.run(clocks.consuming, clocks.load)) for consumer in consumers]
+        return [ConsumerWork(one, one.process, partial(one.run, clocks.consuming, clocks.load)) for one in consumers]
 
     def _consuming(self, thread: Thread) -> PopConsuming:
         return OwnConsuming(self.process(thread), self._state, thread.queues[0])

@@ -21,9 +21,10 @@ class PushConsumerDriver:
         self._rng = random_stream(member.pulls.context.seed, "later", member.handles.thread)
 
     async def run(self, load_clock: LoadClock) -> None:
-        """Be a member of the group until the load's clock is stopped."""
+        """Be a member of the group while the membership lasts."""
         member = self._member
         load = member.plan.load
+        member.forget_queues()
         client = await member.pulls.client()
         config = PushConfig(
             start_from=StartFrom.FIRST_OFFSET,
@@ -48,7 +49,7 @@ class PushConsumerDriver:
         for subscription in member.pulls.subscriptions:
             consumer.subscribe(subscription.topic, tag_expression(subscription.labels))
         await consumer.start()
-        await load_clock.stopped.wait()
+        await member.pulls.membership.await_end(load_clock)
         try:
             async with asyncio.timeout(CLOSE_S):
                 await consumer.close()

@@ -14,7 +14,7 @@ from nemesis.catalogue import kind_of
 from tests.simulated import SMALL, simulate
 
 DLEDGER = {"cluster": {"mode": "dledger"}}
-OF_ROCKETMQ = {"limit", "partitions", "create-topic", "delete-topic"}
+OF_ROCKETMQ = {"limit", "partitions", "create-topic", "delete-topic", "create-group", "delete-group"}
 PAUSE = Episode((Step(FaultWord.parse("pause"), Aim.LEADER, 2.0),))
 
 

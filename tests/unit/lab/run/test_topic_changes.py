@@ -11,7 +11,16 @@ from lab.systems.system_files.topic_changes import refused_changes
 from nemesis.topic_lever import TopicChange
 from tests.simulated import SMALL, simulate
 
-CHANGES = ["limit", "partitions", "create-topic", "delete-topic", "delete-topic", "limit"]
+CHANGES = [
+    "limit",
+    "partitions",
+    "create-topic",
+    "delete-topic",
+    "delete-topic",
+    "limit",
+    "create-group",
+    "delete-group",
+]
 STEPS = [{"kind": f"alter:{change}", "at": f"{3000 + 200 * turn}ms"} for turn, change in enumerate(CHANGES)]
 
 

@@ -39,6 +39,11 @@ class Consuming(PopConsuming):
         await library.call(self._consumer.startup)
         await asyncio.sleep(SETTINGS_S)
 
+    def _disconnect(self) -> None:
+        if self._consumer is not None:
+            self._library.discard(self._consumer)
+            self._consumer = None
+
     def _take(self) -> "asyncio.Future[list[Any]]":
         return self._library.call(self._consumer.receive, self._batch, INVISIBLE_S)
 
@@ -47,6 +52,5 @@ class Consuming(PopConsuming):
 
     def _after_failure(self, error: Exception) -> dict[str, str]:
         if status_code(error) is None or "settings" in str(error):  # the proxy is gone, or has forgotten this client
-            self._library.discard(self._consumer)
-            self._consumer = None
+            self._disconnect()
         return error_of(error)

@@ -35,16 +35,18 @@ class JavaPushConsumer:
     def __init__(self, connection: JavaConnection, member: ConsumerGroupMember) -> None:
         self._connection = connection
         self._member = member
-        self._name = f"m{member.handles.thread}"
+        self._name = f"m{member.pulls.number + 1}"
+        self._has_left = False
         self._failure: asyncio.Future[None] | None = None
 
     async def run(self, load_clock: LoadClock) -> None:
-        """Be a member of the group until the load's clock is stopped. Raises JavaRefused, and errors of writing the
+        """Be a member of the group while the membership lasts. Raises JavaRefused, and errors of writing the
         journal."""
         context, load = self._member.pulls.context, self._member.plan.load
         self._failure = asyncio.get_running_loop().create_future()
-        stopped = asyncio.ensure_future(load_clock.stopped.wait())
+        stopped = asyncio.ensure_future(self._member.pulls.membership.await_end(load_clock))
         waiting: tuple[asyncio.Future[Any], ...] = (stopped, self._failure)
+        self._member.forget_queues()
         self._connection.listen(self._name, self._handle_event)
         overlooks = ClientFlaw.OVERLOOK in self._member.plan.client_flaws
         try:
@@ -70,6 +72,7 @@ class JavaPushConsumer:
             pass  # the lab already knows that the program ended; or brokers do not answer, and this process ends soon
         finally:
             stopped.cancel()
+            self._has_left = True
         if self._failure.done():
             self._failure.result()
 
@@ -83,6 +86,8 @@ class JavaPushConsumer:
 
     def _record(self, event: Answer) -> None:
         kind = event["event"]
+        if self._has_left and kind not in ("handled", "committed"):
+            return  # the library discards the answers to its last pulls
         if kind == "assigned":
             self._member.assigned(tuple(_queue(fields) for fields in event["queues"]))
             return

@@ -22,7 +22,7 @@ class PopConsuming(ABC):
     """One member of the consumer group. Each client library has a subclass."""
 
     def __init__(self, process: ClientProcess, state: SharedState) -> None:
-        self._process = process
+        self.process = process
         self._load = process.context.plan.load
         self._state = state
         self._rng = random_stream(process.context.seed, "later", process.thread)
@@ -46,8 +46,9 @@ class PopConsuming(ABC):
     async def run(self, clock: LoadClock, load_clock: LoadClock) -> None:
         """Consume until ``clock`` is stopped, with a pause from the end of the load until `aim` is called: brokers
         write receipts and acknowledgements into their log, and the drain waits for replicas to be equal."""
-        while not clock.stopped.is_set():
+        while self.process.membership.lasts(clock):
             if load_clock.stopped.is_set():
+                self.process.membership.has_joined = True  # it asks no broker during this pause
                 await self._has_goal.wait()
             await self._connect()
             for message in await self._receive(clock):
@@ -58,6 +59,11 @@ class PopConsuming(ABC):
                 if is_left or not await self._acknowledge(message):
                     break  # the rest comes again, too; in an ordered group it must not be acknowledged before
             self._check_goal()
+        if self.process.membership.leaving.is_set():
+            self._disconnect()
+
+    def _disconnect(self) -> None:  # noqa: B027 - only some libraries need it
+        """Close what `_connect` has opened."""
 
     async def _connect(self) -> None:  # noqa: B027 - only some libraries need it
         """Prepare the library for the next receive."""
@@ -76,7 +82,7 @@ class PopConsuming(ABC):
 
     async def _receive(self, clock: LoadClock) -> list[Any]:
         """Return the messages of one receive. A long poll is not waited for once the clock is stopped."""
-        process = self._process
+        process = self.process
         process.invoke("receive", None, group=self._load.group)
         call = self._take()
         stopped = asyncio.ensure_future(clock.stopped.wait())
@@ -90,6 +96,7 @@ class PopConsuming(ABC):
         except Exception as error:
             await self._failed("receive", None, error)
             return []
+        process.membership.has_joined = True
         size = self._load.message_bytes
         deliveries = [[value_text(message.body, size), message.delivery_attempt] for message in messages]
         process.complete("receive", deliveries, Completion("ok"))
@@ -98,18 +105,18 @@ class PopConsuming(ABC):
 
     async def _acknowledge(self, message: Any) -> bool:
         value = value_in(message.body)
-        self._process.invoke("ack", value, group=self._load.group)
+        self.process.invoke("ack", value, group=self._load.group)
         self._state.add(Mark.ACKNOWLEDGED, value or "")  # also if it fails: it may have taken effect all the same
         try:
             await self._ack(message)
         except Exception as error:
             await self._failed("ack", value, error)
             return False
-        self._process.complete("ack", value, Completion("ok"))
+        self.process.complete("ack", value, Completion("ok"))
         return True
 
     async def _failed(self, f: str, value: object, error: Exception) -> None:
-        self._process.complete(f, value, Completion("info", {"error": self._after_failure(error)}))
+        self.process.complete(f, value, Completion("info", {"error": self._after_failure(error)}))
         await asyncio.sleep(FAILURE_PAUSE_S)
 
     def _check_goal(self) -> None:

@@ -1,0 +1,55 @@
+"""Which stalls of a consumer group follow from steps that change its members or partitions? A part of C15."""
+
+from __future__ import annotations
+
+from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.facts.deployments import Vacancy, deployments, member_changes, vacancies
+from checkers.facts.drain import split_queue
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.machine_pauses import subtract_spans
+from checkers.facts.serving_conditions import Span, merge_spans
+
+
+def vacancy_excuse(facts: Facts, group: str, consumer_group: str, stall: Span) -> Excuse | None:
+    """Return an excuse if a replica group delivered nothing because steps had stopped all members that read a queue."""
+    vacant = _vacancies_during(facts, group, consumer_group, stall)
+    if not _explain(facts, [(vacancy.begin, vacancy.end) for vacancy in vacant], stall):
+        return None
+    steps = [step for step in deployments(facts.windows) if any(step.covers(vacancy.begin) for vacancy in vacant)]
+    return Excuse(
+        kind=ExcuseKind.NO_CONSUMER,
+        source="the step deploy",
+        harm=f"that {group} delivered nothing to {consumer_group}",
+        evidence=tuple(sorted({vacancy.event for vacancy in vacant})[:LISTED]),
+        steps=tuple(step.id for step in steps),
+        span_s=span_s(*stall),
+    )
+
+
+def rebalance_text(facts: Facts, group: str, consumer_group: str, stall: Span) -> str:
+    """Return a clause that leaves a stall undecided, since the group's partitions or members had changed; empty if that
+    does not explain it. A rebalance may take a grace period, but no event shows that there was one."""
+    grace = round(facts.history.meta.progress.grace_s * 1e9)
+    additions = [step for step in facts.windows if step.has(Effect.ADDS_PARTITIONS)]
+    spans = [(step.inject_begin, step.inject_end + grace) for step in additions]
+    step = "alter:partitions" if _explain(facts, spans, stall) else "deploy"
+    spans += [(change.time, change.time + grace) for change in member_changes(facts.history, consumer_group)]
+    spans += [(one.begin, one.end) for one in _vacancies_during(facts, group, consumer_group, stall)]
+    if not consumer_group or not _explain(facts, spans, stall):
+        return ""
+    return f"; but the consumers may have rebalanced after {step}: a run without that step decides"
+
+
+def _vacancies_during(facts: Facts, group: str, consumer_group: str, stall: Span) -> list[Vacancy]:
+    return [
+        vacancy
+        for vacancy in vacancies(facts.history, consumer_group)
+        if split_queue(vacancy.queue)[1] == group and vacancy.begin < stall[1] and stall[0] < vacancy.end
+    ]
+
+
+def _explain(facts: Facts, spans: list[Span], stall: Span) -> bool:
+    """Return whether no part of a stall outside these spans is long enough to count."""
+    window_ns = facts.history.meta.progress.window_s * 1e9
+    return bool(spans) and all(end - begin <= window_ns for begin, end in subtract_spans(merge_spans(spans), *stall))

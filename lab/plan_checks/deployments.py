@@ -1,0 +1,68 @@
+"""Checks that the steps deploy of a plan fit its consumers, groups and labels."""
+
+import contextlib
+from collections.abc import Iterable
+
+from lab.plans.fault_tables import spec_of
+from lab.plans.load_routes import routes_of
+from lab.plans.plan import Plan
+from lab.systems.registry import product_of
+from lab.workload_catalogue.declaration import OVERLAPPING
+from nemesis.catalogue import CatalogueError, parse
+from nemesis.consumer_lever import ConsumerChange, Deployment
+from nemesis.deploy import Deploy
+from nemesis.effects import Effect, Need
+from nemesis.moments import AtMoment
+from nemesis.vocabulary import effects_of
+
+
+def why_impossible(text: str, plan: Plan) -> str:
+    """Return why a step such as "deploy:roll" cannot work in a plan; empty if it can, or is of another kind."""
+    deployment = next(iter(_deployments([text])), None)
+    if deployment is None:
+        return ""
+    load = plan.load
+    groups = routes_of(load).groups
+    if not groups:
+        return "the load has no consumer group; set load.consumers, with a workload that has consumers"
+    if deployment.group not in ("", *groups):
+        return f"the load has no consumer group {deployment.group}; it has {', '.join(groups)}"
+    has_fixed_queues = load.consume == "pull" and not (load.pops or plan.cluster.has_system_file)
+    if has_fixed_queues and effects_of(text).has(Need.REBALANCING):
+        return 'pull consumers have fixed queues; set load.consume = "push"'
+    planned = _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults])
+    may_grow = any(other.change is ConsumerChange.ADD for other in planned)
+    if deployment.change is ConsumerChange.REMOVE and load.consumers < 2 and not may_grow:
+        return "a group must keep one consumer; set load.consumers = 2, or write deploy:stop"
+    return _why_no_filter(deployment, planned, plan) if deployment.labels else ""
+
+
+def _why_no_filter(deployment: Deployment, planned: list[Deployment], plan: Plan) -> str:
+    routes = routes_of(plan.load)
+    topic = routes.topics[0]
+    if not topic.labels:
+        return "the messages have no labels; a filter needs a workload such as routing, on a system with filters"
+    if plan.load.sharing != OVERLAPPING:
+        return "each message goes to a single group here, so no group can take over or give up a label"
+    if unknown := [label for label in deployment.labels if label not in topic.labels]:
+        return f"{topic.name} has no label {unknown[0]}; it has {', '.join(topic.labels)}"
+    lasting = {one.group: set(one.labels) for one in routes.subscriptions if one.topic == topic.name}
+    for step in (deployment, *planned):
+        if step.labels:
+            lasting.get(step.group or routes.groups[0], set()).intersection_update(step.labels)
+    dropped = sorted(set(topic.labels).difference(*lasting.values()))
+    if dropped and product_of(plan).claims(plan).consuming_removes:
+        return f"no group would keep the label {dropped[0]}, and this topic discards messages that no group wants"
+    return ""
+
+
+def _deployments(texts: Iterable[str]) -> list[Deployment]:
+    found = []
+    for text in texts:
+        if effects_of(text).has(Effect.CHANGES_CONSUMERS):
+            with contextlib.suppress(CatalogueError):  # the check of that step reports it
+                fault = parse(text).fault()
+                step = fault.inner if isinstance(fault, AtMoment) else fault
+                assert isinstance(step, Deploy)
+                found.append(step.deployment)
+    return found

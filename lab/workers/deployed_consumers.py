@@ -1,0 +1,63 @@
+"""The lab's side of the step deploy: it keeps each consumer's orders, and sends them to the workers."""
+
+import asyncio
+from collections.abc import Sequence
+
+from lab.generator.threads import Kind, Threads
+from lab.workers.messages import MemberOrder, OrderMembers
+from lab.workers.pool import WorkerPool
+from nemesis.consumer_lever import Duty, Member, Presence
+
+
+class WorkerConsumers:
+    """Implements `nemesis.consumer_lever.Consumers`. ``topic`` is the load's first topic."""
+
+    def __init__(self, pool: WorkerPool, threads: Threads, topic: str) -> None:
+        self.lock = asyncio.Lock()
+        self._pool = pool
+        self._threads = threads
+        self._orders: dict[int, MemberOrder] = {}
+        self._members = {
+            thread.number: Member(
+                thread=thread.number,
+                consumer=thread.consumer,
+                host=thread.host,
+                group=thread.subscriptions[0].group,
+                duty=Duty.SPARE if thread.is_spare else Duty.CONSUMING,
+                labels=next((one.labels for one in thread.subscriptions if one.topic == topic), None),
+            )
+            for thread in threads.of(Kind.PULL, Kind.PUSH)
+        }
+
+    def members(self) -> Sequence[Member]:
+        """Return all members with their last orders."""
+        return list(self._members.values())
+
+    def order(self, members: Sequence[Member]) -> None:
+        """Send the workers these orders, together with all that are still in force."""
+        self._members.update((member.thread, member) for member in members)
+        number = 1 + max((order.number for order in self._orders.values()), default=0)
+        for member in members:
+            self._orders[member.thread] = MemberOrder(
+                number=number,
+                consumes=member.duty is Duty.CONSUMING,
+                labels=() if member.duty is Duty.SPARE else member.labels or (),
+                unserved=self._unserved_queues(member),
+            )
+        self._pool.send(OrderMembers(dict(self._orders)))
+
+    def presence(self, member: Member) -> Presence | None:
+        """Return what a member's worker has reported about its last order."""
+        progress = self._pool.progress.get(member.host)
+        report = None if progress is None else progress.members.get(member.thread)
+        if report is None or report.order != self._orders[member.thread].number:
+            return None
+        return report.presence
+
+    def _unserved_queues(self, member: Member) -> tuple[str, ...]:
+        """Return those of a member's queues that no consuming member of its group can read."""
+        queues = set(self._threads.all[member.thread].queues)
+        for other in self._members.values():
+            if other.group == member.group and other.duty is Duty.CONSUMING:
+                queues.difference_update(self._threads.all[other.thread].queues)
+        return tuple(sorted(map(str, queues)))

@@ -1,0 +1,27 @@
+"""The signals between a consumer and the worker that starts and stops it."""
+
+import asyncio
+from dataclasses import dataclass, field
+
+from lab.workloads.load_clock import LoadClock
+
+
+@dataclass(slots=True)
+class Membership:
+    """One stay of a consumer in its group."""
+
+    leaving: asyncio.Event = field(default_factory=asyncio.Event)  # it shall finish its messages and leave
+    has_joined: bool = False  # a broker has answered it
+
+    def lasts(self, clock: LoadClock) -> bool:
+        """Return whether the consumer shall ask for further messages."""
+        return not (self.leaving.is_set() or clock.stopped.is_set())
+
+    async def await_end(self, clock: LoadClock) -> None:
+        """Return when the consumer shall leave, or the clock is stopped."""
+        waits = [asyncio.ensure_future(event.wait()) for event in (self.leaving, clock.stopped)]
+        try:
+            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            for wait in waits:
+                wait.cancel()

@@ -1,0 +1,77 @@
+"""The members of the load's consumer groups, and the Protocol through which the step deploy changes them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum, StrEnum, auto
+from typing import Final, Protocol
+
+DEPLOY: Final = "deploy"
+
+
+class ConsumerChange(StrEnum):
+    """What a deployment does. The values stand in plans and histories."""
+
+    ROLL = "roll"
+    STOP = "stop"
+    ADD = "add"
+    REMOVE = "remove"
+
+
+@dataclass(frozen=True, slots=True)
+class Deployment:
+    """One step. Without a `group` it changes all groups. `labels` is a new filter for the load's first topic; it is
+    meant for that group, or else for the first one."""
+
+    change: ConsumerChange
+    group: str = ""
+    labels: tuple[str, ...] = ()
+
+
+class Duty(Enum):
+    """What a member is meant to do."""
+
+    CONSUMING = auto()
+    STOPPED = auto()  # it will return
+    SPARE = auto()  # it was removed, or has not been added
+
+
+class Presence(Enum):
+    """What a member reports after its last order."""
+
+    LEFT = auto()
+    STARTING = auto()
+    JOINED = auto()  # a broker has answered it
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Member:
+    """A client thread in a consumer group. The members with the same `consumer` are one instance of an application."""
+
+    thread: int
+    consumer: int
+    host: str
+    group: str
+    duty: Duty
+    labels: tuple[str, ...] | None  # its filter; None if it does not read the load's first topic
+
+
+class Consumers(Protocol):
+    """The lab's own consumers."""
+
+    lock: asyncio.Lock
+    """Held while a step gives orders and waits for their results."""
+
+    def members(self) -> Sequence[Member]:
+        """Return all members with their last orders, beginning with those of the first group."""
+        ...
+
+    def order(self, members: Sequence[Member]) -> None:
+        """Give members these duties and filters. A host that is killed or paused obeys when it runs again."""
+        ...
+
+    def presence(self, member: Member) -> Presence | None:
+        """Return what a member has reported since its last order; None if nothing."""
+        ...

@@ -1,0 +1,223 @@
+"""The step deploy: consumers stop cleanly, are added, are removed, or are restarted one after the other."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final
+
+from nemesis.consumer_lever import DEPLOY, ConsumerChange, Consumers, Deployment, Duty, Member, Presence
+from nemesis.effects import Effect, Effects, Need
+from nemesis.fault import UNKNOWN_OUTCOME, Done, MissedError, Proof, UnsupportedError
+from nemesis.interference import InterferenceWatch
+from nemesis.kind import Kind, Option
+from nemesis.option_values import CatalogueError, unknown_word
+from nemesis.request import FaultSpec, Request
+from nemesis.waiting import poll
+from nemesis.world import NodeState, World
+
+CHANGE_S: Final = 60.0
+"""How long a member may take to leave or to join. Kafka waits 45 s for a member that has vanished."""
+
+
+class Deploy:
+    """Changes consumers one at a time, and waits until their members report it.
+
+    During another fault the brokers may be unable to answer a new member. Its start then counts as the proof.
+    """
+
+    kind = DEPLOY
+
+    def __init__(self, asked: str, deployment: Deployment) -> None:
+        self.asked = asked
+        self.deployment = deployment
+        self.permanent = deployment.change is not ConsumerChange.STOP
+        self._members: list[Member] = []
+        self._all_answered = True  # no member has joined without an answer, or failed to report
+        self._proof = Proof.of(True)
+
+    def chosen_consumers(self, world: World) -> list[list[Member]]:
+        """Return the members of each consumer that the step would change now. Raises MissedError if there is none."""
+        change = self.deployment.change
+        members = [one for one in _consumers(world).members() if self.deployment.group in ("", one.group)]
+        duty = Duty.SPARE if change is ConsumerChange.ADD else Duty.CONSUMING
+        by_consumer: dict[int, list[Member]] = {}
+        for member in members:
+            if member.duty is duty:
+                by_consumer.setdefault(member.consumer, []).append(member)
+        candidates = [by_consumer[number] for number in sorted(by_consumer)]
+        if change is ConsumerChange.ROLL and candidates:
+            return candidates
+        for candidate in candidates:
+            is_needed = change is ConsumerChange.REMOVE and _is_last(candidate, members)
+            if _runs(world, candidate) and not is_needed:
+                return [candidate]
+        if change is ConsumerChange.REMOVE and candidates:
+            raise MissedError("each consumer is down, or is the last one of its group")
+        raise MissedError("no spare consumer is left" if duty is Duty.SPARE else "no consumer is running")
+
+    async def inject(self, world: World, fault_id: str) -> Done:
+        """Make the change. Raises MissedError if it has no occasion."""
+        del fault_id
+        consumers = _consumers(world)
+        async with consumers.lock:
+            chosen = self.chosen_consumers(world)
+            begun_ns = world.now_ns()
+            if self.deployment.change is ConsumerChange.ROLL and self.deployment.labels:
+                consumers.order(self._with_filter(consumers, _absent_members(consumers)))
+            for members in chosen:
+                self._members += members
+                await self._change(world, members)
+        threads = [member.thread for member in self._members]
+        evidence: dict[str, object] = {"threads": threads, "all_answered": self._all_answered}
+        return Done(self._hosts(), self._description(), world.now_ns(), evidence, t_begun_ns=begun_ns)
+
+    async def prove_injected(self, world: World) -> Proof:
+        """Return whether all members have reported their changes."""
+        del world
+        return self._proof
+
+    async def heal(self, world: World) -> Done:
+        """Start a stopped consumer again."""
+        self._proof = Proof.of(True)
+        if self.permanent or not self._members:
+            return Done((), "nothing to heal", world.now_ns())
+        consumers = _consumers(world)
+        threads = {member.thread for member in self._members}
+        async with consumers.lock:
+            await self._assign(world, [one for one in consumers.members() if one.thread in threads], Duty.CONSUMING)
+        return Done(
+            self._hosts(), f"started {self._names()} again", world.now_ns(), {"all_answered": self._all_answered}
+        )
+
+    async def prove_healed(self, world: World) -> Proof:
+        """Return whether the members have reported their return."""
+        del world
+        return self._proof
+
+    async def _change(self, world: World, members: Sequence[Member]) -> None:
+        change = self.deployment.change
+        if change is not ConsumerChange.ADD:
+            await self._assign(world, members, Duty.SPARE if change is ConsumerChange.REMOVE else Duty.STOPPED)
+        if change in (ConsumerChange.ADD, ConsumerChange.ROLL):
+            await self._assign(world, self._with_filter(_consumers(world), members), Duty.CONSUMING)
+
+    def _with_filter(self, consumers: Consumers, members: Sequence[Member]) -> list[Member]:
+        """Return the members with the step's filter in place of their own, if it is meant for them."""
+        labels = self.deployment.labels
+        group = self.deployment.group or consumers.members()[0].group
+        return [
+            replace(member, labels=labels) if labels and member.group == group and member.labels is not None else member
+            for member in members
+        ]
+
+    async def _assign(self, world: World, members: Sequence[Member], duty: Duty) -> None:
+        """Give the members of one consumer a duty and wait for their reports. Without these, the proof fails."""
+        consumers = _consumers(world)
+        watch = InterferenceWatch(world)
+        consumers.order([replace(member, duty=duty) for member in members])
+        expected = {Presence.JOINED if duty is Duty.CONSUMING else Presence.LEFT}
+        patience_end_ns = world.now_ns() + world.patience.elect_s * 1e9
+
+        def has_reported() -> bool:
+            return all(consumers.presence(member) in expected for member in members)
+
+        async def is_decided() -> bool:
+            if watch.has_seen() and duty is Duty.CONSUMING and world.now_ns() > patience_end_ns:
+                expected.add(Presence.STARTING)
+            return has_reported() or not _runs(world, members)
+
+        await poll(world, is_decided, CHANGE_S)
+        self._all_answered &= has_reported() and Presence.STARTING not in expected
+        if has_reported():
+            return
+        if _runs(world, members):
+            verb = "join" if duty is Duty.CONSUMING else "leave"
+            reason = f"consumer {members[0].consumer} did not {verb} its group within {CHANGE_S:g} s"
+            self._proof = Proof.of(False, reason=reason)
+        elif not self._proof.evidence:
+            self._proof = Proof.of(True, **{UNKNOWN_OUTCOME: f"{members[0].host} was killed or paused"})
+
+    def _hosts(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(member.host for member in self._members))
+
+    def _names(self) -> str:
+        numbers = dict.fromkeys(str(member.consumer) for member in self._members)
+        names = f"{'consumer' if len(numbers) == 1 else 'consumers'} {', '.join(numbers)}"
+        return f"{names} of {self.deployment.group}" if self.deployment.group else names
+
+    def _description(self) -> str:
+        text = f"{_PAST_TENSE[self.deployment.change]} {self._names()}"
+        return f"{text} with the filter {' or '.join(self.deployment.labels)}" if self.deployment.labels else text
+
+
+_PAST_TENSE: Final = {
+    ConsumerChange.ROLL: "restarted",
+    ConsumerChange.STOP: "stopped",
+    ConsumerChange.ADD: "added",
+    ConsumerChange.REMOVE: "removed",
+}
+
+
+def _consumers(world: World) -> Consumers:
+    if world.consumers is None:
+        raise UnsupportedError(f"{DEPLOY}: the lab's own consumers do not run in this cluster")
+    return world.consumers
+
+
+def _runs(world: World, members: Sequence[Member]) -> bool:
+    return all(world.processes.state(member.host) is NodeState.RUNNING for member in members)
+
+
+def _absent_members(consumers: Consumers) -> list[Member]:
+    return [member for member in consumers.members() if member.duty is not Duty.CONSUMING]
+
+
+def _is_last(leaving: Sequence[Member], members: Sequence[Member]) -> bool:
+    """Return whether a group would have no member left, running or stopped."""
+    remaining = {member.group for member in members if member.duty is not Duty.SPARE and member not in leaving}
+    return any(member.group not in remaining for member in leaving)
+
+
+def _parse_deploy(request: Request) -> FaultSpec:
+    """Return the step for a text such as ``deploy:roll,filter=paid+packed``."""
+    known = [change.value for change in ConsumerChange]
+    if request.word not in known:
+        raise unknown_word(request.text, "change", request.word, known)
+    change = ConsumerChange(request.word)
+    options = request.options
+    labels = tuple(dict.fromkeys(options["filter"].split("+"))) if "filter" in options else ()
+    if "" in (*labels, options.get("group")):
+        raise CatalogueError(f"{request.text}: a name is missing; write group=NAME or filter=LABEL+LABEL")
+    if labels and change not in (ConsumerChange.ROLL, ConsumerChange.ADD):
+        raise CatalogueError(f"{request.text}: only roll and add take a filter")
+    deployment = Deployment(change, options.get("group", ""), labels)
+    return request.spec(lambda asked: Deploy(asked, deployment), names=())
+
+
+DEPLOY_KIND: Final = Kind(
+    word=DEPLOY,
+    says="the lab's consumers change, as the word behind the colon says. stop: one finishes its messages and leaves "
+    "its groups until the healing; remove: it leaves for good; add: a further one joins; roll: each leaves and joins "
+    "again in turn",
+    healing="",
+    proven="a member that leaves has closed its client, and a broker has answered a new one; during another fault, "
+    "its start is enough",
+    example="deploy:roll",
+    target=ConsumerChange.ROLL.value,
+    options=(
+        Option("group", "only the members of this consumer group; by default all", "deploy:stop,group=readers"),
+        Option(
+            "filter",
+            "roll and add: the new members of that group, or of the first, subscribe to these labels",
+            "deploy:roll,filter=paid+packed",
+        ),
+    ),
+    effects=Effects.of(Effect.CHANGES_CONSUMERS, permanent=True),
+    effects_by_word={
+        ConsumerChange.STOP: Effects.of(Effect.CHANGES_CONSUMERS),
+        ConsumerChange.ADD: Effects.of(Effect.CHANGES_CONSUMERS, Need.REBALANCING, Need.SPARE_CONSUMER, permanent=True),
+        ConsumerChange.REMOVE: Effects.of(Effect.CHANGES_CONSUMERS, Need.REBALANCING, permanent=True),
+    },
+    parse=_parse_deploy,
+)
