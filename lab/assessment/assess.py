@@ -51,6 +51,7 @@ from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Show, Silent
 from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.fetching import fetching, may_fetch
+from lab.workload_catalogue.lookup import DEFAULT_WORKLOAD
 
 
 def assess(
@@ -84,6 +85,7 @@ def assess(
     key: str | None = None,
     restart: bool = False,
     resume_within: float | None = None,
+    workload: str | None = None,
 ) -> Assessment:
     """Run failure events on the clusters that `sources` describe, and return what each survives and what to change.
 
@@ -120,7 +122,7 @@ def assess(
         if may_fetch():
             fetch_servers(read_configurations(), upgrade_to)
         # read again, since a downloaded server tells which of the settings it knows
-        configurations = apply_load_options(read_configurations(), rate, size)
+        configurations = apply_load_options(read_configurations(), rate, size, workload)
     request = Request(
         only=event_names(only),
         gate=Gate(downtime, event_names(accept)),
@@ -167,6 +169,7 @@ def carry_out_assessment(
     assessment = Assessment(
         candidates=tuple(results),
         load=load_text(load),
+        workload=load.get("workload", DEFAULT_WORKLOAD),
         downtime_s=request.gate.downtime_s,
         command=request.command,
         is_interrupted=runs.interrupted,

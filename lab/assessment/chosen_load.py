@@ -1,4 +1,4 @@
-"""The load of --rate and --size, with as many clients as that rate needs."""
+"""The load of --rate, --size and --workload, with as many clients as that rate needs."""
 
 import math
 import re
@@ -8,6 +8,7 @@ from typing import Final
 
 from lab.errors import PlanError
 from lab.systems.config_parsing.configuration import Configuration
+from lab.workload_catalogue.lookup import WORKLOADS, workload_names
 
 RATE_OF_PRODUCER: Final = 25
 """A producer has one send under way, so it keeps this rate while answers take up to 40 ms."""
@@ -19,14 +20,16 @@ UNITS: Final = {"": 1, "k": 1000, "ki": 1 << 10, "m": 1_000_000, "mi": 1 << 20}
 
 
 def apply_load_options(
-    configurations: Sequence[Configuration], rate: int | None, size: int | str | None
+    configurations: Sequence[Configuration], rate: int | None, size: int | str | None, workload: str | None = None
 ) -> list[Configuration]:
-    """Return the configurations with the send rate of --rate and the message size of --size in their load.
+    """Return the configurations with the values of --rate, --size and --workload in their load.
 
     None keeps the present value. A rate also sets the number of producers, unless the load has one. Raises PlanError.
     """
     defaults = {}
-    chosen = {}
+    chosen: dict[str, int | str] = {}
+    if workload is not None:
+        chosen["workload"] = _checked_workload(workload)
     if rate is not None:
         defaults["clients"] = _round_up_within(PRODUCERS, rate / RATE_OF_PRODUCER)
         chosen["rate"] = rate
@@ -44,6 +47,13 @@ def apply_load_options(
 def consumers_needed(rate: int) -> int:
     """Return how many consumers keep up with `rate` sends a second."""
     return _round_up_within(CONSUMERS, rate / RATE_OF_CONSUMER)
+
+
+def _checked_workload(name: str) -> str:
+    """Return the value of --workload. Raises PlanError unless it names a workload with messages."""
+    if name not in WORKLOADS:
+        raise PlanError(f"--workload {name}: an assessment is about messages; choose {workload_names()}")
+    return name
 
 
 def _round_up_within(allowed: range, wanted: float) -> int:

@@ -60,8 +60,8 @@ _KINDS: Final = {Scope.SERVER: ChangeKind.SERVER, Scope.TOPIC: ChangeKind.TOPIC,
 
 
 def common_load(configurations: Sequence[Configuration], *, is_thorough: bool = False) -> dict[str, Any]:
-    """Return the load (rate, clients, hosts, message size) for all clusters of an assessment. It is the same for all,
-    so that their results can be compared.
+    """Return the load (rate, clients, hosts, message size, any workload) for all clusters of an assessment. It is the
+    same for all, so that their results can be compared.
 
     The first configuration that sets a key decides it. The defaults are those of `LIGHT_LOAD` if that measures the
     downtimes of every cluster exactly enough, unless the user has set a rate or clients, or asked for --thorough.
@@ -69,7 +69,7 @@ def common_load(configurations: Sequence[Configuration], *, is_thorough: bool = 
     chosen: dict[str, Any] = {}
     for configuration in reversed(configurations):
         load = configuration.tables.get("load", {})
-        chosen |= {key: value for key, value in load.items() if key in COMMON_LOAD}
+        chosen |= {key: value for key, value in load.items() if key in (*COMMON_LOAD, "workload")}
     may_be_light = not is_thorough and chosen.keys().isdisjoint(LIGHT_LOAD)
     if may_be_light and all(map(_light_load_suffices, configurations)):
         return {**COMMON_LOAD, **LIGHT_LOAD, **chosen}

@@ -75,7 +75,8 @@ def output_folder(names: Sequence[str], request: Request) -> Path:
 
 def load_text(load: Mapping[str, object]) -> str:
     """Return the table [load] of a plan as a phrase."""
-    return f"{load['rate']} sends a second of {load['message_bytes']} bytes from {load['clients']} producers"
+    workload = f", workload {load['workload']}" if "workload" in load else ""
+    return f"{load['rate']} sends a second of {load['message_bytes']} bytes from {load['clients']} producers{workload}"
 
 
 def candidate_names(configurations: Sequence[Configuration]) -> list[str]:

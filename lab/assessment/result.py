@@ -460,6 +460,7 @@ class Assessment:
     folder: Path | None = None  # has the page, the plans and the runs
     page: Path | None = None
     omitted_events: tuple[str, ...] = ()  # those that --only has left out
+    workload: str = ""  # the name of the lab's load; empty if it is not known
 
     @property
     def rows(self) -> tuple[Row, ...]:
@@ -501,6 +502,7 @@ class Assessment:
             ],
             "candidates": [candidate.to_json() for candidate in self.candidates],
             "load": self.load,
+            "workload": self.workload,
             "downtime_s": self.downtime_s,
             "omitted_events": list(self.omitted_events),
             "interrupted": self.is_interrupted,

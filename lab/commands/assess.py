@@ -52,7 +52,7 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
     )
     only, accepted = event_names(asked["only"]), event_names(asked["accept"])
     refuse_impossible_events(configurations, only, accepted, is_upgraded=bool(asked["upgrade_to"]))
-    return apply_load_options(configurations, asked["rate"], asked["size"])
+    return apply_load_options(configurations, asked["rate"], asked["size"], asked["workload"])
 
 
 def _application(asked: Mapping[str, Any]) -> "Application | None":
@@ -107,6 +107,7 @@ def _prepare(sources: tuple[Path, ...], offline: bool, **asked: Any) -> None:
 )
 @click.option("--rate", type=click.IntRange(10, 100_000), metavar="N", help="Sends a second; by default 20 to 50.")
 @click.option("--size", metavar="BYTES", help="The size of a message, such as 2048 or 2KiB; by default 300.")
+@click.option("--workload", metavar="NAME", help="Another load than plain messages, such as timers or transactions.")
 @click.option("--producer", metavar="COMMAND", help="Also take this program of yours through five of the events.")
 @click.option("--consumer", "consumers", multiple=True, metavar="COMMAND", help="And this consumer; repeatable.")
 @click.option("--acknowledged", metavar="PATTERN", help="Matches the key of an acknowledged message in its output.")

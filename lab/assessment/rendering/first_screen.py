@@ -72,9 +72,10 @@ def _loss_extent_phrase(candidates: Sequence[Candidate]) -> str:
 
 
 def cautions(assessment: Assessment) -> list[str]:
-    """Return the notes that a reader needs beside the table of events: those about each cluster, and then whether the
-    assessment was interrupted or has only some of the events."""
-    return [*_labelled_cautions(assessment).values(), *filter(None, [summary.incompleteness_text(assessment)])]
+    """Return the notes that a reader needs beside the table of events: those about each cluster, the workload, and
+    whether the assessment was interrupted or has only some of the events."""
+    limits = (summary.workload_text(assessment), summary.incompleteness_text(assessment))
+    return [*_labelled_cautions(assessment).values(), *filter(None, limits)]
 
 
 def _labelled_cautions(assessment: Assessment) -> dict[str, str]:

@@ -48,6 +48,7 @@ def _summary_blocks(assessment: Assessment) -> Iterator[str]:
         yield "\n".join(f"* **{line.label}:** {_escape_text(line.text)}" for line in three_lines(assessment, candidate))
         for text in (*summary.open_questions(candidate), *summary.own_notes(assessment, candidate)):
             yield f"> {_escape_text(text)}"
+    yield _escape_text(summary.workload_text(assessment))
     yield _escape_text(summary.incompleteness_text(assessment))
 
 

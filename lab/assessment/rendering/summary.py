@@ -21,6 +21,7 @@ from lab.assessment.result import (
 )
 from lab.events import untried
 from lab.finished_runs.formatting import cell
+from lab.workload_catalogue.lookup import workload_named
 
 _WITHOUT_ADVICE: Final = {
     AdviceState.INTERRUPTED: "The assessment was interrupted before it had advice for all losses.",
@@ -183,6 +184,15 @@ def incompleteness_text(assessment: Assessment) -> str:
         sentences.append(f"The events were picked with --only; {others} not tried, and may lose messages:")
         sentences.append(f"{', '.join(omitted)}.")
     return " ".join(sentences)
+
+
+def workload_text(assessment: Assessment) -> str:
+    """Return one line about the kind of messages to which the results apply."""
+    if not assessment.workload:
+        return ""
+    if workload_named(assessment.workload).is_plain:
+        return "Only plain messages were sent; --workload tries other kinds."
+    return f"Only the workload {assessment.workload} was run."
 
 
 def own_notes(assessment: Assessment, candidate: Candidate) -> list[str]:

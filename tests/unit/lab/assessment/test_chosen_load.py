@@ -20,6 +20,12 @@ def test_the_options_overrule_a_plan_and_bring_enough_producers():
     assert common_load(apply_load_options(PLAN, None, 1000))["rate"] == 70
 
 
+def test_a_workload_is_for_all_candidates_and_must_send_messages():
+    assert common_load(apply_load_options(PLAN, None, None, "timers"))["workload"] == "timers"
+    with pytest.raises(PlanError, match="--workload register"):
+        apply_load_options(PLAN, None, None, "register")
+
+
 @pytest.mark.parametrize("size", ["47", "5MB", "large", "-100"])
 def test_an_impossible_size_is_refused(size):
     with pytest.raises(PlanError, match="--size"):
