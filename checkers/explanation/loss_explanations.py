@@ -61,10 +61,10 @@ from checkers.explanation.responsible_settings import Weakness, responsible_sett
 from checkers.explanation.returned_replicas import explain_by_follower_ahead, explain_by_uncopied_beginning
 from checkers.explanation.stale_leaders import stale_leader
 from checkers.explanation.transaction_explanations import advice_for_transactions, has_only_delays
+from checkers.explanation.unreleased_messages import held_back
 from checkers.explanation.unsynced_followers import disk_and_power, successor_lost_power
 from checkers.explanation.weakened_settings import setting_changed
 from checkers.explanation.window_losses import acknowledged_early
-from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
@@ -525,21 +525,6 @@ def damaged(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | Non
         return None
     bodies = "its body is" if len(loss.rows) == 1 else "their bodies are"
     return LossExplanation("damaged", (f"{sent_text(loss)} and can be read, but {bodies} damaged.",))
-
-
-def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The logs hold the messages only in an internal topic, where transactions and timers wait."""
-    values, dumps = facts.history.sends.value[loss.rows], facts.replicas.final.get(loss.group, ())
-    held = [(dump, np.isin(dump.value, values)) for dump in dumps]
-    if not held or not all(np.isin(values, dump.value[mask]).all() for dump, mask in held):
-        return None
-    queues = np.unique(np.concatenate([dump.queue[mask] for dump, mask in held])).tolist()
-    topics = sorted({split_queue(facts.queue_name(queue))[0] for queue in queues})
-    own = {split_queue(facts.queue_name(queue))[0] for queue in np.unique(facts.send_queue[loss.rows]).tolist()}
-    if min(queues) < 0 or not own.isdisjoint(topics):
-        return None
-    story = f"{sent_text(loss)}, and every log holds {pronoun(loss)} only in {joined(topics)}."
-    return LossExplanation("held-back", (story, f"No log has {pronoun(loss)} in the topic that readers read."))
 
 
 def evicted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:

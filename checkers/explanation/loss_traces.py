@@ -15,6 +15,7 @@ from checkers.explanation.loss_evidence import node_of
 from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.crash_outcomes import CrashOutcome
 from checkers.facts.crashes import recorded_crashes
+from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.history.columns import Int
@@ -179,6 +180,7 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         faults=tuple(map(traced_fault, of_group)),
         crashes=_crashes(facts, members),
         copies=copies,
+        stored_in=_topics_of_records(facts, loss),
         logs={node: read_logs(node) for node in members},
         bounds=_bounds(facts, loss.group),
         nodes=tuple(affected or (members if loss.outcome == LOST else ())),
@@ -204,6 +206,13 @@ def _related_faults(faults: Sequence[Window], blamed: Sequence[Window], first_se
     earlier = [fault for fault in in_order if first_sent - AFTER_NS <= fault.heal_end < first_sent]
     later = [fault for fault in in_order if fault.inject_begin > last_ack]
     return [*earlier[-1:], *during, *later[:1]]
+
+
+def _topics_of_records(facts: Facts, loss: _Messages) -> frozenset[str]:
+    queues: set[int] = set()
+    for dump in facts.replicas.final.get(loss.group, ()):
+        queues.update(dump.queue[np.isin(dump.value, facts.history.sends.value[loss.rows])].tolist())
+    return frozenset(split_queue(facts.queue_name(queue))[0] for queue in queues if queue >= 0)
 
 
 def _copies(facts: Facts, loss: _Messages) -> Mapping[str, list[StoredCopy]]:

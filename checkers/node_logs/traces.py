@@ -101,6 +101,7 @@ class LossTrace:
     acknowledgers: frozenset[str] = frozenset()  # empty if answers name no node
     claims: Claims = field(default_factory=Claims)
     is_topic_gone: bool = False
+    stored_in: frozenset[str] = frozenset()  # the topics of their records in the final logs
     faults: tuple[TracedFault, ...] = ()  # of the whole run
     crashes: tuple[TracedCrash, ...] = ()  # likewise, in the order of time
     copies: Mapping[str, Sequence[StoredCopy]] = field(default_factory=dict)  # by node; without nodes that have none

@@ -8,6 +8,7 @@ from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, UNREPORTED,
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
 from lab.systems.rocketmq.apache.defects_without_loss import DEFECTS_WITHOUT_LOSS
+from lab.systems.rocketmq.apache.progress_defect import PROGRESS_DEFECTS
 from lab.systems.rocketmq.apache.reported_defects import REPORTED_DEFECTS
 from lab.systems.rocketmq.apache.unsynced_files import UNSYNCED_FILE_DEFECTS
 
@@ -279,6 +280,7 @@ KNOWN_LOSSES: Final = (
         symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="stranded"),
         frequency=Frequency(1, 1),
     ),
+    *PROGRESS_DEFECTS,
     *UNSYNCED_FILE_DEFECTS,
     *DEFECTS_WITHOUT_LOSS,
     *REPORTED_DEFECTS,

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.facts.fault_effects import Effect
-from checkers.node_logs.traces import REDELIVERED, STALLED, UNREACHABLE, OffsetRollback, TracedRoute
+from checkers.node_logs.traces import REDELIVERED, STALLED, UNREACHABLE, LogBounds, OffsetRollback, TracedRoute
 from tests.unit.lab.finished_runs.test_known_defects import KILL, S, after_crash, copy_at, fault, logs, loss, named
 
 UPDATED = "15 INFO updateBrokerConfig, new config: [{brokerId=0, brokerRole=ASYNC_MASTER}] client: /10.0.0.1:1"
@@ -120,3 +120,29 @@ EMPTY = "WARN /store/commitlog/00000000000002097152\t0 length not matched messag
 )
 def test_an_empty_file_of_the_commit_log(trace, is_named):
     assert named(trace, "rocketmq 4.9.7", "master-slave") == ["empty-log-file"] * is_named
+
+
+def unreleased(topic="SCHEDULE_TOPIC_XXXX", copied_s=40, slave_end=500, cause="held-back"):
+    lines = [f"{copied_s} INFO Update slave {what} offset from master, 10.0.0.1:1" for what in ("consumer", "delay")]
+    bounds = {
+        "a": [LogBounds(45 * S, 0, 900, leads=True)],
+        "b": [LogBounds(46 * S, 0, slave_end), LogBounds(50 * S, 0, slave_end, leads=True)],
+    }
+    return replace(loss(logs=logs(b=lines)), cause=cause, stored_in=frozenset([topic]), bounds=bounds)
+
+
+@pytest.mark.parametrize(
+    ("trace", "defects"),
+    [
+        (unreleased(), ["delays-after-lag"]),
+        (unreleased("rmq_sys_wheel_timer", copied_s=1), ["delays-after-lag"]),
+        (unreleased("RMQ_SYS_TRANS_HALF_TOPIC"), ["transactions-after-lag"]),
+        (unreleased("TRANS_CHECK_MAX_TIME_TOPIC"), []),
+        (unreleased(copied_s=1), []),
+        (unreleased(copied_s=60), []),
+        (unreleased(slave_end=900), []),
+        (unreleased(cause="taken-over"), []),
+    ],
+)
+def test_a_slave_whose_progress_is_ahead_of_its_log(trace, defects):
+    assert named(trace, mode="master-slave") == defects
