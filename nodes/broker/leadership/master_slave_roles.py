@@ -394,6 +394,7 @@ class MasterSlaveRoles:
         core.store.write_pending()
         await core.store.sync()
         begin, end = core.store.min_offset, core.store.written_end
+        was_slave = promoted or self._epoch_history.slave
         if self._epoch_history.slave:
             note_deletions_of_master(core)
         epoch = self._epoch_history.begin_epoch(begin, end, core.rng, config.flaws, promoted=promoted)
@@ -408,6 +409,8 @@ class MasterSlaveRoles:
         core.tables.clamp(
             len(core.delay_levels), lambda level: core.store.queue_bounds(SCHEDULE_TOPIC, scheduled_queue(level))[1]
         )
+        if was_slave:
+            core.returning.expect(core.tables.offsets, core.store.next_offset, core.loop.time())
         now_ms = core.clock.now_ms()
         levels = len(core.delay_levels)
         core.tables.topics.ensure(

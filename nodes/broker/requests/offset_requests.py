@@ -66,7 +66,9 @@ class OffsetProcessor:
         if self._core.progress is not None:
             end = self._core.store.queue_bounds(topic, queue_id)[1]
             return self._core.progress.commit_and_reply(connection, command, group, topic, {queue_id: min(offset, end)})
-        self._core.commit(group, topic, queue_id, offset, int_field(ext, "epoch") if ext.get("epoch") else None)
+        self._core.commit_of_client(
+            group, topic, queue_id, offset, int_field(ext, "epoch") if ext.get("epoch") else None
+        )
         return command.reply()
 
     def by_time(self, connection: Connection, command: Command) -> Command:
@@ -130,6 +132,7 @@ class OffsetProcessor:
             moved[queue_id] = self._reset_target(topic, queue_id, timestamp, int_field(ext, "offset", -1))
             if core.progress is None:
                 core.tables.offsets.commit(group, topic, queue_id, moved[queue_id])
+                core.returning.note_return(group, topic, queue_id)
         core.offsets_reset({f"{topic}@{group}": moved})
         self._pops.reset(group, topic, moved)
         core.log.event("offsets-reset", topic=topic, group=group, offsets=moved)
@@ -155,6 +158,7 @@ class OffsetProcessor:
         if core.progress is None:
             for queue_id, offset in copied.items():
                 core.tables.offsets.commit(target, topic, queue_id, offset)
+                core.returning.note_return(target, topic, queue_id)
         core.offsets_reset({f"{topic}@{target}": copied})
         self._pops.reset(target, topic, copied)
         core.log.event("offsets-cloned", topic=topic, source=source, group=target, offsets=copied)

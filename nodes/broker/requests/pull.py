@@ -64,6 +64,10 @@ class _Pull(msgspec.Struct, frozen=True):
     suggest_slow: int
 
 
+def _moved_back(offset: int) -> PullDecision:
+    return PullDecision(ResponseCode.PULL_OFFSET_MOVED, offset, PullStatus.OFFSET_OVERFLOW_BADLY)
+
+
 class PullProcessor:
     """Serves PULL_MESSAGE and LITE_PULL_MESSAGE."""
 
@@ -102,7 +106,7 @@ class PullProcessor:
         pull = self._parse_pull(connection, command)
         flags = int_field(ext, "sysFlag", 0)
         if flags & _COMMIT and (commit := int_field(ext, "commitOffset", -1)) >= 0:
-            self._core.commit(pull.group, pull.topic, pull.queue_id, commit, pull.seen_epoch)
+            self._core.commit_of_client(pull.group, pull.topic, pull.queue_id, commit, pull.seen_epoch)
         decision, batch = self._read_queue(pull)
         self.misses += decision.code != 0
         if decision.code == ResponseCode.PULL_NOT_FOUND and flags & _SUSPEND and self._can_park():
@@ -205,9 +209,12 @@ class PullProcessor:
                 return PullDecision(ResponseCode.PULL_NOT_FOUND, pull.offset, PullStatus.OFFSET_OVERFLOW_ONE), None
             rewound_offset = core.rewind_offset(pull.topic, pull.queue_id, pull.offset, pull.seen_epoch)
             if rewound_offset is not None:
-                return PullDecision(
-                    ResponseCode.PULL_OFFSET_MOVED, max(rewound_offset, begin), PullStatus.OFFSET_OVERFLOW_BADLY
-                ), None
+                return _moved_back(max(rewound_offset, begin)), None
+        elif master:
+            safe = core.returning.safe_offset(pull.group, pull.topic, pull.queue_id, pull.offset, core.loop.time())
+            if max(safe, begin) < pull.offset:
+                return _moved_back(max(safe, begin)), None
+        core.returning.note_return(pull.group, pull.topic, pull.queue_id)
         status = status_at(pull.offset, begin, end)
         if status is not None:
             if end < pull.offset <= core.store.next_offset(pull.topic, pull.queue_id):

@@ -22,6 +22,7 @@ from nodes.broker.runtime.connected_clients import ClientTable
 from nodes.broker.runtime.pipeline import Pipeline, Reply
 from nodes.broker.runtime.pull_decision import divergence_offset
 from nodes.broker.runtime.queue_locks import LockTable
+from nodes.broker.runtime.returning_groups import ReturningGroups
 from nodes.clock import Clock
 from nodes.config import BrokerConfig, BrokerRole
 from nodes.differences import Differences
@@ -155,6 +156,7 @@ class BrokerCore:
     """DLedger mode: this broker as a member of its Raft group; otherwise None."""
     progress: ProgressLog | None = None
     """DLedger mode: writes committed consumer offsets to the log; otherwise None."""
+    returning: ReturningGroups = field(default_factory=ReturningGroups)
     differences: Differences = field(init=False)
     """Logs what clients do here that Apache's broker would treat otherwise."""
 
@@ -219,6 +221,12 @@ class BrokerCore:
         return divergence_offset(
             offset, seen_epoch, epochs, lambda start: self.store.queue_offset_at(topic, queue_id, start)
         )
+
+    def commit_of_client(self, group: str, topic: str, queue_id: int, offset: int, seen_epoch: int | None) -> None:
+        """Like `commit`, for an offset that a client may have reached at the previous master."""
+        if seen_epoch is None and self.serving.role.is_master:
+            offset = self.returning.safe_offset(group, topic, queue_id, offset, self.loop.time())
+        self.commit(group, topic, queue_id, offset, seen_epoch)
 
     def commit(self, group: str, topic: str, queue_id: int, offset: int, seen_epoch: int | None) -> None:
         """Commit a consumer group's offset, limited to what the group can have read of this log.

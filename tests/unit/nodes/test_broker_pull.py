@@ -169,7 +169,7 @@ def test_a_reader_of_a_lost_tail_is_sent_back_to_the_fork(tmp_path: Path) -> Non
             again = await node.pull(7, epoch=new)
             assert decode_records(again.body)[0].body == b"new 0"
             assert (await node.pull(7, epoch=1)).code == 0, "what both logs share was read"
-            assert (await node.pull(10)).code == 0, "a client that says nothing is served as ever"
+            assert (await node.pull(10)).code == 0, "a group that has resumed may pull at any offset"
             late = {"consumerGroup": "g", "topic": "T", "queueId": 0, "commitOffset": 10}
             await node.ask(RequestCode.UPDATE_CONSUMER_OFFSET, {**late, "epoch": 1})
             assert await node.committed() == 7, "progress in the lost log does not skip what took its place"
@@ -177,6 +177,29 @@ def test_a_reader_of_a_lost_tail_is_sent_back_to_the_fork(tmp_path: Path) -> Non
             assert await node.committed() == 10
             await node.commit(99)
             assert await node.committed() == 27
+
+    asyncio.run(story())
+
+
+def test_a_group_that_names_no_epoch_is_sent_back_until_it_has_resumed_in_the_new_log(tmp_path: Path) -> None:
+    async def story() -> None:
+        async with pair(tmp_path, ASYNC) as (master, slave):
+            for number in range(7):
+                await master.send(b"%d" % number)
+            await until(lambda: slave.broker.store.written_end == master.broker.store.written_end)
+            await slave.commit(5)
+        async with running(settings(tmp_path, "b", broker_role=ASYNC)) as node:
+            for number in range(20):
+                await node.send(b"new %d" % number)
+            for ahead in (10, 99):
+                moved = await node.pull(ahead)
+                assert (moved.code, moved.ext["nextBeginOffset"]) == (21, "7")
+            await node.commit(10)
+            assert await node.committed() == 7
+            assert decode_records((await node.pull(7)).body)[0].body == b"new 0"
+            assert (await node.pull(10)).code == 0
+            await node.commit(10)
+            assert await node.committed() == 10
 
     asyncio.run(story())
 
