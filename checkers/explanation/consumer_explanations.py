@@ -24,6 +24,8 @@ from checkers.explanation.limit_explanations import larger_limits
 from checkers.explanation.message_causes import MessageCause
 from checkers.explanation.responsible_settings import missing_settings
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
+from checkers.facts.deployments import disputed_labels
+from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
@@ -43,6 +45,7 @@ EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")
 ON_THE_WAY: Final = "on-the-way"
 SKIPPED: Final = "skipped"
 POSITION_REUSED: Final = "position-reused"
+DIFFERING_FILTERS: Final = "differing-filters"
 _NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED, EXPIRED_OR_SKIPPED: "expired-or-skipped"}
 """The names of causes in the verdict, where they differ from those of the check."""
 BY_LIMIT: Final = (EXPIRED, _NAMES[EXPIRED_OR_SKIPPED])
@@ -70,11 +73,15 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
         rows = np.array([message.row for message in messages], dtype=np.int64)
         catching = _catching_faults(facts, group, rows) if early_change else [None] * len(rows)
         discarded = _positions_of_discarded(facts, group)
+        disputed = _rejected_by_some_member(facts, group, rows)
         for message, fault, may_reset in zip(messages, catching, _may_follow_reset(facts, group, rows), strict=True):
             name, faults = _NAMES.get(message.cause, message.cause), [message.kill]
             change = early_change if message.cause in (KILLED, RECEIVED) else {}
             if message.cause == EXPIRED:
                 change = limit_changes[facts.retention.limit[history.sends.value[message.row]]]
+            elif message.cause in (NOT_RECEIVED, RECEIVED) and message.row in disputed:
+                name = DIFFERING_FILTERS
+                change = {}
             elif message.cause == NOT_RECEIVED:
                 change = progress_change if may_reset else {}
                 if fault is not None:
@@ -91,6 +98,21 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
         # What a killed consumer held was not acknowledged, so only the group's new position has passed it.
         return [replace(one, settings=progress_change) if one.name == _NAMES[KILLED] else one for one in causes]
     return causes
+
+
+def _rejected_by_some_member(facts: Facts, group: str, rows: Int) -> set[int]:
+    """Return those of the sends that a group went past while only some of its members subscribed to their labels."""
+    history = facts.history
+    routes = history.meta.traits.routes
+    if routes is None or not (since := disputed_labels(history, group)):
+        return set()
+    found = set()
+    for row, passed in zip(rows.tolist(), passed_by_consumers(history, facts.send_queue, rows, group), strict=True):
+        topic = split_queue(facts.queue_name(int(facts.send_queue[row])))[0]
+        label = routes.label_of(topic, str(history.values[history.sends.value[row]]))
+        if label in since and since[label] <= passed:
+            found.add(row)
+    return found
 
 
 def _positions_of_discarded(facts: Facts, group: str) -> set[tuple[int, int]]:
@@ -186,6 +208,11 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
         return f"A consumer received {messages} and did not handle {them}, and none got {them} again."
     if name == REFUSED:
         return f"A handler refused {messages}, and no consumer got {them} again."
+    if name == DIFFERING_FILTERS:
+        return (
+            f"The consumer group skipped {messages} to which only some of its members had subscribed. A group has one "
+            "position for all members, so each filter needs a group of its own."
+        )
     if name == POSITION_REUSED:
         return (
             f"The consumer group skipped {messages} that the cluster still has. It had read other messages at the same "

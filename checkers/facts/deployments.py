@@ -71,11 +71,17 @@ def filter_periods(history: History, group: str, first_labels: Sequence[str]) ->
     return [*periods, FilterPeriod(labels, int(NEVER))]
 
 
-def has_differing_filters(history: History, group: str) -> bool:
-    """Return whether the members of a group subscribed to different labels at the end."""
+def disputed_labels(history: History, group: str) -> dict[str, int]:
+    """Return the labels to which only some members of a group subscribed at the end, each with the time of the first
+    change that made it so."""
     by_thread = _first_filters(history, group)
-    by_thread.update((change.thread, change.labels) for change in member_changes(history, group))
-    return len({frozenset(labels) for labels in by_thread.values() if labels}) > 1
+    since: dict[str, int] = {}
+    for change in member_changes(history, group):
+        by_thread[change.thread] = change.labels
+        filters = [set(labels) for labels in by_thread.values() if labels] or [set()]
+        disputed = set.union(*filters) - set.intersection(*filters)
+        since = {label: since.get(label, change.time) for label in disputed}
+    return since
 
 
 def _first_filters(history: History, group: str) -> dict[int, tuple[str, ...]]:

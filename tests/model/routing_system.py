@@ -22,6 +22,7 @@ class Router:
     unfiltered: str = ""
     unserved: str = ""
     on_new_filter: str = ""
+    forgetful: str = ""  # the group that loses its acknowledgements whenever a member joins
     topics: list = field(default_factory=list)  # each is the model's partition with its index
     labels: dict = field(default_factory=dict)  # by body
     filters: dict = field(default_factory=dict)  # by topic and group
@@ -49,7 +50,7 @@ class SystemWithTopics(ModelSystem):
     election_s = 1.0
 
     def promise(self, settings, node_count):
-        return replace(super().promise(settings, node_count), sharing=ROUTER.get().sharing)
+        return replace(super().promise(settings, node_count), sharing=ROUTER.get().sharing, keeps_progress=True)
 
     def create(self, node, topic):
         ROUTER.get().topics.append(topic)
@@ -96,6 +97,9 @@ class Subscriber:
         self._broker = BROKER.get()
         self._router = ROUTER.get()
         self._log = self._broker.partitions[_number(topic)]
+        if group == self._router.forgetful:
+            for entry in self._log.entries:
+                self._router.lent_until_s.pop((group, entry), None)
         filters = self._router.filters.setdefault(topic, {})
         if filters.setdefault(group, labels) != labels and self._router.on_new_filter == "reset":
             for entry in self._log.readable(self._log.leader):

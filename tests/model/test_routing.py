@@ -164,3 +164,9 @@ def test_a_consumer_stays_removed_when_its_host_is_killed_and_restarted(tmp_path
     steps = (Fault("deploy:add", 1.0, 0.0), Fault("deploy:remove", 2.0, 0.0))
     answer, _ = answer_and_record(tmp_path, replace(SOUND, faults=(Fault("kill:client-1", 4.0, 1.0),), steps=steps))
     assert answer.summary.verdict == "valid", answer.summary.why
+
+
+def test_a_broker_that_forgets_the_confirmed_acknowledgements_of_one_group_is_invalid(tmp_path):
+    scenario = replace(SOUND, faults=(), steps=(Fault("deploy:roll", 3.0, 0.0),))
+    answer, _ = answer_and_record(tmp_path, scenario, Router(forgetful="readers-shipping"))
+    assert violations(answer) == {"forgotten-acknowledgement"}

@@ -20,6 +20,11 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.consumers.confirmed_acknowledgements import (
+    FORGOTTEN,
+    has_confirmed_acknowledgements,
+    judge_acknowledgements,
+)
 from checkers.checks.declaration import Checker
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -71,7 +76,9 @@ def check_consumer_offsets(facts: Facts) -> Record:
         findings.metrics["right after a fault s"] = max(spans, key=lambda span: (span[1], span[0]))
     if worst:
         findings.metrics["largest rollback"] = max(int(row["largest rollback"]) for row in worst)
-    if not judged:
+    if has_confirmed_acknowledgements(facts.history):
+        judge_acknowledgements(facts, findings)
+    elif not judged:
         findings.doubt("no committed offset was ever fetched")
     return findings.record()
 
@@ -428,15 +435,22 @@ def _lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | 
     return begun[order].tolist(), np.maximum.accumulate(offset[order] + 1).tolist() if len(order) else []
 
 
+def _applies(facts: Facts) -> bool:
+    has_fetches = any(event.type == "ok" for event in facts.history.lab("fetch-offset"))
+    return has_fetches or has_confirmed_acknowledgements(facts.history)
+
+
 CHECKER: Final = Checker(
     name=NAME,
     title=TITLE,
     check=check_consumer_offsets,
     question="Does a consumer group find its committed offsets again?",
-    runs="if offsets were fetched",
-    applies=lambda facts: any(event.type == "ok" for event in facts.history.lab("fetch-offset")),
+    runs="if offsets were fetched, or the system promises to keep confirmed acknowledgements",
+    applies=_applies,
     findings={
         "rollback": "A fetch returned less than an earlier commit; a note if a fault may roll commits back.",
+        FORGOTTEN: "A message came again after the server had confirmed its acknowledgement. It is a note after a "
+        "command or a fault of a store, and near a partition or a pause, when a deposed leader may still deliver.",
         "vanished": "A fetch returned no offset, or 0, after a commit.",
         "from-nowhere": "A fetch returned an offset that nobody committed.",
         "lowered-to-end": "Note: a commit lay beyond the end of a queue that lost its tail, and was lowered.",

@@ -26,9 +26,11 @@ from checkers.checks.consumers.unsubscribed_messages import MISROUTED, report_mi
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.drain_rules import DrainRule
+from checkers.facts.deployments import deployments
 from checkers.facts.drain import Step, split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.group_deliveries import RECEIVERS, occurrences, reads_of
+from checkers.facts.group_deliveries import RECEIVERS, deliveries_to, occurrences, reads_of
+from checkers.facts.message_order import passed_by_consumers
 from checkers.facts.subscriptions import subscribed_sends
 from checkers.facts.text import names_text
 from checkers.history.columns import HANDLE, POLL, Int, Mask
@@ -122,7 +124,7 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
     """Report what is undecided about a group, and return the messages that it is proven never to have handled."""
     history, values = facts.history, facts.history.sends.value
     handled, perhaps, used = _served(facts, group, final)
-    promised = _promised_and_retained(facts, _subscribed(facts, used, final)) & subscribed_sends(history, group)
+    promised = _promised_and_retained(facts, _subscribed(facts, used, final)) & _owed_sends(facts, group)
     waits = _waits_for(facts, group)
     finished = max((step.time for step in waits), default=0)
     end_doubt = _why_not_caught_up(facts, final, waits, promised)
@@ -151,6 +153,23 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
         findings.counts[f"{group} {what}"] = count
     findings.coverage[group] = 0.0 if end_doubt else 1.0
     return proven
+
+
+def _owed_sends(facts: Facts, group: str) -> Mask:
+    """Mark the sends that a group must get. A later filter does not excuse a message of the first filter that the
+    group had gone past well before the run's first step."""
+    history = facts.history
+    owed = subscribed_sends(history, group)
+    routes = history.meta.traits.routes
+    if routes is None or not deployments(facts.windows):
+        return owed
+    is_received = deliveries_to(history, group).mask(history)[history.sends.value]
+    rows = np.flatnonzero(~owed & ~is_received & facts.promised & (facts.send_queue >= 0))
+    calm_until = facts.windows[0].inject_begin - max(1.0, history.meta.claims.redelivery_s or 0) * 1e9
+    for row in rows[passed_by_consumers(history, facts.send_queue, rows, group) < calm_until].tolist():
+        topic = split_queue(facts.queue_name(int(facts.send_queue[row])))[0]
+        owed[row] = routes.is_for(group, topic, str(history.values[history.sends.value[row]]))
+    return owed
 
 
 def _promised_and_retained(facts: Facts, queues: Mask) -> Mask:

@@ -62,6 +62,7 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
         redelivery_setting=f"{_session_prefix(values)}session.timeout.ms",
         to_acknowledge_late=_to_acknowledge_late(values),
         to_keep_progress=_to_keep_progress(values),
+        keeps_progress=waits and not is_unclean and _commits_each_message(values),
         resends=_resends(values),
         to_retry_safely={"enable.idempotence": "true"} if waits and not _rules_out_ids(values) else {},
         to_redeliver_sooner=_to_redeliver_sooner(values),
@@ -69,6 +70,11 @@ def promise_of(settings: Settings, brokers: int) -> Promise:
         why_no_replica=why_unreadable(settings),
         limits=limits_of(settings),
     )
+
+
+def _commits_each_message(values: Resolved) -> bool:
+    """Return whether an acknowledgement is a synchronous commit. The Java consumer commits once for each poll."""
+    return not is_java(values) and not is_on(values, "enable.auto.commit")
 
 
 def replica_count(values: Resolved) -> int:

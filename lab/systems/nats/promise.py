@@ -57,6 +57,7 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         to_acknowledge_late=to_acknowledge_late,
         to_keep_progress=values.lacking({"client.deliver_policy": "all"}),
         consuming_removes=not values.has("topic.retention", "limits"),
+        keeps_progress=replicas > 1 and not to_disk and _confirms_replicated_acks(values),
         sharing=_sharing(values),
         resends=client["retries"] > 0 and not client["message_ids"],
         to_retry_safely=_to_retry_safely(values),
@@ -74,6 +75,13 @@ def _to_retry_safely(values: Resolved) -> dict[str, str]:
     if removes_messages or values.get("topic.duplicate_window"):
         return {}
     return {"client.retries": str(client_options(values)["retries"] or RETRIES), "client.message_ids": "true"}
+
+
+def _confirms_replicated_acks(values: Resolved) -> bool:
+    """Return whether a lasting consumer answers an acknowledgement only when its Raft group has stored it. The lab
+    relies on that from 2.11 on."""
+    client = client_options(values)
+    return values.version >= (2, 11) and client["ack_policy"] == "explicit" and not client["inactive_threshold"]
 
 
 def _sharing(values: Resolved) -> str:

@@ -1,13 +1,14 @@
 """Defects from the tracker of nats-server that need an uncommon setting or moment, with the evidence of each."""
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
 from checkers.facts.crashes import Missing
 from checkers.facts.fault_effects import Effect
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import NEVER_HANDLED, UNREACHABLE, LossTrace
+from checkers.node_logs.traces import LOST, NEVER_HANDLED, UNREACHABLE, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
@@ -20,6 +21,7 @@ _STOPPED_IN_ORDER: Final = re.compile(r"JetStream Shutdown$")
 _RESTORED: Final = re.compile(r"Restored ([\d,]+) messages for stream '\S+ > (?!brokerlab-other-)")
 _EMPTY_SNAPSHOT: Final = re.compile(r"RAFT \[\S+ - _meta_\] Snapshot corrupt, too short")
 _ORPHANED: Final = re.compile(r"Detected orphaned stream '\S+ > (?!brokerlab-other-)")
+_CONSUMER_LEADER: Final = re.compile(r"new consumer leader for '\S+ > (\S+) > (\S+)'")
 
 _NEW_MESSAGE_FOLDER: Final = re.compile(r"create \S+/streams/[^/]+/msgs")
 _TEMPORARY_SNAPSHOT: Final = re.compile(r"/_meta_/snapshots/snap\.\d+\.\d+\.tmp$")
@@ -78,6 +80,23 @@ def _temporary_snapshot_chosen(trace: LossTrace) -> Sequence[LogEntry] | None:
             if refusals and deletions:
                 return [*refusals, *deletions]
     return None
+
+
+def _removed_for_other_consumer(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the log lines that show that a consumer's new leader removed the messages of another; None if the run does
+    not show that.
+
+    The sign is an election after the lost messages, on a work queue with several consumers. No node may have been
+    stopped or cut off, since these versions have other ways to lose messages then.
+    """
+    harmless = {Effect.RUNS_COMMAND, Effect.ALTERS_TOPIC}
+    is_calm = all(fault.effects <= harmless for fault in trace.faults)
+    if trace.outcome != LOST or trace.is_topic_gone or not (trace.claims.consuming_removes and is_calm):
+        return None
+    elections = [election for node in trace.logs for election in trace.logged(node, _CONSUMER_LEADER)]
+    consumers = Counter(stream for stream, _ in {found.groups() for _, found, _ in elections})
+    since = trace.last_ack - RESOLUTION_NS
+    return [entry for time, found, entry in elections if time >= since and consumers[found[1]] > 1] or None
 
 
 def _may_lack_stream(trace: LossTrace) -> bool:
@@ -141,5 +160,17 @@ REPORTED_DEFECTS: Final = (
         control=_WITH_ALL_FIXES,
         is_only_named=True,
         found_by_search=False,
+    ),
+    KnownLoss(
+        "the backlog of a work queue, when a consumer with another filter gets a new leader",
+        "nats-filtered-work-queue",
+        seen_in=("2.10.17",),
+        affects=Versions("2.10.17", "2.10.17"),
+        remedies=(Remedy(version="2.10.18"),),
+        reports=("#5612",),
+        mechanism="The new leader removes all messages up to its consumer's position, whatever their subjects.",
+        breaks=Promise.STORED,
+        evidence=_removed_for_other_consumer,
+        is_only_named=True,
     ),
 )

@@ -256,6 +256,9 @@ class Promise:
     sharing: str = ""
     """How consumer groups can share a topic: with "overlapping" filters, only with "disjoint" ones, or "none". By
     default that is "none" with `consuming_removes`, and else "overlapping"."""
+    keeps_progress: bool = False
+    """True if `Consumer.acknowledge` waits for the server's confirmation, and no kill or restart then brings the
+    message back. It needs `Delivery.position`. A subclass with its own ``consumer`` does not inherit it."""
     to_retry_safely: Mapping[str, str] = field(default_factory=dict)
     """The settings with which the client repeats sends and the system drops the duplicates. Most runs of a search
     have them, unless the user has given one another value."""

@@ -46,6 +46,7 @@ def claims_of(
             reports_terms=True,
             one_leader_per_term=has_leaders,
             reads_committed=promise.reads_committed,
+            keeps_consumer_offsets=bool(promise.keeps_progress) and not _replaces_consumer(file),
             owes_progress=True,
             has_positions=file.has_positions,
             stores_need_evidence=True,
@@ -103,6 +104,16 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         repairs=list(promise.repairs),
         groups_expire=bool(promise.groups_expire),
     )
+
+
+def _replaces_consumer(file: SystemFile) -> bool:
+    """Return whether the system has a consumer() of which its inherited promise() does not know."""
+    for ancestor in type(file.system).__mro__:
+        if "promise" in vars(ancestor):
+            return False
+        if "consumer" in vars(ancestor):
+            return True
+    return False
 
 
 def _consumer_timer(promise: Promise) -> ConsumerTimer | None:

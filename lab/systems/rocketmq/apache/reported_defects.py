@@ -5,6 +5,7 @@ from typing import Final
 from checkers.check_names import CheckCode
 from checkers.checks.consumers import delivery_to_consumer_groups
 from checkers.checks.consumers.redeliveries import REDELIVERED
+from checkers.explanation.consumer_explanations import DIFFERING_FILTERS
 from checkers.facts.restarts import FAILED_START
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import UNBOUNDED, Category, KnownLoss, Versions
@@ -118,5 +119,19 @@ REPORTED_DEFECTS: Final = (
         frequency=Frequency(2, 2),
         loses_messages=False,
         found_by_search=True,
+    ),
+    KnownLoss(
+        "A consumer group whose members subscribe to different tags skips messages of each of them.",
+        "rocketmq/different-tags",
+        seen_in=("4.9.7",),
+        affects=UNBOUNDED,
+        procedure="give each set of tags a consumer group of its own",
+        reports=("#2954",),
+        mechanism="A broker keeps one subscription for a group, and each queue has one offset for all its members.",
+        evidence=lambda trace: () if trace.cause == DIFFERING_FILTERS else None,
+        symptom=Symptom(delivery_to_consumer_groups.NAME, cause=DIFFERING_FILTERS),
+        control=Control(ControlKind.PROCEDURE, run="rocketmq/rolled-tags"),
+        loses_messages=False,
+        category=Category.PITFALL,
     ),
 )

@@ -3,6 +3,7 @@
 from dataclasses import replace
 
 import pytest
+from msgspec import structs
 
 from checkers.facts.fault_effects import Effect
 from checkers.node_logs.reading import LogEntry, Start, node_entries
@@ -126,3 +127,22 @@ def test_a_line_of_raft_keeps_its_level_and_its_group(tmp_path):
     (tmp_path / "stderr").write_text(f"[17] 1970/01/01 00:00:05.000000 {warning}\n1970-01-01T00:00:06.000 {java}\n")
     entries = node_entries("a", [tmp_path / "stderr"], tmp_path, Start(None, 0))
     assert [entry.text for entry in entries] == [warning, "ERROR Exiting"]
+
+
+ELECTED = "{} [INF] JetStream cluster new consumer leader for '$G > lab > {}'"
+
+
+@pytest.mark.parametrize(
+    ("elected", "removes", "faults", "is_named"),
+    [
+        (ELECTED.format(50, "mail"), True, (), True),
+        (ELECTED.format(50, "print"), True, (), False),
+        (ELECTED.format(1, "mail"), True, (), False),
+        (ELECTED.format(50, "mail"), False, (), False),
+        (ELECTED.format(50, "mail"), True, (fault({Effect.LOSES_UNSYNCED}, "a", 25, 26),), False),
+    ],
+)
+def test_a_backlog_that_the_leader_of_another_consumer_removed(elected, removes, faults, is_named):
+    trace = replace(loss(logs=logs(a=[ELECTED.format(1, "print"), elected])), faults=faults)
+    trace = replace(trace, claims=structs.replace(trace.claims, consuming_removes=removes))
+    assert ("nats-filtered-work-queue" in named(trace, "nats 2.10.17", "")) == is_named

@@ -30,7 +30,7 @@ STEPS = [{"kind": f"alter:{change}", "at": f"{3000 + 200 * turn}ms"} for turn, c
     [({"mode": "dledger"}, "push"), pytest.param({"groups": 2}, "pull", marks=pytest.mark.thorough)],
 )
 def test_all_changes_are_read_back_and_a_restart_after_them_loses_nothing(tmp_path, cluster, consume):
-    kill = {"kind": "kill:leader", "after": "f6", "at": "0s", "for": "1s"}
+    kill = {"kind": "kill:leader", "after": "f8", "at": "0s", "for": "1s"}
     tables = {
         "cluster": cluster,
         "time_limit": "16s",
@@ -39,7 +39,7 @@ def test_all_changes_are_read_back_and_a_restart_after_them_loses_nothing(tmp_pa
     verdict = simulate({**SMALL, **tables, "fault": [*STEPS, kill]}, tmp_path).verdict
     assert verdict, verdict.why
     steps = [fault["evidence"]["inject"] for fault in verdict.faults[:-1]]
-    assert [set(step["reported"].values()) for step in steps] == [{721}, {2}, {1}, {0}, {0}, {722}]
+    assert [set(step["reported"].values()) for step in steps] == [{721}, {2}, {1}, {0}, {0}, {722}, {1}, {0}]
     assert [step["request"]["topic"] for step in steps[2:5]] == [f"brokerlab-other-{n}" for n in (1, 1, 2)]
 
 
