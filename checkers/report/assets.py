@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
+import re
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -62,6 +63,19 @@ def assets() -> Assets:
 def history_assets() -> Assets:
     """Return the style and the scripts of the page of a history that was checked against a model."""
     return _assets(("report", "history/history"), (), (*_VIEWER, "history/main"))
+
+
+@cache
+def still_assets() -> Assets:
+    """Return the style and the scripts of a page that shows the clusters of several runs, each at one instant."""
+    names = ("data", "text", "run", "timeline", "cluster/states", "cluster/picture", "cluster/steps", "cluster/stills")
+    return _assets(("report", "cluster/cluster"), (), names)
+
+
+def packed_run(report: bytes) -> str:
+    """Return the packed data in a run's page, from which `still_assets` draw; empty if the page has none."""
+    found = re.search(rb'id="run-data">([A-Za-z0-9+/=]+)<', report)
+    return found[1].decode() if found else ""
 
 
 def _assets(styles: tuple[str, ...], libraries: tuple[str, ...], names: tuple[str, ...]) -> Assets:

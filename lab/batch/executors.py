@@ -47,6 +47,15 @@ class SharesMachine(Protocol):
         ...
 
 
+@runtime_checkable
+class EndsRuns(Protocol):
+    """An executor that can end its runs early."""
+
+    def end_running(self) -> None:
+        """Interrupt the runs that go on, and wait for their processes. Further runs may follow."""
+        ...
+
+
 def unchanged(outcome: Outcome) -> Outcome:
     """Return the outcome: the `Examine` that adds nothing."""
     return outcome
@@ -82,6 +91,12 @@ class LocalExecutor:
                 else:
                     process.start_priority.lower()
 
+    def end_running(self) -> None:
+        """See `EndsRuns`."""
+        with self._lock:
+            running = list(self._running)
+        end_runs(running)
+
     def _carry_out(self, plan: Plan, name: str) -> Outcome:
         with self._lock:
             if self._is_closed:
@@ -101,8 +116,7 @@ class LocalExecutor:
     def __exit__(self, *_: object) -> None:
         with self._lock:
             self._is_closed = True
-            running = list(self._running)
-        end_runs(running)
+        self.end_running()
         self._threads.shutdown(cancel_futures=True)
 
 

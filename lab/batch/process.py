@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from checkers.verdict import Verdict
 from lab.batch.start_priority import StartPriority
-from lab.errors import ExitCode, LabBugError, LabError, SetupError
+from lab.errors import ExitCode, LabBugError, LabError, SendsRefusedError, SetupError
 from lab.finished_runs.outcome import REFUSAL, Outcome, read_outcome
 from lab.interpreter import python_command
 from lab.plans.plan import Plan
@@ -108,6 +108,8 @@ class RunProcess:
         except LabError as error:
             if error.exit_code is not ExitCode.SETUP_FAILED:
                 raise
+            if isinstance(error, SendsRefusedError):
+                return Outcome(why=(str(error),), acknowledged=0)
             refusal = error.refusal if isinstance(error, SetupError) else ""
             return Outcome(why=(str(error),), examined={REFUSAL: refusal} if refusal else {})
         assert verdict.folder is not None

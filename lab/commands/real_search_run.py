@@ -3,7 +3,7 @@
 import dataclasses
 import hashlib
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -13,22 +13,29 @@ from msgspec.structs import replace
 
 from checkers.text.formatting import many
 from checkers.text.passwords import masked_command, masked_tables, secrets_in
+from lab.assessment.trials.costs import plan_demand
+from lab.batch.admission import Demand
 from lab.batch.attempts import plan_digest
-from lab.batch.executors import DaskExecutor, LocalExecutor, cores, run_on_worker
+from lab.batch.executors import DaskExecutor, LocalExecutor, run_on_worker
+from lab.batch.real_search.coverage import Scope
 from lab.batch.real_search.examined_run import examine
-from lab.batch.real_search.file_coverage import CrashSeeds, next_plan
+from lab.batch.real_search.file_coverage import CrashSeeds
+from lab.batch.real_search.known_defects import acceptance_remarks
+from lab.batch.real_search.loads import LoadMaker, with_named_consumers
 from lab.batch.real_search.result import RealSearchResult, Subject, result_of
 from lab.batch.real_search.result_files import write_result
 from lab.batch.real_search.result_text import render_spared, render_subject, spared_by
-from lab.batch.real_search.search import Limits, Search
-from lab.batch.real_search.search_runs import SearchRun, remove_other_runs
+from lab.batch.real_search.run_choice import RunChooser
+from lab.batch.real_search.search import Draw, Limits, Search
+from lab.batch.real_search.search_runs import Choice, DrawnRun, SearchRun, remove_other_runs
 from lab.batch.result_file import ResultFile
+from lab.batch.suite import MOST_ADMITTED
 from lab.errors import PlanError, SetupError
 from lab.finished_runs.index_page import write_index
 from lab.generator.crash_plans import crashing_kind
 from lab.generator.search_plans import narrowed
 from lab.generator.tolerated_faults import Envelope
-from lab.plan_checks.checked_plan import check_plan, check_tables
+from lab.plan_checks.checked_plan import CheckedPlan, check_plan, check_tables
 from lab.plan_checks.cpu_savings import cpu_savings
 from lab.plan_checks.machine import refuse_lacking
 from lab.plans.mistakes import Source
@@ -47,6 +54,19 @@ AS_WRITTEN: Final = "The faults are those of the plan, whatever the system promi
 GOES_ON: Final = "The search has not ended."
 INTERRUPTED: Final = "The search was interrupted; the same command continues it."
 REFUSED: Final = "The search ended early, because several runs in a row did not start."
+LEAST_CPUS: Final = 0.35
+"""What a run needs at least. It restarts nodes more often than a run of an assessment, and has larger messages."""
+
+
+@dataclasses.dataclass(frozen=True, slots=True, kw_only=True)
+class _Setup:
+    """What a search draws, and from which plan."""
+
+    checked: CheckedPlan
+    envelope: Envelope
+    draw: Draw
+    scope: Scope
+    assumed: tuple[str, ...] = ()
 
 
 def run_real_search(
@@ -68,38 +88,27 @@ def run_real_search(
     An interruption ends the runs that go on, and the result so far is returned.
     """
     tables = {**tables, "seed": limits.first}
-    first = check_tables(tables, source, (lambda plan: plan) if as_written else narrowed)
-    savings = None if as_written else cpu_savings(first.plan, first.settings)
-    if savings is not None and savings.has_changes:
-        first = check_tables(savings.apply(tables), source, narrowed)
-    checked = first.plan
-    for remark in first.remarks:
-        show.line(remark)
-    if not checked.cluster.version and (download := product_of(checked).download()):  # a finding must name its release
-        checked = replace(checked, cluster=replace(checked.cluster, version=download.default_version))
+    if as_written:
+        setup = _written_setup(tables, source, file_moments)
+    else:
+        setup = _drawing_setup(tables, source, file_moments, is_here=scheduler is None)
+    checked = setup.checked.plan
+    envelope = setup.envelope
     base = replace(checked, versions={})
-    secrets = secrets_in(plan_tables(checked))
-    sources = _users_sources(checked)
-    envelope = envelope_of(checked)
-    signs = product_of(checked).aging_signs(checked) if checked.load.sends_messages else {}
-    if (milestone := checked.aging.until) and milestone not in signs:
-        choice = f"try {' or '.join(signs)}" if signs else "aging.messages works with every system"
-        raise PlanError(f"aging: the lab cannot see a {milestone} in the stores of this cluster; {choice}")
+    for remark in (*setup.checked.remarks, *acceptance_remarks(limits.accepted, checked)):
+        show.line(remark)
+    _refuse_unseen_aging(checked)
     if scheduler is None:
         refuse_lacking(base)
-        envelope = _possible_here(envelope, base)
+    secrets = secrets_in(plan_tables(checked))
+    sources = _users_sources(checked)
     command = masked_command(shlex.split(command))  # only a checked plan knows the secrets of a system file
     subject = _subject(checked, None if as_written else envelope, command)
-    if savings is not None:
-        subject = replace(subject, assumptions=(*subject.assumptions, *savings.assumed))
-    crash_seeds, remarks = _crash_seeds(file_moments, base, None if as_written else envelope, is_here=not scheduler)
-    subject = replace(subject, assumptions=(*subject.assumptions, *remarks))
-
-    def plan_of_seed(seed: int, runs: Sequence[SearchRun] = ()) -> Plan:
-        return replace(base, seed=seed) if as_written else next_plan(base, envelope, signs, crash_seeds, seed, runs)
-
-    check_plan(plan_of_seed(limits.first))
+    subject = replace(subject, assumptions=(*subject.assumptions, *setup.assumed))
+    first = check_plan(setup.draw(limits.first, (), ()).plan)
+    demand = _demand(first) if jobs is None and scheduler is None else None
     asks_for = "" if file_moments is CrashSeeds.SOME else f" {file_moments}"
+    asks_for += "".join(f" {defect}" for defect in limits.accepted)
     asked = hashlib.sha256(f"{plan_digest(base)} {as_written}{asks_for}".encode()).hexdigest()[:8]
     parent = out / SEARCH / f"{base.name}-{asked}"
     versions = {**checked.versions, "programs": product_of(checked).programs_digest(checked)}
@@ -109,19 +118,20 @@ def run_real_search(
 
         def written_result(search: Search, ending: str = GOES_ON) -> RealSearchResult:
             promised, runs = None if as_written else envelope, search.runs
-            result = result_of(subject, promised, runs.all, search.groups, folder, runs.elapsed_s, ending)
+            result = result_of(subject, promised, runs.all, search.groups, folder, runs.elapsed_s, ending, setup.scope)
             return write_result(result, secrets, sources)
 
         with _executor(scheduler, jobs, folder / RUNS) as executor:
-            for sentence in (*_announcement(subject, limits, executor.slots), *render_before_batch(base)):
+            slots = executor.slots if demand is None else None
+            for sentence in (*_announcement(subject, limits, slots), *render_before_batch(base)):
                 show.line(sentence)
             if results.results:
                 show.line(
                     f"continuing an earlier search after {many(len(results.results), 'run')} (--fresh starts over)"
                 )
-            search = Search(name, base, envelope, results, executor, limits, show, written_result)
+            search = Search(name, base, envelope, results, executor, limits, show, written_result, demand)
             try:
-                search.try_seeds(partial(plan_of_seed, runs=search.runs.all))
+                search.try_seeds(setup.draw)
                 search.prepare_findings()
                 ending = REFUSED if search.runs.is_refused else ""
             except KeyboardInterrupt:
@@ -138,6 +148,72 @@ def run_real_search(
         if not ending:
             results.finish()
         return result
+
+
+def _written_setup(tables: Mapping[str, Any], source: Source, file_moments: CrashSeeds) -> _Setup:
+    """Return the setup of a search that changes only the seed. Raises PlanError and SetupError."""
+    checked = check_tables(tables, source, _with_release)
+    base = replace(checked.plan, versions={})
+    _crash_seeds(file_moments, base, None, is_here=False)
+    choice = Choice(workload=base.load.workload, has_consumers=base.load.consumes, situations=base.nemesis.situations)
+    return _Setup(
+        checked=checked,
+        envelope=envelope_of(checked.plan),
+        draw=lambda seed, _runs, _running: DrawnRun(replace(base, seed=seed), choice),
+        scope=Scope(workloads={base.load.workload: ""}),
+    )
+
+
+def _drawing_setup(tables: Mapping[str, Any], source: Source, file_moments: CrashSeeds, *, is_here: bool) -> _Setup:
+    """Return the setup of a search that draws faults and loads; ``is_here`` if its runs take place on this machine.
+    Raises PlanError and SetupError."""
+    assumed: list[str] = []
+
+    def check(changed: Mapping[str, Any]) -> CheckedPlan:
+        checked = check_tables(changed, source, _as_searched)
+        savings = cpu_savings(checked.plan, checked.settings)
+        assumed.extend(savings.assumed)
+        return check_tables(savings.apply(changed), source, _as_searched) if savings.has_changes else checked
+
+    def envelope(plan: Plan) -> Envelope:
+        return _possible_here(envelope_of(plan), plan) if is_here else envelope_of(plan)
+
+    tables = with_named_consumers(tables)
+    checked = check(tables)
+    loads = LoadMaker(check, envelope).loads(tables, checked)
+    crash_seeds, remarks = _crash_seeds(file_moments, loads.plain.base, loads.plain.envelope, is_here=is_here)
+    chooser = RunChooser(loads, crash_seeds, checked.seed)
+    return _Setup(
+        checked=checked,
+        envelope=loads.plain.envelope,
+        draw=chooser.next_run,
+        scope=chooser.scope,
+        assumed=(*dict.fromkeys(assumed), *loads.assumed, *remarks),
+    )
+
+
+def _as_searched(plan: Plan) -> Plan:
+    return _with_release(narrowed(plan))
+
+
+def _with_release(plan: Plan) -> Plan:
+    """Return the plan with the default release if it names none, since a finding must name its release."""
+    download = product_of(plan).download()
+    if plan.cluster.version or download is None or not plan.cluster.has_system_file:
+        return plan
+    return replace(plan, cluster=replace(plan.cluster, version=download.default_version))
+
+
+def _refuse_unseen_aging(plan: Plan) -> None:
+    signs = product_of(plan).aging_signs(plan) if plan.load.sends_messages else {}
+    if (milestone := plan.aging.until) and milestone not in signs:
+        choice = f"try {' or '.join(signs)}" if signs else "aging.messages works with every system"
+        raise PlanError(f"aging: the lab cannot see a {milestone} in the stores of this cluster; {choice}")
+
+
+def _demand(checked: CheckedPlan) -> Demand:
+    usual = plan_demand(checked)
+    return dataclasses.replace(usual, cpus=max(usual.cpus, LEAST_CPUS), least_cpus=max(usual.least_cpus, LEAST_CPUS))
 
 
 def _users_sources(plan: Plan) -> dict[str, bytes]:
@@ -219,10 +295,10 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
 def _executor(scheduler: str | None, jobs: int | None, out: Path) -> DaskExecutor | LocalExecutor:
     if scheduler:
         return DaskExecutor(scheduler, out, partial(run_on_worker, examine=examine), reports="reports")
-    return LocalExecutor(jobs or max(1, cores() // 2), out.absolute(), examine)
+    return LocalExecutor(jobs or MOST_ADMITTED, out.absolute(), examine)
 
 
-def _announcement(subject: Subject, limits: Limits, slots: int) -> tuple[str, str]:
+def _announcement(subject: Subject, limits: Limits, slots: int | None) -> tuple[str, str]:
     """Return the sentences that say what the search will do, and how long it may take."""
     ends = [
         *([f"after {limits.within.words}"] if limits.within is not None else []),
@@ -231,8 +307,8 @@ def _announcement(subject: Subject, limits: Limits, slots: int) -> tuple[str, st
     ]
     repeated = f"repeated {many(limits.repeats, 'time')}" if limits.repeats else "not repeated"
     shrunk = f"shrunk for up to {limits.shrink_within.words}" if limits.shrink_within.ns else "not shrunk"
+    clusters = "as many clusters as fit" if slots is None else many(slots, "cluster")
     return (
-        f"searching {render_subject(subject)} from seed {limits.first}, {many(slots, 'cluster')} at a time"
-        + render_spared(subject),
+        f"searching {render_subject(subject)} from seed {limits.first}, {clusters} at a time" + render_spared(subject),
         f"no new seed starts {' or '.join(ends)}; findings are then {shrunk} and {repeated}",
     )

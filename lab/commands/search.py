@@ -30,7 +30,7 @@ PLAN_OPTIONS: Final = (
     "aging",
     "flaws",
 )
-REAL_OPTIONS: Final = ("scheduler", "repeats", "shrink_within", "file_moments")
+REAL_OPTIONS: Final = ("scheduler", "repeats", "shrink_within", "file_moments", "accept")
 
 
 def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "Duration | None":
@@ -65,10 +65,13 @@ def _duration(_: click.Context, option: click.Parameter, value: str | None) -> "
     "--jobs",
     type=click.IntRange(1, 1024),
     metavar="N",
-    help="Parallel runs; by default one for each core, on real servers one for two cores.",
+    help="Parallel runs; by default one for each core, on real servers as many as the machine has room for.",
 )
 @click.option("--scheduler", metavar="ADDRESS", help="Real servers: run on the machines of a Dask cluster.")
 @click.option("--keep-going", is_flag=True, help="Try all seeds instead of stopping at the first failure.")
+@click.option(
+    "--accept", multiple=True, metavar="ID", help="Real servers: this known defect is no finding; repeatable."
+)
 @click.option("--as-written", is_flag=True, help="Change only the seed; draw no clients and no settings.")
 @click.option(
     "--repeats",
@@ -176,6 +179,7 @@ def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *,
     limits = Limits(
         within=Duration.parse(REAL_WITHIN) if is_unlimited else asked["within"],
         shrink_within=asked["shrink_within"] if asked["shrink"] else Duration(0),
+        accepted=tuple(sorted(set(asked["accept"]))),
         **{key: asked[key] for key in ("first", "seeds", "keep_going", "repeats")},
     )
     options = {key: asked[key] for key in ("as_written", "jobs", "scheduler", "fresh")}

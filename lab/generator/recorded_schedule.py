@@ -11,6 +11,7 @@ from lab.generator.admin_operations import is_operation
 from lab.generator.target_choice import AimedFault
 from lab.plans.duration import Duration
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
+from nemesis.consumer_lever import DEPLOY
 from nemesis.fault import Record
 from nemesis.file_moments import FILE, NEW, pattern_for
 from nemesis.targets import RESTARTED, THAT_NODE
@@ -51,7 +52,7 @@ def _step(injected: InjectedFault, record: Record) -> FaultStep:
         if moment["word"] == FILE and options.get("nth", "1") in (NEW, "1"):  # it was the first one of its kind
             options = {key: value for key, value in options.items() if key not in ("nth", "within")}
             options["when"] = f"{FILE}:{moment['call']}:{pattern_for(moment['path'])}"
-    takes_nodes = fault.kind not in ("partition", ALTER) and (bool(target) or not is_operation(fault.kind))
+    takes_nodes = fault.kind not in ("partition", ALTER, DEPLOY) and (bool(target) or not is_operation(fault.kind))
     if takes_nodes and record.targets and target != RESTARTED:
         target = "+".join(record.targets)
     if options.get("when") == "elected" and THAT_NODE in fault.target:  # another node may win in the next run

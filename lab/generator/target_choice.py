@@ -28,6 +28,7 @@ GRACEFUL_SHARES: Final = (0.0, 0.0, 0.3, 0.8)
 """Of the kills in a run, the share that ask the node to end; each run has one of these."""
 _DISK_FAILURES: Final = ("fail-writes", "fail-syncs", "full", "hung")
 _IMPAIRMENTS: Final = (("delay", "50ms"), ("delay", "150ms"), ("delay", "400ms"), ("loss", "10%"), ("loss", "30%"))
+_CONSUMERS: Final = (CONSUMER, f"{CONSUMER}s", BUSY_CONSUMER)
 _CLIENTS: Final = frozenset({"client", "clients"})
 
 
@@ -82,7 +83,7 @@ class FaultWord:
     def hits_only_clients(self) -> bool:
         """Whether it only stops clients or holds their connections. That deposes no leader, so every envelope allows
         it."""
-        if self.target in (CONSUMER, f"{CONSUMER}s", BUSY_CONSUMER):
+        if self.target in _CONSUMERS or effects_of(self.kind).has(Effect.CHANGES_CONSUMERS):
             return True
         return self.kind == "hold" and not _CLIENTS.isdisjoint((self.target, dict(self.options).get("to")))
 

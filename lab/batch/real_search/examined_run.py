@@ -3,9 +3,10 @@
 The folder of a valid run is then removed, and so are the stores of an unknown one.
 """
 
+import dataclasses
 import shutil
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, fields
 from enum import StrEnum
 from pathlib import Path
@@ -15,6 +16,9 @@ import msgspec
 from msgspec.structs import replace
 
 from checkers.check_names import name_of
+from checkers.drain_rules import EARLY_END
+from checkers.explanation.counted_losses import LOST_MESSAGES
+from checkers.history.builder import load_history
 from checkers.node_logs.reading import STORE
 from checkers.reasons import Reason, ReasonKind, SentenceKind, check_sentence
 from checkers.safe_files import read_regular
@@ -26,6 +30,7 @@ from lab.batch.same_failure import HEALTH, STALL_CHECKS
 from lab.errors import PlanError
 from lab.finished_runs.outcome import SURVIVAL, Outcome
 from lab.finished_runs.settings import stored_plan
+from lab.finished_runs.situations import occurred_situations
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.recording.file_operations import OperationCount, read_file_operations
@@ -62,6 +67,12 @@ class Symptom(msgspec.Struct, frozen=True):
     check: str  # its name
     anomaly: str = ""  # of a loss `WHOLE_TOPIC` or empty: whether a reader had seen a lost message is chance
     known_loss: str = ""  # the id of the defect that its largest loss matches
+    is_accepted: bool = False  # defects that the user has accepted explain all failures of the run
+
+    @property
+    def ends_search(self) -> bool:
+        """Whether a search stops at it, unless it is told to keep going."""
+        return self.category is not Category.STALL and not self.is_accepted
 
 
 class FaultEvent(msgspec.Struct, frozen=True):
@@ -92,6 +103,28 @@ class ExaminedRun(Outcome):
     log_lines: dict[str, str] = field(default_factory=dict)  # each kind with an example
     file_operations: dict[str, OperationCount] = field(default_factory=dict)  # by kind, if the nodes were watched
     has_posix_state: bool = False  # of an invalid run: a power cut left a state that only POSIX allows
+    situations: tuple[str, ...] = ()  # the ids of those that occurred
+    violations: dict[str, tuple[str, ...]] = field(default_factory=dict)  # the findings of each failed check
+    other_symptom: Symptom | None = None  # the worst failure that its known defects do not explain
+    other_evidence: tuple[str, ...] = ()
+
+    @property
+    def is_decided(self) -> bool:
+        """Whether the run is valid or invalid."""
+        return self.verdict in ("valid", "invalid")
+
+    def accepting(self, defects: Collection[str]) -> "ExaminedRun":
+        """Return the run with the symptom that is left if the known defects with these ids are accepted."""
+        if self.symptom is None or self.symptom.known_loss not in defects:
+            return self
+        if unaccepted := [defect for defect in self.known_losses if defect not in defects]:
+            return dataclasses.replace(self, symptom=replace(self.symptom, known_loss=unaccepted[0]))
+        if self.other_symptom is None:
+            return dataclasses.replace(self, symptom=replace(self.symptom, is_accepted=True))
+        violations = {check: names for check, names in self.violations.items() if check in self.unexplained_checks}
+        return dataclasses.replace(
+            self, symptom=self.other_symptom, evidence=self.other_evidence, violations=violations
+        )
 
 
 class _Anomaly(msgspec.Struct, frozen=True):
@@ -114,6 +147,10 @@ class _Record(msgspec.Struct, frozen=True):
     def anomalies_of(self, severity: str) -> list[_Anomaly]:
         return [anomaly for anomaly in self.anomalies if anomaly.severity == severity]
 
+    @property
+    def violations(self) -> tuple[str, ...]:
+        return tuple(sorted({anomaly.type for anomaly in self.anomalies_of("violation")}))
+
 
 class _Verdict(msgspec.Struct):
     promise: str = ""
@@ -125,7 +162,7 @@ class _Verdict(msgspec.Struct):
 def examine(outcome: Outcome) -> Outcome:
     """Return the outcome as an `ExaminedRun`, and remove the files that nobody will look at."""
     if outcome.folder is None:
-        return not_run(outcome.reason)
+        return dataclasses.replace(not_run(outcome.reason), acknowledged=outcome.acknowledged)
     folder = RunDir(Path(outcome.folder))
     verdict = msgspec.json.decode(read_regular(folder.verdict, folder.path), type=_Verdict)
     faults = injections(folder)
@@ -137,6 +174,7 @@ def examine(outcome: Outcome) -> Outcome:
         "skipped": sum(fault.is_skipped for fault in faults),
         "log_lines": log_kinds(folder.nodes),
         "file_operations": read_file_operations(folder),
+        "situations": tuple(occurred_situations(folder)),
     }
     if outcome.verdict == "valid":
         shutil.rmtree(folder.path, ignore_errors=True)
@@ -146,13 +184,18 @@ def examine(outcome: Outcome) -> Outcome:
         for store in folder.nodes.glob(f"*/{STORE}"):
             shutil.rmtree(store, ignore_errors=True)
         return ExaminedRun(**known, doubts=_doubts(outcome, verdict))
-    symptom, evidence = _symptom(verdict.records, outcome)
+    failed = [record for record in verdict.records if record.valid is False]
+    symptom, evidence = _symptom(failed, outcome, folder)
+    if unexplained := [record for record in failed if name_of(record.checker) in outcome.unexplained_checks]:
+        other_symptom, other_evidence = _symptom(unexplained, outcome, folder)
+        known.update(other_symptom=replace(other_symptom, known_loss=""), other_evidence=other_evidence)
     if _may_follow_from_unfinished_operation(symptom, faults) and stored_plan(folder).nemesis.adaptive:
         known.update(verdict="unknown")
         return ExaminedRun(**known, doubts={UNFINISHED_OPERATION: clipped(outcome.reason)})
     return ExaminedRun(
         **known,
         symptom=symptom,
+        violations={name_of(record.checker): record.violations for record in failed},
         has_endless_stall=any(record.counts.endless_stalls for record in verdict.records),
         has_posix_state=any(map(_left_posix_state, faults)),
         evidence=evidence,
@@ -210,12 +253,11 @@ def _schedule(folder: RunDir) -> Plan:
         return replace(stored_plan(folder), versions={})
 
 
-def _symptom(records: Sequence[_Record], outcome: Outcome) -> tuple[Symptom, tuple[str, ...]]:
-    """Return the worst failure of an invalid run, from which the others often follow, and what the checks say."""
-    failed = [record for record in records if record.valid is False]
+def _symptom(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> tuple[Symptom, tuple[str, ...]]:
+    """Return the worst of these failures of a run, from which the others often follow, and what the checks say."""
     first_checks = (SURVIVAL, HEALTH) if outcome.crashes else (SURVIVAL,)
     record = min(failed, key=lambda record: (record.checker not in first_checks, record.checker in STALL_CHECKS))
-    anomalies = sorted({anomaly.type for anomaly in record.anomalies_of("violation")})
+    anomalies = record.violations
     check, known_loss = name_of(record.checker), next(iter(outcome.known_losses), "")
     evidence = tuple(
         check_sentence(name_of(other.checker), reason).text
@@ -226,10 +268,23 @@ def _symptom(records: Sequence[_Record], outcome: Outcome) -> tuple[Symptom, tup
     if record.checker == SURVIVAL and set(anomalies) & set(LOSSES):
         is_whole = bool(outcome.sentences_of(SentenceKind.TOPIC_GONE))
         return Symptom(Category.LOSS, check, WHOLE_TOPIC if is_whole else "", known_loss), evidence
-    if outcome.crashes:
+    if _shows_loss_under_load(failed, outcome, folder):  # a repetition that recovers has the same symptom
+        return Symptom(Category.LOSS, name_of(SURVIVAL), "", known_loss), evidence
+    if outcome.crashes and any(other.checker == HEALTH for other in failed):
         return Symptom(Category.CRASH_DAMAGE, name_of(HEALTH), outcome.crashes[0].finding, known_loss), evidence
     category = Category.STALL if record.checker in STALL_CHECKS else Category.VIOLATION
     return Symptom(category, check, next(iter(anomalies), ""), known_loss), evidence
+
+
+def _shows_loss_under_load(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> bool:
+    """Return whether one of these checks proves a loss that the final read could not: readers went past acknowledged
+    messages, or others have taken their positions. The run's first sentence then names that check."""
+    for headline in outcome.sentences_of(SentenceKind.RESULT):
+        for record in (record for record in failed if name_of(record.checker) == headline.check):
+            if headline.finding in LOST_MESSAGES.get(record.checker, ()):
+                return True
+            return bool(load_history(folder.history).lab(EARLY_END))
+    return False
 
 
 def _doubts(outcome: Outcome, verdict: _Verdict) -> dict[str, str]:

@@ -27,6 +27,10 @@ class CrashSeeds(StrEnum):
     ALL = "all"
     NONE = "none"
 
+    def includes(self, seed: int) -> bool:
+        """Return whether this seed is one of them."""
+        return self is CrashSeeds.ALL or (self is CrashSeeds.SOME and has_crash_turn(seed))
+
 
 class FileCoverage(msgspec.Struct, frozen=True, kw_only=True):
     """Kinds of file operations by their texts. A crash counts only in a run that was valid or invalid."""
@@ -57,8 +61,7 @@ def next_plan(
     On the others it has the usual random faults.
     """
     watched = [run for run in runs if run.outcome.file_operations and not run.is_repetition]
-    is_due = seeds is CrashSeeds.ALL or (seeds is CrashSeeds.SOME and has_crash_turn(seed))
-    if not is_due or not (kind := crashing_kind(envelope, len(watched))):
+    if not seeds.includes(seed) or not (kind := crashing_kind(envelope, len(watched))):
         return search_plan(base, envelope, seed, signs)
     # Once most kinds have had some crash, cover them separately for kills and for power cuts.
     if len(_settled_kinds(watched)) >= MOSTLY_COVERED * len(_seen_kinds(watched)):
@@ -78,7 +81,7 @@ def _crash_runs_by_kind(runs: Sequence[SearchRun]) -> Counter[str]:
 
 def _judged_kinds(runs: Sequence[SearchRun]) -> set[str]:
     """Return the kinds of file operations at which a node crashed in a run that was valid or invalid."""
-    return set(_crash_runs_by_kind([run for run in runs if run.outcome.verdict in ("valid", "invalid")]))
+    return set(_crash_runs_by_kind([run for run in runs if run.outcome.is_decided]))
 
 
 def _settled_kinds(runs: Sequence[SearchRun]) -> set[str]:

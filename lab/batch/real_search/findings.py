@@ -36,6 +36,8 @@ class Group:
     def includes(self, other: "Group") -> bool:
         """Return whether the other group seems to show the same defect. One with a state that only POSIX allows must
         not hide one without."""
+        if self.symptom.is_accepted and other.symptom.is_accepted:
+            return self.symptom.known_loss == other.symptom.known_loss
         is_alike = self.symptom == other.symptom and self.has_posix_state == other.has_posix_state
         return is_alike and self.fault_kinds <= other.fault_kinds
 
@@ -51,7 +53,7 @@ def group_of(run: SearchRun, base: Plan) -> Group:
     assert run.outcome.symptom is not None
     plan = build_plan(tomllib.loads(run.outcome.schedule), f"the schedule of seed {run.seed}")
     cluster = replace(plan.cluster, system=base.cluster.system)
-    load = replace(plan.load, workload=base.load.workload)
+    load = replace(plan.load, workload=base.load.workload) if plan.load.names_file else plan.load
     return Group(run.outcome.symptom, [run], replace(plan, cluster=cluster, load=load))
 
 

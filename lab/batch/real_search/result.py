@@ -13,9 +13,17 @@ from checkers.node_logs.kinds import is_warning, kind_of_line
 from checkers.reasons import SentenceKind
 from checkers.summary import LoggedKind
 from checkers.text.formatting import many
+from lab.batch.real_search.coverage import (
+    Scope,
+    SituationCoverage,
+    WorkloadCoverage,
+    situation_coverage,
+    workload_coverage,
+)
 from lab.batch.real_search.examined_run import Category, ExaminedRun, FaultEvent
 from lab.batch.real_search.file_coverage import FileCoverage, file_coverage
 from lab.batch.real_search.findings import Group
+from lab.batch.real_search.known_defects import dropped_faults
 from lab.batch.real_search.search_runs import SearchRun
 from lab.errors import ExitCode
 from lab.generator.admin_operations import operations_among
@@ -79,6 +87,9 @@ class FailureGroup(msgspec.Struct, frozen=True, kw_only=True):
     known_losses: tuple[str, ...] = ()  # these two as in the verdict of that run
     logged: tuple[LoggedKind, ...] = ()
     only_by_posix: bool = False  # each failed run had a crash state that is not expected on ext4 or XFS
+    violations: dict[str, tuple[str, ...]] = {}  # the findings of each check that failed in the run which found it
+    situations: tuple[str, ...] = ()  # the ids of those that occurred in that run
+    workload: str = ""
 
 
 class Doubt(msgspec.Struct, frozen=True):
@@ -108,6 +119,11 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     operations: dict[str, int] = {}  # by name: the runs in which each was proven
     file_operations: FileCoverage = FileCoverage()
     successful_calls: int | None = None  # of a workload without messages
+    situations: tuple[SituationCoverage, ...] = ()
+    workloads: tuple[WorkloadCoverage, ...] = ()
+    why_no_consumers: str = ""
+    refused_message_bytes: int | None = None  # the smallest drawn size of which no message was acknowledged
+    dropped_faults: dict[str, str] = {}  # each with the known defect that it kept showing
 
 
 class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -121,6 +137,7 @@ class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
     stalls: tuple[FailureGroup, ...]
     tried: Tried
     page: str
+    accepted: tuple[FailureGroup, ...] = ()  # one for each accepted defect that came; they are not shrunk
 
     @property
     def has_enough_verdicts(self) -> bool:
@@ -144,9 +161,14 @@ def result_of(
     folder: Path,
     elapsed_s: float,
     ending: str,
+    scope: Scope | None = None,
 ) -> RealSearchResult:
     """Sum up the runs of a search whose files belong into `folder`. `envelope` is None if a plan names the faults."""
-    findings = [_finding(group, runs, folder, _assumptions(group, envelope) or subject.assumptions) for group in groups]
+    findings: list[FailureGroup] = []
+    accepted: list[FailureGroup] = []
+    for group in groups:
+        finding = _finding(group, runs, folder, _assumptions(group, envelope) or subject.assumptions)
+        (accepted if group.symptom.is_accepted else findings).append(finding)
     findings.sort(key=lambda finding: (finding.only_by_posix, finding.category.rank))
     return RealSearchResult(
         subject=subject,
@@ -154,7 +176,8 @@ def result_of(
         ending=ending,
         findings=tuple(finding for finding in findings if finding.category is not Category.STALL),
         stalls=tuple(finding for finding in findings if finding.category is Category.STALL),
-        tried=_tried(runs),
+        accepted=tuple(accepted),
+        tried=_tried(runs, scope or Scope()),
         page=str(folder / PAGE),
     )
 
@@ -185,7 +208,7 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
     name = f"seed-{first.seed}-run-{runs.index(first) + 1}" if first.is_repetition else f"seed-{first.seed}"
     return FailureGroup(
         category=group.symptom.category,
-        check=group.symptom.check,
+        check=_failed_check(first.outcome, group.symptom.check),
         anomaly=group.symptom.anomaly,
         seeds=tuple(sorted(run.seed for run in group.runs)),
         found_after_s=min(run.ended_s for run in group.runs),
@@ -211,18 +234,31 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
         markdown=str(folder / f"{name}.md"),
         folder=shown.folder,
         report=shown.report,
-        counts=not is_isolated_stall,
+        counts=not is_isolated_stall and not group.symptom.is_accepted,
         warnings=tuple([line for line in warnings if line not in unusual[:SHOWN_LINES]][:SHOWN_LINES]),
-        known_losses=shown.known_losses,
+        known_losses=shown.known_losses if group.symptom.known_loss else (),
         logged=shown.logged,
         only_by_posix=shown.has_posix_state,
+        violations=first.outcome.violations,
+        situations=first.outcome.situations,
+        workload=Path(group.plan.load.workload).name,
     )
+
+
+def _failed_check(run: ExaminedRun, usual: str) -> str:
+    """Return the check that proves a symptom. Without a final read, a loss has another than the ``usual`` one."""
+    if usual in run.violations:
+        return usual
+    return next((sentence.check for sentence in run.sentences_of(SentenceKind.RESULT) if sentence.check), usual)
 
 
 def _load_sentence(load: Load) -> str:
     clients = many(load.clients, "client")
     if load.sends_messages:
-        return f"{clients} sent {load.rate:,} messages of {load.message_bytes:,} bytes a second."
+        sends = f"{clients} sent {load.rate:,} messages of {load.message_bytes:,} bytes a second"
+        workload = "" if load.declared.is_plain else f" in the workload {load.workload}"
+        consumers = f", and {many(load.consumers, 'consumer')} in each group handled them" if load.consumes else ""
+        return f"{sends}{workload}{consumers}."
     return f"{clients} called up to {load.rate:,} operations of the workload {Path(load.workload).name} a second."
 
 
@@ -241,14 +277,18 @@ def _explanation(run: ExaminedRun, category: Category) -> tuple[tuple[str, ...],
     about_checks = (SentenceKind.CHECK, SentenceKind.CONSEQUENCES, SentenceKind.UNDECIDED_CHECKS)
     why = [sentence.text for sentence in run.sentences if sentence.kind not in about_checks]
     taken = 0 if category in (Category.LOSS, Category.CRASH_DAMAGE) else 1
-    sentences = (sentence if sentence.endswith(".") else f"{sentence}." for sentence in (*why, *run.evidence[:taken]))
+    why[1:1] = run.evidence[:taken]
+    if run.known_losses and run.symptom == run.other_symptom:
+        why.insert(0, f"The run shows {', '.join(run.known_losses)}, and a failure that this does not explain.")
+    sentences = (sentence if sentence.endswith(".") else f"{sentence}." for sentence in why)
     of_crashes = [line.strip() for report in run.crashes[:1] for line in report.render()]
     example = [operation.render() for operation in run.operations.example] if run.operations else []
     return tuple(sentences), (*of_crashes, *example, *run.evidence[taken:])
 
 
-def _tried(all_runs: Sequence[SearchRun]) -> Tried:
-    runs = [run for run in all_runs if not run.is_repetition]
+def _tried(all_runs: Sequence[SearchRun], scope: Scope) -> Tried:
+    runs = [run for run in all_runs if not run.is_repetition and not run.needs_smaller_messages]
+    refused_sizes = [run.choice.drawn_bytes for run in all_runs if run.needs_smaller_messages]
     proven = sum((Counter(run.outcome.proven) for run in runs), Counter[str]())
     minutes = sum(run.took_s for run in runs) / 60
     kinds: set[str] = set()
@@ -262,7 +302,7 @@ def _tried(all_runs: Sequence[SearchRun]) -> Tried:
     return Tried(
         runs=len(runs),
         verdicts=dict(Counter(run.outcome.verdict for run in runs).most_common()),
-        repetitions=len(all_runs) - len(runs),
+        repetitions=sum(run.is_repetition for run in all_runs),
         acknowledged=sum(run.outcome.acknowledged or 0 for run in runs),
         successful_calls=sum(calls) if calls else None,
         proven_faults=proven.total(),
@@ -273,6 +313,11 @@ def _tried(all_runs: Sequence[SearchRun]) -> Tried:
         doubts=_doubts(runs),
         log_line_kinds=len(kinds),
         last_new_log_line=last_new,
+        situations=situation_coverage(scope, runs),
+        workloads=workload_coverage(scope, runs),
+        why_no_consumers=scope.why_no_consumers,
+        refused_message_bytes=min(refused_sizes, default=None),
+        dropped_faults=dropped_faults(runs) if scope.drops_faults else {},
         file_operations=file_coverage(runs),
         operations=dict(Counter(name for run in runs for name in run.operations).most_common()),
     )

@@ -6,10 +6,11 @@ import shlex
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
-from checkers.safe_files import replace_file
+from checkers.report.assets import packed_run, still_assets
+from checkers.safe_files import read_regular, replace_file
 from checkers.text.escaping import markdown_cell, visible
 from checkers.text.passwords import MASK
-from lab.batch.real_search import result_text
+from lab.batch.real_search import coverage_text, result_text
 from lab.batch.real_search.result import FailureGroup, RealSearchResult, Subject
 from lab.batch.real_search.shown_result import without_folders, without_secrets
 from lab.errors import SetupError
@@ -21,11 +22,14 @@ def write_result(result: RealSearchResult, secrets: Collection[str], sources: Ma
     ``secrets``; ``sources`` has the user's own files by name. Returns the result without the secrets. Raises
     SetupError."""
     folder, shown = Path(result.page).parent, without_secrets(result, secrets)
-    files = {Path(finding.plan): finding.plan_text.encode() for finding in (*result.findings, *result.stalls)}
+    files = {
+        Path(finding.plan): finding.plan_text.encode()
+        for finding in (*result.findings, *result.stalls, *result.accepted)
+    }
     if files:
         files |= {folder / name: source for name, source in sources.items()}
     files[Path(result.page)] = _page(shown, folder)
-    for finding in (*shown.findings, *shown.stalls):
+    for finding in (*shown.findings, *shown.stalls, *shown.accepted):
         files[Path(finding.markdown)] = render_markdown(finding, shown.subject).encode()
     try:
         folder.mkdir(parents=True, exist_ok=True)
@@ -42,7 +46,24 @@ def _page(result: RealSearchResult, folder: Path) -> bytes:
     def relative(path: str) -> str:
         return os.path.relpath(path, folder)
 
-    return render_page("search.html.j2", result=result, text=result_text, relative=relative, quote=shlex.quote)
+    return render_page(
+        "search.html.j2",
+        result=result,
+        text=result_text,
+        coverage=coverage_text,
+        relative=relative,
+        quote=shlex.quote,
+        stills=still_assets(),
+        picture_data=_picture_data,
+    )
+
+
+def _picture_data(finding: FailureGroup) -> str:
+    """Return the data for a finding's picture of the cluster; empty if the report of its run is gone."""
+    try:
+        return packed_run(read_regular(Path(finding.report))) if finding.report else ""
+    except OSError:
+        return ""
 
 
 def render_markdown(finding: FailureGroup, subject: Subject) -> str:

@@ -8,6 +8,7 @@ from checkers.facts.crashes import Missing
 from checkers.facts.restarts import FAILED_START
 from checkers.text.escaping import clipped, visible_line
 from checkers.text.formatting import many
+from lab.batch.real_search.coverage_text import coverage_rows
 from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
 from lab.batch.real_search.file_coverage import FileCoverage
 from lab.batch.real_search.result import Doubt, FailureGroup, RealSearchResult, Subject, Tried
@@ -17,7 +18,6 @@ from lab.generator.tolerated_faults import Envelope, Reach
 SHOWN_SEEDS: Final = 8
 SHOWN_COMBINATIONS: Final = 8
 SHOWN_REASONS: Final = 4
-SHOWN_OPERATIONS: Final = 12
 POSIX_STATE: Final = ", in a crash state that only POSIX allows"
 
 
@@ -142,6 +142,11 @@ def render_origin(finding: FailureGroup) -> str:
     return f"Found after {render_span(finding.found_after_s)}, with {render_seeds(finding.seeds)}."
 
 
+def render_accepted(finding: FailureGroup) -> str:
+    """Render in which runs an accepted defect came."""
+    return f"{', '.join(finding.known_losses)} in {many(len(finding.seeds), 'run')} ({render_seeds(finding.seeds)})"
+
+
 def render_seeds(seeds: Sequence[int]) -> str:
     """Render `seed 3` or `seeds 3, 8`; of many seeds only the first ones."""
     more = f" and {len(seeds) - SHOWN_SEEDS} more" if len(seeds) > SHOWN_SEEDS else ""
@@ -190,9 +195,8 @@ def _coverage_lines(coverage: FileCoverage) -> Iterator[str]:
         yield f"crashed at {hit} of {many(seen, 'kind')} of file operation"
     if unjudged:
         yield f"and at {unjudged} more in runs without a verdict, which do not count"
-    yield from (f"not at {kind}" for kind in untried[:SHOWN_OPERATIONS])
-    if len(untried) > SHOWN_OPERATIONS:
-        yield f"nor at {len(untried) - SHOWN_OPERATIONS} more, which --json lists"
+    if untried:
+        yield f"not at {many(len(untried), 'kind')}, such as {untried[0]}; --json lists them"
 
 
 def _counted(counts: Mapping[str, int]) -> str:
@@ -200,8 +204,8 @@ def _counted(counts: Mapping[str, int]) -> str:
 
 
 def render_text(result: RealSearchResult) -> str:
-    """Render the result for the terminal: findings, stalls, what was tried and what was assumed."""
-    lines = [render_headline(result), *render_caveats(result)]
+    """Render the result for the terminal: situations and workloads, findings, stalls, figures and assumptions."""
+    lines = [render_headline(result), *render_caveats(result), "", *_labelled([*coverage_rows(result)])]
     for finding in (*result.findings, *result.stalls):
         lines += [
             "",
@@ -213,12 +217,17 @@ def render_text(result: RealSearchResult) -> str:
             *([f"  a failed run:    {finding.report}"] if finding.report else []),
         ]
     rows = [
+        *(("accepted", render_accepted(finding)) for finding in result.accepted),
         *tried_rows(result.tried),
         *(("no verdict", render_doubt(doubt)) for doubt in result.tried.doubts),
         *(("assumed", sentence) for sentence in result.subject.assumptions),
         ("page", result.page),
     ]
-    lines.append("")
+    return "\n".join(map(visible_line, [*lines, "", *_labelled(rows)]))
+
+
+def _labelled(rows: Sequence[tuple[str, str]]) -> Iterator[str]:
+    """Yield a line for each row. Of consecutive rows with one label, only the first shows it."""
     for number, (label, text) in enumerate(rows):
-        lines.append(f"{'' if number and rows[number - 1][0] == label else f'{label}:':12}{text}")
-    return "\n".join(map(visible_line, lines))
+        shown = "" if number and rows[number - 1][0] == label else f"{label}:"
+        yield f"{shown:12}{text}"

@@ -2,7 +2,8 @@
 
 import contextlib
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections import Counter
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from functools import partial
 from itertools import chain, count
@@ -11,12 +12,14 @@ from typing import Final
 from checkers.reasons import SentenceKind
 from checkers.text.escaping import clipped
 from checkers.text.formatting import many
+from lab.batch.admission import Demand
 from lab.batch.attempts import plan_digest
 from lab.batch.executors import Executor
+from lab.batch.real_search.coverage_text import render_refused_size
 from lab.batch.real_search.examined_run import Category
 from lab.batch.real_search.findings import Group, group_of, merged
 from lab.batch.real_search.result_text import POSIX_STATE, render_span
-from lab.batch.real_search.search_runs import SearchRun, SearchRuns
+from lab.batch.real_search.search_runs import Choice, DrawnRun, SearchRun, SearchRuns
 from lab.batch.result_file import ResultFile
 from lab.batch.same_failure import Ending
 from lab.batch.shrinking import Shrinking, TimeIsUpError
@@ -43,6 +46,11 @@ class Limits:
     keep_going: bool
     repeats: int  # runs of the plan of each finding
     shrink_within: Duration  # for all findings together
+    accepted: tuple[str, ...] = ()  # the ids of the known defects that are no findings
+
+
+Draw = Callable[[int, Sequence[SearchRun], Sequence[Choice]], DrawnRun]
+"""Returns the run of a seed, given the finished runs and the choices of those that go on."""
 
 
 class Search:
@@ -58,8 +66,17 @@ class Search:
         limits: Limits,
         show: Show,
         changed: Callable[["Search"], object],
+        demand: Demand | None = None,
     ) -> None:
-        self.runs = SearchRuns(name, results, executor, made=self._note, waiting=self._show_progress)
+        self.runs = SearchRuns(
+            name,
+            results,
+            executor,
+            made=self._note,
+            waiting=self._show_progress,
+            demand=demand,
+            accepted=limits.accepted,
+        )
         self._base = base
         self._envelope = envelope
         self._limits = limits
@@ -73,7 +90,7 @@ class Search:
 
     @property
     def _drawn(self) -> list[SearchRun]:
-        return [run for run in self.runs.all if not run.is_repetition]
+        return [run for run in self.runs.all if not run.is_repetition and not run.needs_smaller_messages]
 
     def _is_finding(self, run: SearchRun) -> bool:
         """Return whether a run is reported as a finding.
@@ -82,28 +99,41 @@ class Search:
         finding so far, for example if a plan that was repeated because of a stall loses messages.
         """
         symptom = run.outcome.symptom
-        if symptom is None or not run.is_repetition:
-            return symptom is not None
-        return all(symptom.category.rank < group.symptom.category.rank for group in self.groups)
+        if symptom is None or run.needs_smaller_messages:
+            return False
+        if not run.is_repetition or symptom.is_accepted:
+            return not run.is_repetition
+        return all(symptom.category.rank < group.symptom.category.rank for group in self._unaccepted)
 
-    def try_seeds(self, plan_of_seed: Callable[[int], Plan]) -> None:
-        """Run the plans of the seeds that have no result yet, until a limit is reached."""
-        self.runs.carry_out(map(plan_of_seed, self._due_seeds()), is_repetition=False)
+    @property
+    def _unaccepted(self) -> list[Group]:
+        return [group for group in self.groups if not group.symptom.is_accepted]
 
-    def _due_seeds(self) -> Iterator[int]:
-        limits, tried = self._limits, {run.seed for run in self._drawn if run.outcome.ran}
-        for seed in count(limits.first):
-            is_late = limits.within is not None and self.runs.elapsed_s >= limits.within.s
-            has_found = any(group.symptom.category is not Category.STALL for group in self.groups)
-            if is_late or seed - limits.first == limits.seeds or (has_found and not limits.keep_going):
-                return
-            if seed not in tried:
-                yield seed
+    def try_seeds(self, draw: Draw) -> None:
+        """Run the seeds that have no result yet, until a limit is reached."""
+        refused_earlier = Counter(run.seed for run in self._drawn if not run.outcome.ran)
+
+        def next_run(running: Sequence[DrawnRun]) -> DrawnRun | None:
+            tried = Counter(run.seed for run in self._drawn) - refused_earlier
+            seed = self._due_seed({*tried, *(run.plan.seed for run in running)})
+            return None if seed is None else draw(seed, self.runs.all, [run.choice for run in running])
+
+        self.runs.carry_out(next_run, is_repetition=False, is_over=self._has_found_enough)
+
+    def _has_found_enough(self) -> bool:
+        return not self._limits.keep_going and any(group.symptom.ends_search for group in self.groups)
+
+    def _due_seed(self, taken: Collection[int | None]) -> int | None:
+        limits = self._limits
+        seed = next(seed for seed in count(limits.first) if seed not in taken)
+        is_late = limits.within is not None and self.runs.elapsed_s >= limits.within.s
+        is_beyond_last = limits.seeds is not None and seed >= limits.first + limits.seeds
+        return None if is_late or is_beyond_last or self._has_found_enough() else seed
 
     def prepare_findings(self) -> None:
         """Shrink the plan of each finding in its share of the time that is left for that, and repeat the result."""
         left_s, prepared = self._limits.shrink_within.s, list[Group]()
-        while waiting := [group for group in self.groups if group not in prepared]:
+        while waiting := [group for group in self._unaccepted if group not in prepared]:
             group = waiting[0]
             prepared.append(group)
             if is_stall := group.symptom.category is Category.STALL:  # most of them never come again
@@ -123,7 +153,7 @@ class Search:
     def _repeat(self, group: Group) -> None:
         self._activity = f"repeating seed {group.runs[0].seed}"
         missing = self._limits.repeats - len(group.repetitions(self.runs.all))
-        self.runs.carry_out(iter([group.plan] * missing), is_repetition=True)
+        self.runs.repeat([group.plan] * missing)
         if missing > 0:
             rate = f"{self._failures(group)} of {many(len(group.repetitions(self.runs.all)), 'run')}"
             self._show.line(f"the plan of seed {group.runs[0].seed} fails in {rate}")
@@ -162,8 +192,13 @@ class Search:
 
     def _note(self, run: SearchRun) -> None:
         outcome = run.outcome
-        if outcome.symptom and self._is_finding(run):
+        if is_finding := self._is_finding(run):
             self.groups = merged([*self.groups, group_of(run, self._base)])
+        if run.needs_smaller_messages:
+            self._show.line(f"seed {run.seed}: {render_refused_size(run.choice.drawn_bytes)}; trying smaller ones")
+        elif outcome.symptom and outcome.symptom.is_accepted:
+            self._show.line(f"seed {run.seed}: the accepted defect {outcome.symptom.known_loss}; {run.took_s:.0f} s")
+        elif outcome.symptom and is_finding:
             what = f"{outcome.symptom.category} after {render_span(run.ended_s)}, with seed {run.seed}"
             told = outcome.why[:2] if outcome.symptom.category is Category.LOSS else outcome.evidence[:1]
             state = POSIX_STATE if outcome.has_posix_state else ""
@@ -184,8 +219,12 @@ class Search:
     def _show_progress(self) -> None:
         drawn, limits = self._drawn, self._limits
         proven = sum(sum(run.outcome.proven.values()) for run in drawn)
-        stalls = sum(group.symptom.category is Category.STALL for group in self.groups)
-        counts = [many(len(drawn), "run"), many(proven, "proven fault"), many(len(self.groups) - stalls, "finding")]
+        stalls = sum(group.symptom.category is Category.STALL for group in self._unaccepted)
+        counts = [
+            many(len(drawn), "run"),
+            many(proven, "proven fault"),
+            many(len(self._unaccepted) - stalls, "finding"),
+        ]
         counts += [many(stalls, "stall")] if stalls else []
         state = self._activity
         if not state and limits.within is not None:
@@ -220,4 +259,4 @@ class _Repetitions:
     def make(self, plans: Sequence[Plan]) -> None:
         if self._runs.is_refused:
             raise TimeIsUpError
-        self._runs.carry_out(iter(plans), is_repetition=True)
+        self._runs.repeat(plans)

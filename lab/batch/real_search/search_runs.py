@@ -2,26 +2,72 @@
 
 import shutil
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
 import msgspec
 
+from lab.batch.admission import USABLE_SHARE, Admission, Demand
 from lab.batch.attempts import REFUSALS, plan_digest
-from lab.batch.executors import Executor
+from lab.batch.executors import EndsRuns, Executor, SharesMachine
+from lab.batch.machine_load import machine_load
 from lab.batch.real_search.examined_run import ExaminedRun, not_run
 from lab.batch.result_file import ResultFile
 from lab.errors import LabBugError, LabError
 from lab.finished_runs.outcome import Outcome
 from lab.generator.admin_operations import operations_among
+from lab.generator.search_plans import MESSAGE_BYTES
 from lab.plans.plan import Plan
+from lab.recording.phases import Phase
 
 PROGRESS_S: Final = 30.0
+TICK_S: Final = 0.25
 KEPT: Final = 5
 """How many folders stay of the runs with one symptom, and of the unknown runs."""
+
+
+class Purpose(StrEnum):
+    """Why a search has drawn a run."""
+
+    MISSING_SITUATIONS = "missing-situations"
+    RARE_SITUATIONS = "rare-situations"
+    RANDOM_FAULTS = "random-faults"
+    OTHER_WORKLOAD = "other-workload"
+
+
+class Choice(msgspec.Struct, frozen=True, kw_only=True):
+    """What a search has chosen for one run. Later choices depend on it."""
+
+    purpose: Purpose | None = None
+    situations: tuple[str, ...] = ()
+    turn: int | None = None  # runs with random faults have consecutive ones, by which faults and operations alternate
+    workload: str = ""
+    has_consumers: bool = False
+    has_retries: bool = False
+    drawn_bytes: int = 0  # the size of its messages, unless the user has set that
+
+
+@dataclass(frozen=True, slots=True)
+class DrawnRun:
+    """A run that is about to start."""
+
+    plan: Plan
+    choice: Choice
+
+
+NextRun = Callable[[Sequence[DrawnRun]], DrawnRun | None]
+"""Takes the runs that go on, and returns another one; None if none is due at present."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Running:
+    drawn: DrawnRun
+    name: str
+    began_s: float
 
 
 class SearchRun(msgspec.Struct, frozen=True, kw_only=True):
@@ -35,10 +81,21 @@ class SearchRun(msgspec.Struct, frozen=True, kw_only=True):
     took_s: float
     outcome: ExaminedRun
     operations: tuple[str, ...] = ()  # the names of those that were proven
+    choice: Choice = Choice()
+
+    @property
+    def needs_smaller_messages(self) -> bool:
+        """Whether no send succeeded, which may be due to the size that the search drew. Its seed then runs again."""
+        symptom = self.outcome.symptom
+        has_finding = symptom is not None and symptom.ends_search
+        return self.outcome.acknowledged == 0 and self.choice.drawn_bytes > min(MESSAGE_BYTES) and not has_finding
 
 
 class SearchRuns:
-    """All runs of one search. `made` is called with each new one, and `waiting` now and then while runs go on."""
+    """All runs of one search. `made` is called with each new one, and `waiting` now and then while runs go on.
+
+    With the `demand` of one run, the machine's load decides how many go on at a time. `accepted` has ids of defects.
+    """
 
     def __init__(
         self,
@@ -48,9 +105,15 @@ class SearchRuns:
         *,
         made: Callable[[SearchRun], None],
         waiting: Callable[[], None],
+        demand: Demand | None = None,
+        accepted: Collection[str] = (),
     ) -> None:
         self.all: Sequence[SearchRun] = results.results
         self.slots = executor.slots
+        if demand is not None:
+            self.slots = min(self.slots, max(1, int(USABLE_SHARE * machine_load().cpus / demand.cpus)))
+        self._demand = demand
+        self._accepted = accepted
         self._name = name
         self._results = results
         self._executor = executor
@@ -71,22 +134,62 @@ class SearchRuns:
         """Whether so many runs in a row had no verdict that further ones are of no use."""
         return self._refused >= REFUSALS
 
-    def carry_out(self, plans: Iterator[Plan], *, is_repetition: bool) -> None:
-        """Run the plans, as many at a time as there are slots. A plan is asked for only when it can start."""
-        running: dict[Future[Outcome], tuple[Plan, float]] = {}
+    def repeat(self, plans: Iterable[Plan]) -> None:
+        """Run these plans as repetitions of a finding."""
+        due = (DrawnRun(plan, Choice()) for plan in plans)
+        self.carry_out(lambda _: next(due, None), is_repetition=True)
+
+    def carry_out(self, next_run: NextRun, *, is_repetition: bool, is_over: Callable[[], bool] = lambda: False) -> None:
+        """Carry out runs until none is due. A run is asked for only when it can start.
+
+        Once the search `is_over`, the runs that go on are interrupted, and count for nothing.
+        """
+        running: dict[Future[Outcome], _Running] = {}
+        admission = Admission()
+        progress_due_s = 0.0
         while True:
-            while len(running) < self.slots and not self.is_refused and (plan := next(plans, None)) is not None:
+            while self._may_start(admission, running.values()):
+                if (drawn := next_run([run.drawn for run in running.values()])) is None:
+                    break
                 self._submitted += 1
-                began_s = self.elapsed_s
-                running[self._executor.submit(plan, f"seed-{plan.seed}-run-{self._submitted}")] = plan, began_s
+                started = _Running(drawn, f"seed-{drawn.plan.seed}-run-{self._submitted}", self.elapsed_s)
+                running[self._executor.submit(drawn.plan, started.name)] = started
             if not running:
                 return
-            self._waiting()
-            for future in wait(running, PROGRESS_S, FIRST_COMPLETED).done:
-                self._store(*running.pop(future), _examined(future), is_repetition=is_repetition)
+            if is_over() and isinstance(self._executor, EndsRuns):
+                self._executor.end_running()
+            elif self.elapsed_s >= progress_due_s:
+                self._waiting()
+                progress_due_s = self.elapsed_s + PROGRESS_S
+            self._lower_costly_starts(running.values())
+            for future in wait(running, TICK_S, FIRST_COMPLETED).done:
+                ended = running.pop(future)
+                outcome = _examined(future).accepting(self._accepted)
+                if not is_over() or (outcome.ran and not outcome.interrupted):
+                    self._store(ended, outcome, is_repetition=is_repetition)
+                    progress_due_s = 0.0
 
-    def _store(self, plan: Plan, began_s: float, outcome: ExaminedRun, *, is_repetition: bool) -> None:
-        self._refused = 0 if outcome.ran else self._refused + 1
+    def _may_start(self, admission: Admission, running: Collection[_Running]) -> bool:
+        if self.is_refused or len(running) >= self._executor.slots:
+            return False
+        if self._demand is None or not isinstance(self._executor, SharesMachine):
+            return True
+        admission.sample()
+        demand = self._demand.after([run.outcome.phases for run in self.all])
+        others = [replace(demand, is_draining=self._executor.has_ended(run.name, Phase.RECOVERY)) for run in running]
+        return admission.admit(demand, others)
+
+    def _lower_costly_starts(self, running: Collection[_Running]) -> None:
+        """Let a start that needs several CPUs give way to the runs that began before it."""
+        executor = self._executor
+        if self._demand is None or self._demand.start_cpus <= 1 or not isinstance(executor, SharesMachine):
+            return
+        for place, run in enumerate(running):
+            if place or executor.has_ended(run.name, Phase.START):  # after its start, the call restores the priority
+                executor.lower_start_priority(run.name)
+
+    def _store(self, ended: _Running, outcome: ExaminedRun, *, is_repetition: bool) -> None:
+        plan = ended.drawn.plan
         lines = {kind: line for kind, line in outcome.log_lines.items() if kind not in self._usual_lines}
         if outcome.passed:
             self._usual_lines.update(lines)
@@ -99,10 +202,13 @@ class SearchRuns:
             seed=plan.seed or 0,
             is_repetition=is_repetition,
             ended_s=round(self.elapsed_s, 1),
-            took_s=round(self.elapsed_s - began_s, 1),
+            took_s=round(self.elapsed_s - ended.began_s, 1),
             outcome=outcome,
             operations=tuple(one.name for one in operations_among(outcome.proven, plan.cluster.returns)),
+            choice=ended.drawn.choice,
         )
+        if not run.needs_smaller_messages:
+            self._refused = 0 if outcome.ran else self._refused + 1
         self._results.add(run)
         self._made(run)
 

@@ -9,7 +9,20 @@ import msgspec
 from checkers.text.passwords import masked_plan, masked_tables, masked_text
 from lab.batch.real_search.result import RealSearchResult
 
-UNCHANGED: Final = ("page", "plan", "markdown", "folder", "report", "category", "check", "system", "known_losses")
+UNCHANGED: Final = (
+    "page",
+    "plan",
+    "markdown",
+    "folder",
+    "report",
+    "category",
+    "check",
+    "system",
+    "known_losses",
+    "violations",
+    "situations",
+    "dropped_faults",
+)
 """The fields with the paths of files and with names, in which a password such as `nats` is none."""
 _FOLDERS: Final = re.compile(r"""(?<![\w./…~*)\]:<-])/(?:[^\s/'"`]+/)+(?=[^\s/])""")
 _QUOTED_FOLDERS: Final = re.compile(r"""(?<=['"])/(?:[^\n/'"`]+/)+(?=[^\n/'"]+['"])""")

@@ -5,6 +5,7 @@ import json
 import tomllib
 from concurrent.futures import Future
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
@@ -15,7 +16,7 @@ from checkers.claims import Claims
 from checkers.node_logs.kinds import kind_of_line
 from checkers.summary import LoggedKind
 from lab.batch.process import outcome_of
-from lab.batch.real_search import search_runs
+from lab.batch.real_search import known_defects, search_runs
 from lab.batch.real_search.examined_run import (
     Category,
     ExaminedRun,
@@ -149,7 +150,7 @@ def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
         assert "failed in 4 of 4 runs" in text
         assert all(sentence in text for sentence in finding["assumptions"])
     assert finding["assumptions"][-1].startswith("Kills may hit")
-    assert "<script>" not in page
+    assert "<script>alert" not in page
     assert markdown.count("<script>") == markdown.count(f"````text\n{HOSTILE}\n````") == 1
     assert result["tried"]["runs"] == 3
 
@@ -410,3 +411,64 @@ def test_the_last_fault_before_a_stale_read_is_suspected(read_s, suspects):
     read = ExampleOperation("read() → 1", 0, "broker-a-0", read_s, read_s + 0.1, line=1)
     outcome = ExaminedRun(operations=CallResult("register", 1, 0, 0, 0, 1, example=(read,)))
     assert suspected_faults(outcome, timeline) == suspects
+
+
+@pytest.fixture
+def defects(monkeypatch):
+    known = [SimpleNamespace(id=name, evidence=print) for name in ("lost-tail", "lost-head")]
+    monkeypatch.setattr(known_defects, "known_losses_of", lambda _: known)
+
+
+@pytest.mark.parametrize(
+    ("beside", "found"),
+    [
+        ({}, []),
+        ({"other_symptom": LOSS}, [[]]),
+        ({"known_losses": ("lost-tail", "lost-head")}, [["lost-tail", "lost-head"]]),
+    ],
+)
+def test_an_accepted_defect_is_passed_over_and_hides_nothing(played, search, defects, beside, found):
+    played.rule = lambda plan: replace(LOSS, known_loss="lost-tail")
+    outcome = played.outcome
+    played.outcome = lambda *arguments: dataclasses.replace(outcome(*arguments), **beside)
+    called = search("--accept lost-tail --seeds 2 --no-shrink --repeats 1 --json")
+    result = json.loads(called.stdout)
+    assert [finding["known_losses"] for finding in result["findings"]] == found
+    assert [accepted["seeds"] for accepted in result["accepted"]] == ([] if found else [[1, 2]])
+    assert called.exit_code == len(played.repeated) == len(found)
+
+
+def test_only_a_known_defect_can_be_accepted(search, defects):
+    with pytest.raises(PlanError, match="lost-tail"):
+        search("--accept lost-tale")
+
+
+def test_a_seed_whose_messages_are_refused_runs_again_with_smaller_ones(played, search):
+    outcome = played.outcome
+    refused = dataclasses.replace(not_run("too large"), acknowledged=0)
+    played.outcome = lambda plan, *rest: refused if plan.load.message_bytes > 1000 else outcome(plan, *rest)
+    tried = json.loads(search("--nemesis kill --workload queue --seeds 6 --json").stdout)["tried"]
+    assert tried["verdicts"] == {"valid": 6}
+    assert tried["refused_message_bytes"] == 4000
+    assert 6 < len(played.seeds) <= 9
+
+
+def test_the_first_finding_interrupts_the_other_runs(played, search):
+    endless = Future()
+    submit = played.submit
+    played.slots = 2
+    played.rule = lambda plan: LOSS
+    played.submit = lambda plan, name: endless if plan.seed == 1 else submit(plan, name)
+    played.end_running = lambda: endless.set_result(ExaminedRun(verdict="unknown", interrupted=True))
+    result = json.loads(search("--no-shrink --repeats 0 --json").stdout)
+    assert result["tried"]["verdicts"] == {"invalid": 1}
+
+
+def test_a_situation_counts_only_in_a_run_with_a_verdict(played, search):
+    occurred = {1: ("all-killed",), 2: ("all-killed", "leader-cut-off")}
+    outcome = played.outcome
+    played.rule = lambda plan: "valid" if plan.seed == 1 else "unknown"
+    played.outcome = lambda plan, *rest: dataclasses.replace(outcome(plan, *rest), situations=occurred[plan.seed])
+    tried = json.loads(search("--seeds 2 --json").stdout)["tried"]
+    assert {one["id"]: one["runs"] for one in tried["situations"] if one["runs"]} == {"all-killed": 1}
+    assert {one["name"]: one["runs"] for one in tried["workloads"] if one["runs"]} == {"queue": 1}

@@ -1,0 +1,82 @@
+"""Counts the situations and the workloads that a search has tested. Only runs with a verdict count."""
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import msgspec
+
+from lab.batch.real_search.search_runs import SearchRun
+from lab.generator.situations.catalogue import SITUATIONS
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """What a search may draw. Each situation and workload has the reason why it is left out, or an empty text."""
+
+    situations: Mapping[str, str] = field(default_factory=dict)
+    workloads: Mapping[str, str] = field(default_factory=dict)
+    why_no_consumers: str = ""
+    drops_faults: bool = False  # it stops drawing those that keep showing a known defect
+
+
+class SituationCoverage(msgspec.Struct, frozen=True, kw_only=True):
+    """In how many `runs` a situation occurred, and how many `aimed` at it. It may also occur by chance."""
+
+    id: str
+    title: str
+    runs: int
+    aimed: int
+    left_out: str  # why the search does not aim at it
+
+
+class WorkloadCoverage(msgspec.Struct, frozen=True, kw_only=True):
+    """The runs of one workload."""
+
+    name: str
+    runs: int
+    with_consumers: int
+    with_retries: int
+    left_out: str  # why the search does not draw it
+
+
+def situation_counts(runs: Sequence[SearchRun]) -> Counter[str]:
+    """Return for each situation in how many of the runs with a verdict it occurred."""
+    counts: Counter[str] = Counter()
+    for run in runs:
+        if run.outcome.is_decided:
+            counts.update(run.outcome.situations)
+    return counts
+
+
+def situation_coverage(scope: Scope, runs: Sequence[SearchRun]) -> tuple[SituationCoverage, ...]:
+    """Return an entry for every situation, in the order of the catalogue."""
+    counts = situation_counts(runs)
+    return tuple(
+        SituationCoverage(
+            id=situation.id,
+            title=situation.title,
+            runs=counts[situation.id],
+            aimed=sum(situation.id in run.choice.situations for run in runs),
+            left_out=scope.situations.get(situation.id, "the plan runs as written"),
+        )
+        for situation in SITUATIONS
+    )
+
+
+def workload_coverage(scope: Scope, runs: Sequence[SearchRun]) -> tuple[WorkloadCoverage, ...]:
+    """Return an entry for every workload of the scope."""
+    entries = []
+    for workload, left_out in scope.workloads.items():
+        choices = [run.choice for run in runs if run.outcome.is_decided and run.choice.workload == workload]
+        entries.append(
+            WorkloadCoverage(
+                name=Path(workload).name,
+                runs=len(choices),
+                with_consumers=sum(choice.has_consumers for choice in choices),
+                with_retries=sum(choice.has_retries for choice in choices),
+                left_out=left_out,
+            )
+        )
+    return tuple(entries)

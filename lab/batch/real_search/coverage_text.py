@@ -1,0 +1,67 @@
+"""The sentences that say what a search has tested, and what it has not."""
+
+from collections.abc import Iterable, Iterator
+
+from checkers.text.formatting import many
+from lab.batch.real_search.coverage import SituationCoverage, WorkloadCoverage
+from lab.batch.real_search.result import RealSearchResult
+
+
+def coverage_rows(result: RealSearchResult) -> Iterator[tuple[str, str]]:
+    """Yield the situations and the workloads for the terminal, as labels with their text."""
+    situations = result.tried.situations
+    workloads = result.tried.workloads
+    yield from (("occurred", f"{one.title} ({many(one.runs, 'run')})") for one in situations if one.runs)
+    missing = [one for one in situations if not one.runs and not one.left_out]
+    yield from (("never", f"{one.title} ({render_absence(one)})") for one in missing)
+    left_out = [(one.id, one.left_out) for one in situations if not one.runs and one.left_out]
+    yield from (("left out", line) for line in _by_reason(left_out))
+    yield from (("workloads", _render_runs(one)) for one in workloads if one.runs)
+    unused = [(one.name, render_omission(one)) for one in workloads if not one.runs]
+    yield from (("not run", line) for line in _by_reason(unused))
+    yield from (("limits", sentence) for sentence in limit_sentences(result))
+
+
+def render_absence(situation: SituationCoverage) -> str:
+    """Render why a situation has not occurred."""
+    if situation.aimed:
+        return f"{many(situation.aimed, 'run')} aimed at it"
+    return situation.left_out or "no finished run aimed at it"
+
+
+def render_omission(workload: WorkloadCoverage) -> str:
+    """Render why a workload has no run with a verdict."""
+    return workload.left_out or "no run reached a verdict before the search ended"
+
+
+def limit_sentences(result: RealSearchResult) -> Iterator[str]:
+    """Yield what else the search has not tested: consumers, large messages, and faults that it stopped drawing."""
+    tried = result.tried
+    if result.subject.sends_messages and not any(workload.with_consumers for workload in tried.workloads):
+        reason = f": {tried.why_no_consumers}" if tried.why_no_consumers else ""
+        yield f"Consumers, their offsets and their acknowledgements were not tested{reason}."
+    if tried.refused_message_bytes:
+        yield f"{render_refused_size(tried.refused_message_bytes).capitalize()}, so the search drew smaller ones."
+    for fault, defect in tried.dropped_faults.items():
+        yield f"The search stopped drawing {fault}, which kept showing the known defect {defect}."
+
+
+def render_refused_size(message_bytes: int) -> str:
+    """Render that a run's messages were too large."""
+    return f"the cluster acknowledged no message of {message_bytes:,} bytes (load.message_bytes)"
+
+
+def _render_runs(workload: WorkloadCoverage) -> str:
+    parts = [f"{workload.name} in {many(workload.runs, 'run')}"]
+    if workload.with_consumers:
+        parts.append(f"{workload.with_consumers} with consumers")
+    if workload.with_retries:
+        parts.append(f"{workload.with_retries} with retries")
+    return ", ".join(parts)
+
+
+def _by_reason(names_with_reasons: Iterable[tuple[str, str]]) -> list[str]:
+    names: dict[str, list[str]] = {}
+    for name, reason in names_with_reasons:
+        names.setdefault(reason, []).append(name)
+    return [f"{', '.join(alike)}: {reason}" for reason, alike in names.items()]

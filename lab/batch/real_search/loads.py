@@ -1,0 +1,228 @@
+"""The loads from which a search draws: workloads, consumer groups and retries, within the system's claims.
+
+A load is the user's plan with further keys. The ordinary checks of a plan decide whether the clients can run it, so a
+new workload needs no entry here.
+"""
+
+import contextlib
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from checkers.claims import Claims
+from lab.errors import PlanError, SetupError
+from lab.generator.search_plans import RATE, narrowed
+from lab.generator.tolerated_faults import Envelope
+from lab.plan_checks.checked_plan import CheckedPlan
+from lab.plan_checks.remedied import with_changes
+from lab.plan_checks.slow_consumers import backlog_load
+from lab.plans.aging_table import AgingSigns
+from lab.plans.plan import Plan
+from lab.plans.plan_from_tables import plan_from_tables
+from lab.systems.registry import product_of
+from lab.workload_catalogue.lookup import WORKLOADS
+from nemesis.catalogue import kind_of
+from nemesis.consumer_lever import DEPLOY
+from nemesis.targets import CONSUMER
+
+Tables = Mapping[str, Any]
+
+HANDLING: Final = {"handling": "1ms"}
+HOLDING: Final = {"consumer_lag": "500ms"}
+"""Such consumers hold messages at any time, and still catch up at once after a fault."""
+BACKLOG_DRAIN: Final = {"consume_within": "120s"}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SearchLoad:
+    """A checked plan from which runs are drawn, with the faults that it tolerates and the signs of its aging."""
+
+    base: Plan
+    envelope: Envelope
+    signs: AgingSigns
+    has_retries: bool = False  # the system promises to drop their duplicates
+    tolerates_consumer_faults: bool = False
+
+    @property
+    def workload(self) -> str:
+        """The name or the file of its workload."""
+        return self.base.load.workload
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Loads:
+    """All loads of a search. The first three have the plan's workload, and may be equal."""
+
+    plain: SearchLoad  # as the user has described it
+    with_consumers: SearchLoad
+    with_retries: SearchLoad  # and with consumers
+    others: tuple[SearchLoad, ...]  # one for each further workload
+    left_out: Mapping[str, str]  # the remaining workloads, each with the reason
+    why_no_consumers: str
+    assumed: tuple[str, ...]  # sentences about the settings that the search adds
+
+
+@dataclass(frozen=True, slots=True)
+class _Draft:
+    """The tables of a load, and the plan that their check has returned."""
+
+    tables: Tables
+    checked: CheckedPlan
+
+    @property
+    def claims(self) -> Claims:
+        return product_of(self.checked.plan).claims(self.checked.plan)
+
+    def is_free(self, settings: Mapping[str, str]) -> bool:
+        """Return whether the user has set none of these settings."""
+        values = map(self.checked.settings.in_force, settings)
+        return not any(value is not None and value.is_given for value in values)
+
+
+class LoadMaker:
+    """Makes the loads of a search. ``check`` returns the checked plan of some tables or raises PlanError, and
+    ``envelope_of`` the faults that are drawn for a plan."""
+
+    def __init__(self, check: Callable[[Tables], CheckedPlan], envelope_of: Callable[[Plan], Envelope]) -> None:
+        self._check = check
+        self._envelope_of = envelope_of
+        self._added: dict[str, str] = {}
+
+    def loads(self, tables: Tables, checked: CheckedPlan) -> Loads:
+        """Return the loads for the user's tables, whose plan is ``checked``. Every key that they have stays."""
+        plain = _Draft(tables, checked)
+        consuming, why_no_consumers = self._with_consumers(plain)
+        retrying = consuming
+        if checked.plan.load.sends_messages:
+            retrying = self._with_settings(consuming, consuming.claims.to_retry_safely.settings)
+        others = []
+        left_out = {}
+        for name in (*WORKLOADS, *product_of(checked.plan).own_workloads(checked.plan)):
+            if name == checked.plan.load.workload:
+                continue
+            try:
+                others.append(self._load(self._with_workload(plain, name)))
+            except (PlanError, SetupError) as refusal:
+                left_out[name] = str(refusal).splitlines()[-1].strip().removesuffix(".")
+        added = ", ".join(f"{key}={value}" for key, value in self._added.items())
+        return Loads(
+            plain=self._load(plain),
+            with_consumers=self._load(consuming),
+            with_retries=self._load(retrying),
+            others=tuple(others),
+            left_out=left_out,
+            why_no_consumers=why_no_consumers,
+            assumed=(f"The search adds these settings to runs with consumers or retries: {added}.",) if added else (),
+        )
+
+    def _load(self, draft: _Draft) -> SearchLoad:
+        plan = draft.checked.plan
+        to_retry = draft.claims.to_retry_safely.settings if plan.load.sends_messages else {}
+        has_safe_consumers = plan.load.consumes and plan.load.handling is not None and not _to_consume_safely(draft)
+        return SearchLoad(
+            base=replace(plan, versions={}),
+            envelope=self._envelope_of(plan),
+            signs=product_of(plan).aging_signs(plan) if plan.load.sends_messages else {},
+            has_retries=bool(to_retry) and not draft.checked.settings.lacking(to_retry),
+            tolerates_consumer_faults=has_safe_consumers and not plan.load.traits.in_transactions,
+        )
+
+    def _with_workload(self, plain: _Draft, name: str) -> _Draft:
+        """Return the load with another workload. Raises PlanError with the reason why the search does not draw it."""
+        plan = plain.checked.plan
+        product = product_of(plan)
+        if "workload" in plain.tables.get("load", {}):
+            raise PlanError("another workload was asked for")
+        unmet = product.unmet_needs(plan)
+        if name in WORKLOADS and any(need in unmet for need in WORKLOADS[name].needs):
+            raise PlanError("this client cannot run that")
+        draft = self._with_keys(plain, "load", {"workload": name})
+        if disclaimer := _disclaimer(draft):
+            raise PlanError(disclaimer)
+        if plan.aging.until and not draft.checked.plan.load.sends_messages:
+            raise PlanError("the stores cannot be aged without messages")
+        draft, why_no_consumers = self._with_consumers(draft)
+        if why_no_consumers and draft.checked.plan.load.declared.has_routes:
+            raise PlanError(why_no_consumers)
+        return draft
+
+    def _with_consumers(self, plain: _Draft) -> tuple[_Draft, str]:
+        """Return the load with consumers that hold messages; or the same load, and why it gets none."""
+        given = plain.tables.get("load", {})
+        if given.get("consumers") == 0:
+            return plain, "the plan has load.consumers = 0"
+        if not plain.checked.plan.load.declared.has_consumers:
+            return plain, "the workload has none"
+        try:
+            draft = self._with_keys(plain, "load", HANDLING)
+        except PlanError:
+            return plain, "" if plain.checked.plan.load.consumes else "this client has none"
+        draft = self._with_settings(draft, _to_consume_safely(draft))
+        if lacking := _to_consume_safely(draft):
+            needed = ", ".join(f"{key}={value}" for key, value in lacking.items())
+            return plain, f"they may miss messages without {needed}"
+        if "handling" in given:  # shorter timers might end while such consumers are at work
+            return draft, ""
+        draft = self._with_settings(draft, draft.claims.to_redeliver_sooner.settings)
+        with contextlib.suppress(PlanError):  # only consumers that pull can lag
+            draft = self._with_held_messages(draft)
+        return draft, ""
+
+    def _with_held_messages(self, draft: _Draft) -> _Draft:
+        """Slow the consumers down. Where they remove messages they leave a backlog, or no fault could lose any."""
+        if not draft.claims.consuming_removes:
+            return self._with_keys(draft, "load", HOLDING)
+        plan = draft.checked.plan
+        load = draft.tables["load"]
+        claims = product_of(plan).stated_claims(plan, draft.checked.settings)
+        slower = backlog_load(claims, plan.load.consumers, load.get("rate", RATE), plan.load.message_bytes)
+        slowed = _Draft({**draft.tables, "load": {**load, **slower}}, draft.checked)
+        return self._with_keys(slowed, "drain", BACKLOG_DRAIN)
+
+    def _with_keys(self, draft: _Draft, table: str, keys: Mapping[str, Any]) -> _Draft:
+        """Return the load with those of these keys that its table lacks. Raises PlanError."""
+        tables = {**draft.tables, table: {**keys, **draft.tables.get(table, {})}}
+        return _Draft(tables, self._check(tables))
+
+    def _with_settings(self, draft: _Draft, settings: Mapping[str, str]) -> _Draft:
+        """Return the load with all of these settings; the same load if the user has set one, or rules one out."""
+        settings = draft.checked.settings.lacking(settings)
+        if not settings or not draft.is_free(settings):
+            return draft
+        try:
+            tables = with_changes(draft.tables, settings)
+            changed = _Draft(tables, self._check(tables))
+        except PlanError:
+            return draft
+        self._added |= settings
+        return changed
+
+
+def with_named_consumers(tables: Tables) -> Tables:
+    """Return the user's tables with consumers in every run, if one of their faults is aimed at a consumer."""
+    plan, mistakes = plan_from_tables(tables)
+    named = () if mistakes else narrowed(plan).nemesis.faults
+    if plan.load.consumes or not any(CONSUMER in word or kind_of(word) == DEPLOY for word in named):
+        return tables
+    return {**tables, "load": {**HANDLING, **HOLDING, **tables.get("load", {})}}
+
+
+def _to_consume_safely(draft: _Draft) -> dict[str, str]:
+    """Return the settings without which the system does not promise that consumers handle every message."""
+    claims = draft.claims
+    return {**claims.to_acknowledge_late, **claims.to_keep_progress}
+
+
+def _disclaimer(draft: _Draft) -> str:
+    """Return why the system does not promise what the load's workload checks; empty if it does."""
+    plan = draft.checked.plan
+    if plan.load.traits.in_transactions and draft.claims.transactions == "not-atomic":
+        return "this cluster does not promise atomic transactions"
+    product = product_of(plan)
+    workload = product.workload(plan)
+    file = product.system_file(plan)
+    if workload is None or file is None:
+        return ""
+    return workload.traits(file.workload_settings(plan)).disclaimer

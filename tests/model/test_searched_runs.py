@@ -1,0 +1,80 @@
+"""What a search needs of a run: an early end at a certain loss, restarted consumers, and what a defect leaves open."""
+
+from dataclasses import replace
+
+import pytest
+
+from checkers.drain_rules import EARLY_END
+from checkers.history.builder import load_history
+from checkers.judgement import judge
+from checkers.node_logs.traces import Recognized
+from lab.batch.real_search.examined_run import Category, examine
+from lab.batch.repeatable_plans import repeatable_plan
+from lab.finished_runs.outcome import read_outcome
+from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from nemesis.consumer_lever import ConsumerChange
+from tests.model.answer import answer_about
+from tests.model.scenario import COPY, DROP, UNREADABLE, Defect
+from tests.model.test_comparison import POWER_CUT
+from tests.model.virtual_run import recorded_plan, write_system_file
+
+SYNCED = POWER_CUT.with_settings({"sync": "true"})
+
+
+def judged_folder(scenario, parent, *, stops=True):
+    tables = scenario.plan_tables(write_system_file(scenario, parent))
+    tables["drain"]["stop_at_violation"] = stops
+    run, _ = recorded_plan(scenario, check_tables(tables, NOWHERE), parent)
+    answer_about(run)
+    return run.folder
+
+
+def examined(folder):
+    return examine(replace(read_outcome(folder.verdict), folder=str(folder.path)))
+
+
+@pytest.mark.parametrize("defects", [(), (Defect(UNREADABLE, 0.0, float("inf")),)])
+def test_a_reused_position_ends_the_run_and_is_a_loss_even_without_a_final_read(tmp_path, defects):
+    scenario = replace(POWER_CUT, time_limit_s=100, sends=1000, defects=defects)
+    run = examined(judged_folder(scenario, tmp_path))
+    assert run.acknowledged < 200
+    assert run.symptom.category is Category.LOSS
+
+
+def test_a_sound_broker_gets_its_whole_run(tmp_path):
+    folder = judged_folder(SYNCED, tmp_path)
+    assert not load_history(folder.history).lab(EARLY_END)
+    assert examined(folder).verdict == "valid"
+
+
+def test_drawn_deployments_are_carried_out_and_can_be_repeated(tmp_path):
+    steps = tuple(f"deploy:{change}" for change in ConsumerChange)
+    scenario = replace(SYNCED, shape=replace(SYNCED.shape, consumers=2), faults=(), adaptive=steps, time_limit_s=20)
+    folder = judged_folder(scenario, tmp_path)
+    assert {step.kind for step in repeatable_plan(folder).fault} == set(steps)
+    assert examined(folder).verdict == "valid"
+
+
+def test_a_consumer_that_a_drawn_fault_kills_starts_again(tmp_path):
+    scenario = replace(SYNCED, shape=replace(SYNCED.shape, consumers=2), faults=(), adaptive=("kill:consumer",))
+    run = examined(judged_folder(scenario, tmp_path))
+    assert run.verdict == "valid"
+    assert run.proven["kill"] > 1
+
+
+@pytest.mark.parametrize(
+    ("defects", "unexplained"),
+    [
+        ((), ()),
+        ((Defect(DROP, 8.0, 0.5),), ("acknowledged-survive",)),
+        ((Defect(COPY, 8.0, 0.5),), ("read-as-written",)),
+    ],
+)
+def test_a_known_defect_explains_only_its_own_loss(tmp_path, defects, unexplained):
+    def recognize(trace):
+        return [Recognized("no-sync", ("It does not sync.",))] if trace.cause == "power-lost" else []
+
+    folder = judged_folder(replace(POWER_CUT, defects=defects), tmp_path, stops=False)
+    summary = judge(folder.history, recognize=recognize).summary
+    assert summary.known_losses == ("no-sync",)
+    assert summary.unexplained_checks == unexplained

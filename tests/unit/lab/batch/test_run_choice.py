@@ -1,0 +1,148 @@
+"""What a search draws for its runs: situations, loads, and no fault that keeps showing a known defect."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.batch.real_search.examined_run import ExaminedRun
+from lab.batch.real_search.file_coverage import CrashSeeds
+from lab.batch.real_search.known_defects import dropped_faults
+from lab.batch.real_search.loads import LoadMaker
+from lab.batch.real_search.run_choice import RunChooser
+from lab.batch.real_search.search_runs import Choice, SearchRun
+from lab.plan_checks.checked_plan import NOWHERE, check_plan, check_tables
+from lab.systems import envelope_of
+from lab.systems.system_files.templates import first_system_file
+from lab.workload_catalogue.lookup import WORKLOADS
+from nemesis.catalogue import kind_of
+
+RAFT = {"cluster": {"mode": "dledger"}}
+WITH_CONSUMERS_AND_IDS = """
+import dataclasses
+
+class System(System):
+    settings = {**System.settings, "ids": "false", "ack": "early"}
+
+    def consumer(self, nodes, topic, group, name):
+        raise NotImplementedError
+
+    def promise(self, settings, node_count):
+        late = {} if settings["ack"] == "late" else {"ack": "late"}
+        promise = super().promise(settings, node_count)
+        return dataclasses.replace(promise, redelivery_s=1, to_retry_safely={"ids": "true"}, to_acknowledge_late=late)
+"""
+
+
+def loads_of(tables):
+    def check(changed):
+        return check_tables(changed, NOWHERE)
+
+    return LoadMaker(check, envelope_of).loads(tables, check(tables))
+
+
+def finished(choice=None, operations=(), **outcome):
+    times = {"ended_s": 1.0, "took_s": 1.0}
+    run = ExaminedRun(verdict="valid", **outcome)
+    return SearchRun(
+        search="",
+        plan="",
+        seed=1,
+        is_repetition=False,
+        outcome=run,
+        choice=choice or Choice(),
+        operations=operations,
+        **times,
+    )
+
+
+@pytest.fixture(scope="module")
+def chooser():
+    return RunChooser(loads_of(RAFT), CrashSeeds.SOME, first=1)
+
+
+def side_by_side(chooser, count, earlier=()):
+    drawn = []
+    for seed in range(1, count + 1):
+        drawn.append(chooser.next_run(seed, earlier, [run.choice for run in drawn]))
+    return drawn
+
+
+def test_the_first_runs_share_out_all_situations(chooser):
+    aimed = []
+    for run in side_by_side(chooser, 10):
+        if not run.choice.situations:
+            break
+        aimed += run.plan.nemesis.situations
+    assert "consumers-hold-messages" in aimed
+    assert sorted(aimed) == sorted(name for name, left_out in chooser.scope.situations.items() if not left_out)
+
+
+def test_a_situation_that_did_not_occur_is_tried_again_but_does_not_block_the_search(chooser):
+    every = tuple(chooser.scope.situations)
+    runs = [finished(Choice(situations=every), situations=tuple(set(every) - {"leader-cut-off"}))]
+    again = chooser.next_run(2, runs, []).choice
+    assert again.situations == ("leader-cut-off",)
+    assert chooser.next_run(3, [*runs, finished(again)], []).choice.situations == ()
+
+
+def test_later_runs_have_random_faults_file_moments_consumers_and_every_workload(chooser):
+    drawn = side_by_side(chooser, 34)
+    plans = [check_plan(run.plan).plan for run in drawn]
+    random_faults = [" ".join(plan.nemesis.faults) for plan in plans if not plan.nemesis.situations]
+    turns = [run.choice.turn for run in drawn if run.choice.turn is not None]
+    assert turns[:11] == list(range(1, 12))
+    assert any("when=file" in faults for faults in random_faults)
+    assert any("consumer" in faults for faults in random_faults)
+    assert {plan.load.workload for plan in plans} == {name for name, why in chooser.scope.workloads.items() if not why}
+
+
+def test_a_new_workload_is_drawn_unless_the_plan_names_one(monkeypatch):
+    monkeypatch.setitem(WORKLOADS, "later", replace(WORKLOADS["queue"], name="later"))
+    assert "later" in [load.workload for load in loads_of(RAFT).others]
+    assert loads_of({**RAFT, "load": {"workload": "queue"}}).others == ()
+
+
+@pytest.mark.parametrize(
+    ("given", "consumes", "retries"),
+    [
+        ({}, True, True),
+        ({"broker": {"ids": "true"}}, True, True),
+        ({"broker": {"ids": "false"}}, True, False),
+        ({"broker": {"ack": "early"}}, False, True),
+        ({"load": {"consumers": 0}}, False, True),
+    ],
+)
+def test_consumers_and_retries_are_added_unless_the_user_rules_them_out(tmp_path, given, consumes, retries):
+    system = tmp_path / "own.py"
+    system.write_text(first_system_file(None) + WITH_CONSUMERS_AND_IDS)
+    loads = loads_of({"cluster": {"system": str(system)}, **given})
+    load = loads.with_retries
+    assert (load.base.load.consumes, load.has_retries) == (consumes, retries)
+    assert bool(loads.why_no_consumers) != consumes
+    assert given.get("broker", {}).items() <= load.base.broker.items()
+
+
+FLIPPED = finished(proven={"corrupt": 1, "kill": 5}, known_losses=("bit-flip",))
+KILLED = finished(proven={"kill": 5})
+RARE = finished(proven={"kill": 5}, known_losses=("rare",))
+RETURNED = finished(operations=("empty-return",), proven={"kill": 1, "promote": 1}, known_losses=("gap",))
+
+
+@pytest.mark.parametrize(
+    ("runs", "dropped"),
+    [
+        ([FLIPPED], {}),
+        ([FLIPPED] * 4, {"corrupt": "bit-flip"}),
+        ([KILLED, RARE, KILLED, RARE], {}),
+        ([RETURNED, RETURNED], {"empty-return": "gap"}),
+    ],
+)
+def test_only_a_fault_that_keeps_showing_a_defect_is_dropped(runs, dropped):
+    assert dropped_faults(runs) == dropped
+
+
+def test_a_dropped_fault_is_in_no_later_plan(chooser):
+    paused = finished(proven={"pause": 3}, known_losses=("stale-leader",))
+    for earlier, is_drawn in (([], True), ([paused, paused], False)):
+        plans = [run.plan for run in side_by_side(chooser, 24, earlier)]
+        assert any("pause" in map(kind_of, plan.nemesis.faults) for plan in plans) == is_drawn
