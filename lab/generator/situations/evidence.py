@@ -33,12 +33,13 @@ def leader_loses_disk(timeline: Timeline) -> bool:
 
 
 def smallest_quorum(timeline: Timeline) -> bool:
-    """Sends were acknowledged while followers were cut off or behind slow links, until the leader ended. Its successor
-    acknowledged before it returned."""
+    """Sends were acknowledged without a follower until the leader ended, and a successor acknowledged before it
+    returned. That follower was cut off, or it ended while the leader's links were slow."""
     for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
-        slow_links = [fault for fault in timeline.faults_with(Effect.DEGRADES_NETWORK) if timeline.taken_away(fault)]
-        cuts = [fault for fault in timeline.faults_with(Effect.CUTS_NETWORK) if timeline.taken_away(fault) - {leader}]
-        if any(_has_missed_sends(timeline, lag, crash) for lag in (*slow_links, *cuts)):
+        is_slow = any(fault.is_active_at(crash.begin) for fault in timeline.faults_with(Effect.DEGRADES_NETWORK))
+        absences = timeline.faults_with(*_ABSENCES) if is_slow else timeline.faults_with(Effect.CUTS_NETWORK)
+        of_followers = [fault for fault in absences if timeline.taken_away(fault) - {leader}]
+        if any(_has_missed_sends(timeline, absence, crash) for absence in of_followers):
             return True
     return False
 

@@ -15,10 +15,10 @@ from lab.plans.duration import Duration
 from lab.plans.plan import MIN_TIME_LIMIT, Load, Nemesis, Plan
 
 MOST_PER_RUN: Final = 4
-CLIENTS: Final = 24
+CLIENTS: Final = 36
 """So many producers keep up the rate behind a slow link."""
 RETRYING_TIMEOUT: Final = Duration.seconds(8)
-"""A send with its retries must outlast a transfer of the leadership."""
+"""A send with its retries must outlast a transfer of the leadership, and each attempt a slow link."""
 BUSY_SHARE: Final = 0.95  # of a consumer's time
 _SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES})
 
@@ -76,7 +76,7 @@ def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     load = with_unset(load, Load(), message_bytes=size)
     load = with_unset(load, Load(), rate=rate_for(load.message_bytes))
     if LoadNeed.SMALL_MESSAGES in needs:
-        load = with_unset(load, Load(), clients=CLIENTS)
+        load = with_unset(load, Load(), clients=CLIENTS, operation_timeout=RETRYING_TIMEOUT)
     if LoadNeed.RETRIES in needs:
         load = with_unset(load, Load(), operation_timeout=RETRYING_TIMEOUT)
     if LoadNeed.CONSUMERS in needs and load.consumes:

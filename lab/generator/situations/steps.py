@@ -20,11 +20,10 @@ from lab.plans.plan import Load
 LAST: Final = "last"
 DOWN_S: Final = 1.0
 LAG_S: Final = 2.0  # long enough for every producer to send
-LONGEST_DELAY_S: Final = 0.6
-DELAY_SHARE: Final = 0.04
+LONGEST_DELAY_S: Final = 1.0
+DELAY_SHARE: Final = 0.07
 """The share of a failover's time by which a link can be delayed without causing an election."""
-STALE_DELAY_FACTOR: Final = 1.7
-"""It is below 2, so the faster followers have not heard of the commit of any message that the slower ones lack."""
+SETTLING_DELAYS: Final = 4  # round trips in which TCP adapts to a slow link
 HEAD_START_SHARE: Final = 0.4
 """Stale replicas run alone for this share of a failover's time, so that they are the first candidates."""
 LONGEST_FILLING_S: Final = 60
@@ -43,7 +42,11 @@ def leader_paused(outset: Outset) -> list[FaultStep]:
 
 
 def smallest_quorum(outset: Outset) -> list[FaultStep]:
-    """Let only the followers that a send needs get the newest messages, and keep the leader away from the election."""
+    """Let only the followers that a send needs get the newest messages, and keep the leader away from the election.
+
+    Where replicas vote, their confirmations are late. They end before they hear that those messages are committed, so
+    that nothing but the rules of the election protects the messages.
+    """
     stale, holders = _stale_and_holders(outset)
     kill_leader = f"kill:{outset.leader}"
     if outset.envelope.claims.successor == "in-sync":
@@ -51,15 +54,13 @@ def smallest_quorum(outset: Outset) -> list[FaultStep]:
             _step("stale", _isolation(*stale), until=LAST),
             _until_sends(outset, LAST, kill_leader, during="stale", outlasts=("stale",), await_service=_limit(outset)),
         ]
-    delay_ms = 1000 * min(LONGEST_DELAY_S, DELAY_SHARE * outset.envelope.election_s)
-    slow = f"line:{outset.leader},way=out,to={_joined(*holders)},delay={delay_ms:.0f}ms"
-    slower = f"line:{outset.leader},way=out,to={_joined(*stale)},delay={STALE_DELAY_FACTOR * delay_ms:.0f}ms"
+    delay_s = min(LONGEST_DELAY_S, DELAY_SHARE * outset.envelope.election_s)
+    late_answers = f"line:{outset.leader},way=in,to={_joined(*outset.followers)},delay={1000 * delay_s:.0f}ms"
     return [
-        _step("slow", slow, outlasts=("stale",)),
-        _step("slower", slower, during="slow", outlasts=("stale",)),
-        _step("stale", _kill(*stale), 2 * DOWN_S, during="slower", at_s=LAG_S),
-        _step("holders", _kill(*holders), _head_start_s(outset), during="slower", at_s=LAG_S, outlasts=("stale",)),
-        _until_sends(outset, LAST, kill_leader, during="holders", at_s=0.2, outlasts=("slow", "slower", "holders")),
+        _step("slow", late_answers, outlasts=("stale",)),
+        _step("stale", _kill(*stale), until=LAST, during="slow", at_s=SETTLING_DELAYS * delay_s),
+        _step("holders", _kill(*holders), _head_start_s(outset), during="stale", at_s=delay_s / 2, outlasts=("stale",)),
+        _until_sends(outset, LAST, kill_leader, during="stale", at_s=2 * delay_s, outlasts=("slow", "holders")),
     ]
 
 
