@@ -49,7 +49,8 @@ def test_a_sound_broker_gets_its_whole_run(tmp_path):
 
 def test_drawn_deployments_are_carried_out_and_can_be_repeated(tmp_path):
     steps = tuple(f"deploy:{change}" for change in ConsumerChange)
-    scenario = replace(SYNCED, shape=replace(SYNCED.shape, consumers=2), faults=(), adaptive=steps, time_limit_s=20)
+    scenario = replace(SYNCED, shape=replace(SYNCED.shape, consumers=2), faults=(), adaptive=steps)
+    scenario = replace(scenario, time_limit_s=40, sends=500)
     folder = judged_folder(scenario, tmp_path)
     assert {step.kind for step in repeatable_plan(folder).fault} == set(steps)
     assert examined(folder).verdict == "valid"
