@@ -33,14 +33,12 @@ def leader_loses_disk(timeline: Timeline) -> bool:
 
 
 def smallest_quorum(timeline: Timeline) -> bool:
-    """Sends were acknowledged without a follower until the leader ended, and a successor acknowledged before it
-    returned. That follower was cut off, or it ended while the leader's links were slow."""
+    """Sends were acknowledged while the leader could not reach a follower, until the leader ended. A successor
+    acknowledged before it returned."""
     for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
-        is_slow = any(fault.is_active_at(crash.begin) for fault in timeline.faults_with(Effect.DEGRADES_NETWORK))
-        absences = timeline.faults_with(*_ABSENCES) if is_slow else timeline.faults_with(Effect.CUTS_NETWORK)
-        of_followers = [fault for fault in absences if timeline.taken_away(fault) - {leader}]
-        if any(_has_missed_sends(timeline, absence, crash) for absence in of_followers):
-            return True
+        for fault in timeline.faults_with(Effect.CUTS_NETWORK):
+            if _separates(timeline, fault, leader) and _has_missed_sends(timeline, fault, crash):
+                return True
     return False
 
 
@@ -102,8 +100,7 @@ def partition_after_member_change(timeline: Timeline) -> bool:
     changes = timeline.faults_with(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
     for fault in timeline.faults_with(Effect.CUTS_NETWORK):
         leader = timeline.leader_at(fault.begin)
-        separates = any((leader, node) in fault.cut for node in timeline.replicas)
-        if separates and any(change.active <= fault.begin for change in changes):
+        if _separates(timeline, fault, leader) and any(change.active <= fault.begin for change in changes):
             return True
     return False
 
@@ -147,6 +144,10 @@ def pending_at_failover(timeline: Timeline) -> bool:
 def _failovers(timeline: Timeline, effect: Effect) -> list[tuple[ProvenFault, str]]:
     """Return the faults of a leader during which a successor acknowledged, each with that leader."""
     return [pair for pair in timeline.faults_of_leader(effect) if timeline.has_successor_acknowledged(*pair)]
+
+
+def _separates(timeline: Timeline, partition: ProvenFault, leader: str) -> bool:
+    return any((leader, node) in partition.cut for node in timeline.replicas)
 
 
 def _has_missed_sends(timeline: Timeline, lag: ProvenFault, crash: ProvenFault) -> bool:

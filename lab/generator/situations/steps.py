@@ -45,7 +45,8 @@ def smallest_quorum(outset: Outset) -> list[FaultStep]:
     """Let only the followers that a send needs get the newest messages, and keep the leader away from the election.
 
     Where replicas vote, their confirmations are late. They end before they hear that those messages are committed, so
-    that nothing but the rules of the election protects the messages.
+    that nothing but the rules of the election protects the messages. The stale followers keep running, since a node
+    that starts alone may not stand for election.
     """
     stale, holders = _stale_and_holders(outset)
     kill_leader = f"kill:{outset.leader}"
@@ -56,11 +57,13 @@ def smallest_quorum(outset: Outset) -> list[FaultStep]:
         ]
     delay_s = min(LONGEST_DELAY_S, DELAY_SHARE * outset.envelope.election_s)
     late_answers = f"line:{outset.leader},way=in,to={_joined(*outset.followers)},delay={1000 * delay_s:.0f}ms"
+    cut_s = SETTLING_DELAYS * delay_s
+    down_s = 2 * delay_s + _head_start_s(outset)
     return [
-        _step("slow", late_answers, outlasts=("stale",)),
-        _step("stale", _kill(*stale), until=LAST, during="slow", at_s=SETTLING_DELAYS * delay_s),
-        _step("holders", _kill(*holders), _head_start_s(outset), during="stale", at_s=delay_s / 2, outlasts=("stale",)),
-        _until_sends(outset, LAST, kill_leader, during="stale", at_s=2 * delay_s, outlasts=("slow", "holders")),
+        _step("slow", late_answers, until="leader"),
+        _step("holders", _kill(*holders), down_s, during="slow", at_s=cut_s + 0.6 * delay_s),
+        _until_sends(outset, "leader", kill_leader, during="slow", at_s=cut_s + 2 * delay_s, outlasts=("holders",)),
+        _step(LAST, _cut_between(outset.leader, stale), during="slow", at_s=cut_s, outlasts=("slow", "leader")),
     ]
 
 
@@ -164,14 +167,16 @@ def retry_across_leaders(outset: Outset) -> list[FaultStep]:
 
 def promotion_during_lag(outset: Outset) -> list[FaultStep]:
     """Stop the replication for longer than a client waits, kill the leader, and promote a follower."""
-    return _failover_after(outset, _replication_cut(outset), LAG_S + outset.load.operation_timeout.s)
+    return _failover_after(
+        outset, _cut_between(outset.leader, outset.followers), LAG_S + outset.load.operation_timeout.s
+    )
 
 
 def pending_at_failover(outset: Outset) -> list[FaultStep]:
     """Stop the copying of the log, but not the periodic copies of the broker's progress, and then fail over."""
     claims = outset.envelope.claims
     if claims.periodic_copy is None:
-        return _failover_after(outset, _replication_cut(outset), DOWN_S)
+        return _failover_after(outset, _cut_between(outset.leader, outset.followers), DOWN_S)
     lag_s = claims.periodic_copy.period_s + RELEASE_S
     if claims.fails_over and claims.lag_s:  # a follower that is out of sync would not be elected
         lag_s = min(lag_s, claims.lag_s / 2)
@@ -233,8 +238,8 @@ def _step(name: str, fault: str, lasting_s: float | None = None, *, at_s: float 
     return FaultStep(id=name, kind=fault, at=rounded_duration(at_s), lasting=lasting, **keys)
 
 
-def _replication_cut(outset: Outset) -> str:
-    return f"partition:[[{outset.leader}],[{','.join(outset.followers)}]]"
+def _cut_between(leader: str, followers: tuple[str, ...]) -> str:
+    return f"partition:[[{leader}],[{','.join(followers)}]]"
 
 
 def _isolation(*nodes: str) -> str:

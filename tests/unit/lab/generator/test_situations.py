@@ -148,7 +148,7 @@ EVIDENCE = {  # the faults that stay the same, the one that completes the situat
     "leader-cut-off": ([], cut("a", 10, 20), cut("a", 10, 16)),
     "leader-paused": ([], fault(Effect.FREEZES_PROCESS, "a", 10, 20), fault(Effect.FREEZES_PROCESS, "c", 10, 20)),
     "leader-loses-disk": ([], fault(Effect.LOSES_STORE, "a", 10, 20), kill("a", 10, 20)),
-    "smallest-quorum": ([kill("a", 10, 20)], cut("c", 4, 11), cut("c", 4, 9)),
+    "smallest-quorum": ([kill("a", 10, 20)], cut("a", 4, 11, "c"), cut("a", 4, 9, "c")),
     "stale-returns-first": ([kill("c", 4, 11)], kill("ab", 10, 14), kill("a", 10, 14)),
     "followers-lose-power": ([power("bc", WINDOW)], kill("a", 10, 20), kill("a", 13, 20)),
     "voters-restart": ([cut("a", 10, 25)], kill("bc", 16, 17), kill("bc", 20, 21)),
