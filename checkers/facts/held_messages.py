@@ -1,4 +1,4 @@
-"""Which delayed or committed messages a healthy broker never released to their topic."""
+"""When delayed or committed messages were due in their topic, and which of them a healthy broker never released."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.history.columns import Int
+from checkers.facts.group_deliveries import TIMER_PRECISION_NS
+from checkers.history.columns import History, Int
 
 STILL_HELD: Final = "still-held"
 """The event that a group was healthy in the drain, and reported waiting messages for longer than its timers allow."""
@@ -22,6 +23,19 @@ class StuckMessages:
     rows: Int
     waited_s: float
     event: int
+
+
+def ready_times(history: History) -> Int:
+    """Return for each send from when on its message waits for a consumer: after its acknowledgement, its delay, and the
+    first check-back that was answered with a commit."""
+    delay_ns = history.meta.delay_ns
+    ready: Int = history.events.time[history.sends.returned] + (delay_ns + TIMER_PRECISION_NS if delay_ns else 0)
+    committed = np.zeros(len(history.values), dtype=np.int64)
+    for event in reversed(history.lab("check-back")):
+        number = history.value_numbers.get(event.value["value"], -1)
+        if number >= 0 and event.value["answer"] == "commit":
+            committed[number] = event.time
+    return np.maximum(ready, committed[history.sends.value])
 
 
 def stuck_messages(facts: Facts) -> list[StuckMessages]:

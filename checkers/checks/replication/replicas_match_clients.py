@@ -175,7 +175,10 @@ def report_early_answers(facts: Facts, findings: Findings) -> None:
     for group, dumps in facts.replicas.final.items():
         for dump in dumps:
             known = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0))
-            known = known[home[dump.value[known]] == dump.queue[known]]  # copies that were sent back come later
+            if facts.history.meta.brokers_store_copies:  # the answer is about the record in the internal topic
+                known = known[np.unique(dump.value[known], return_index=True)[1]] if dump.begin == 0 else known[:0]
+            else:
+                known = known[home[dump.value[known]] == dump.queue[known]]  # copies that were sent back come later
             bad = known[dump.epoch[known] > term[dump.value[known]]]
             for row in bad[:KEPT_PER_TYPE].tolist():
                 value = int(dump.value[row])

@@ -21,8 +21,9 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
-from checkers.facts.group_deliveries import RECEIVERS, TIMER_PRECISION_NS, deliveries_to, occurrences
+from checkers.facts.group_deliveries import RECEIVERS, deliveries_to, occurrences
 from checkers.facts.group_members import Members, members_of
+from checkers.facts.held_messages import ready_times
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.outages import HOLD_NS, WAIT_NS, FaultPeriod, Outage, Scope, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED
@@ -98,7 +99,7 @@ class Standstills:
         is_at_end = load_end - STANDSTILL_NS < begin and load_end < outage.possible[1]
         if not is_at_end or newest_handled > begin or any(period.end >= begin for period in self._periods):
             return None
-        waiting = np.flatnonzero(facts.promised & np.isin(_ready_times(facts), scope.due[scope.end > begin]))
+        waiting = np.flatnonzero(facts.promised & np.isin(ready_times(facts.history), scope.due[scope.end > begin]))
         if not (evidence := _first_deliveries(facts, waiting, begin)):
             return None
         return Excuse(
@@ -165,13 +166,6 @@ class Standstills:
         return max(unexplained, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
 
 
-def _ready_times(facts: Facts) -> Int:
-    """Return for each send from when on its message waits for a consumer."""
-    history = facts.history
-    delay_ns = history.meta.delay_ns
-    return history.events.time[history.sends.returned] + (delay_ns + TIMER_PRECISION_NS if delay_ns else 0)
-
-
 def _first_deliveries(facts: Facts, rows: Int, until: int) -> list[int]:
     """Return the events which show that the messages of these sends had all been delivered by a time; none if one had
     not. No consumer records a delivery that a fault has caught on its way, so that fault is the evidence."""
@@ -217,7 +211,7 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
         progress = {RECEIVERS: deliveries_to(history, RECEIVERS)}
     elif not (progress := {group: occurrences(history, group, HANDLE) for group in meta.consumer_groups}):
         return []
-    ready = _ready_times(facts)
+    ready = ready_times(facts.history)
     owed = facts.promised & (sends.sentinel == 0) & (ready <= facts.span.load_end)
     scopes = []
     for group, served in progress.items():

@@ -40,6 +40,7 @@ from checkers.facts.fault_groups import has_independent_groups
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_outages import GroupOutage, group_outages
+from checkers.facts.held_messages import ready_times
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.new_clients import new_clients, sends_of_new_clients
@@ -185,7 +186,7 @@ def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
     np.minimum.at(first, entries.value[deliveries], time[history.reads.returned[entries.read[deliveries]]])
     done = first[sends.value]
     owed = facts.promised & (sends.sentinel == 0) & ((done < NEVER) | facts.logs.drained[sends.value])
-    return idle_without_backlog(facts, [message_waits(DELIVERY, time[sends.returned[owed]], done[owed])])
+    return idle_without_backlog(facts, [message_waits(DELIVERY, ready_times(facts.history)[owed], done[owed])])
 
 
 def recoveries(

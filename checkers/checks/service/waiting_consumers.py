@@ -20,6 +20,7 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_members import Members, members_of
+from checkers.facts.held_messages import ready_times
 from checkers.facts.message_order import passed_by_consumers
 from checkers.facts.subscriptions import member_threads, subscribed_sends
 from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, History, Int, Mask, distinct
@@ -45,7 +46,7 @@ class Readers:
 
     `got` tells when they were given something during the load, in order, and `last_got` when they last got a new
     message, in the drain too. `queue`, `acked` and `first` have one value for each promised message: its queue, when it
-    was acknowledged, and when it was first delivered.
+    was acknowledged and due, and when it was first delivered.
     `asked` is None if it is not recorded when the readers asked. `usual_ns` is how long the read() of a system file
     usually takes, which may wait for a full batch.
     """
@@ -163,7 +164,7 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
         history, consumer_group,
         got=distinct(np.concatenate([first[first < NEVER], time[reads.returned[by_offset]]])),
         last_got=int(first_ever[first_ever < NEVER].max(initial=-1)),
-        queue=facts.send_queue[rows], acked=time[sends.returned[rows]], first=first[sends.value[rows]],
+        queue=facts.send_queue[rows], acked=ready_times(history)[rows], first=first[sends.value[rows]],
         asked=_questions(facts, ordinary & (reads.kind != HANDLE)), usual_ns=int(np.median(took)) if len(took) else 0,
     )  # fmt: skip
 

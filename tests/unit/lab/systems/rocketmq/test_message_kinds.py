@@ -47,6 +47,15 @@ def test_our_nodes_keep_held_messages_in_a_failover_after_a_lag(tmp_path, load):
     assert verdict.record("held-messages-released").counts["released"] > 50
 
 
+@pytest.mark.parametrize("workload", ["timers", "transactions"])
+def test_a_wait_inside_the_broker_is_no_stall_and_the_next_leader_may_end_it(tmp_path, workload):
+    load = {"workload": workload, "consume": "push", "handling": "1ms"}
+    kill = {"kind": "kill:leader", "at": "8s", "for": "2s"}
+    plan = tables(load, cluster={"mode": "dledger", "namesrvs": 1}, time_limit="16s", fault=[kill])
+    verdict = simulate(plan, tmp_path).verdict
+    assert verdict.valid is Validity.VALID, verdict.why
+
+
 def test_an_orderly_consumer_keeps_the_order_while_it_retries(tmp_path):
     verdict = simulate(tables({**RETRYING_IN_ORDER, "queues": 2, "consumers": 2}), tmp_path).verdict
     assert verdict.valid is Validity.VALID, verdict.why
