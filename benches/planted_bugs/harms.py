@@ -2,58 +2,18 @@
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Final
 
-import msgspec
-
-from checkers.check_names import name_of
 from lab.batch.real_search.examined_run import ExaminedRun
-from lab.recording.rundir import RunDir
 from nemesis.effects import Effect
 from nemesis.vocabulary import kinds_with
-
-LOST: Final = "acknowledged-survive/lost"
-
-
-class _Anomaly(msgspec.Struct):
-    type: str
-    severity: str
-
-
-class _Record(msgspec.Struct):
-    checker: str
-    valid: bool | str
-    anomalies: tuple[_Anomaly, ...] = ()
-
-
-class _Verdict(msgspec.Struct):
-    records: tuple[_Record, ...]
-
-
-def violations_of(run: ExaminedRun) -> set[str]:
-    """Return what the failed checks of a run have found, each as CHECK/FINDING.
-
-    A search keeps only a few folders of runs that fail alike. Of a further run, only its worst failure is known.
-    """
-    if run.symptom is None:
-        return set()
-    if run.folder is None or not RunDir(Path(run.folder)).verdict.exists():
-        return {LOST if run.lost else f"{run.symptom.check}/{run.symptom.anomaly}"}
-    verdict = msgspec.json.decode(RunDir(Path(run.folder)).verdict.read_bytes(), type=_Verdict)
-    violations = set()
-    for record in verdict.records:
-        if record.valid is False:
-            check = name_of(record.checker)
-            violations |= {f"{check}/{one.type}" for one in record.anomalies if one.severity == "violation"}
-    return violations
 
 
 @dataclass(frozen=True, slots=True)
 class Harm:
     """What a run must show: one of `violations` for a planted bug, or one of the known `defects`."""
 
-    violations: tuple[str, ...] = ()
+    violations: tuple[str, ...] = ()  # each as CHECK/FINDING
     needs: Effect | None = None  # without a proven fault that has this effect, the bug cannot be the cause
     defects: tuple[str, ...] = ()
 
@@ -70,12 +30,14 @@ class Harm:
             return []
         if self.needs is not None and run.proven.keys().isdisjoint(kinds_with(self.needs)):
             return []
-        violations = violations_of(run)
-        return [violation for violation in self.violations if violation in violations]
+        shown = []
+        for check, findings in run.violations.items():
+            shown += [f"{check}/{finding}" for finding in findings]
+        return [violation for violation in self.violations if violation in shown]
 
 
 _MISSING_WRITES: Final = (
-    LOST,
+    "acknowledged-survive/lost",
     "acknowledged-survive/vanished",
     "read-as-written/lost-write",
     "read-as-written/inconsistent-offsets",
