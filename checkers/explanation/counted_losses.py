@@ -17,8 +17,9 @@ from checkers.programs.result import LOST_KEYS
 from checkers.reasons import Sentence, SentenceKind
 from checkers.verdict import Record
 
+_LOST_WRITES: Final[Mapping[str, tuple[str, ...]]] = {CheckCode.READ_AS_WRITTEN: ("lost-write",)}
 LOST_MESSAGES: Final[Mapping[str, tuple[str, ...]]] = {
-    CheckCode.READ_AS_WRITTEN: ("lost-write",),
+    **_LOST_WRITES,
     CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD: ("lost-promised",),
     CheckCode.TRANSACTIONS_HOLD: ("committed-lost",),
     CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED: ("never-received",),
@@ -47,7 +48,9 @@ def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sen
     promised = int(np.count_nonzero(facts.promised))
     proven = proven_lost_count(facts, records) + unhandled
     found = _largest_count(records, LOST_MESSAGES)
-    if found.violations > proven:
+    # Consumers cannot handle what the log has lost, so the loss is the result if it accounts for all unhandled ones.
+    explains_unhandled = unhandled > 0 and _largest_count(records, _LOST_WRITES).violations == proven
+    if found.violations > proven or explains_unhandled:
         verb = "is" if found.violations == 1 else "are"
         text = f"At least {found.violations:,} of {promised:,} acknowledged messages {verb} lost to readers."
         return Sentence(SentenceKind.RESULT, text, found.check, found.finding)

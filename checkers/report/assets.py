@@ -72,10 +72,10 @@ def still_assets() -> Assets:
     return _assets(("report", "cluster/cluster"), (), names)
 
 
-def packed_run(report: bytes) -> str:
+def packed_run(report: bytes) -> Markup:
     """Return the packed data in a run's page, from which `still_assets` draw; empty if the page has none."""
     found = re.search(rb'id="run-data">([A-Za-z0-9+/=]+)<', report)
-    return found[1].decode() if found else ""
+    return Markup(found[1].decode() if found else "")
 
 
 def _assets(styles: tuple[str, ...], libraries: tuple[str, ...], names: tuple[str, ...]) -> Assets:

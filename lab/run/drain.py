@@ -34,6 +34,7 @@ LAST_TRY: Final = Duration.seconds(5)
 """For so long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
 LEAST_WAIT_S: Final = 10.0
 """A group whose time has passed under load gets so long without load."""
+BRIEF_SHARE: Final = 0.25  # of the usual time for a recovery, which is longer for nodes that start slowly
 STALLED: Final = 0.25  # part of the deadline: a replica that has not caught up at all for so long is stalled
 _LATE_CONSUMERS: Final = "the consumers still took messages out of the queue after drain.consume_within"
 
@@ -71,7 +72,7 @@ def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
 def brief_bounds(bounds: Bounds, election_s: float) -> Bounds:
     """Return the time limits for a run whose violation is certain. They allow for one election, since only a final
     read shows the size of the loss and its cause."""
-    limit = Duration.seconds(math.ceil(max(LEAST_WAIT_S, election_s)))
+    limit = Duration.seconds(math.ceil(max(LEAST_WAIT_S, election_s, BRIEF_SHARE * bounds.recover_within.s)))
     return msgspec.structs.replace(
         bounds,
         recover_within=min(bounds.recover_within, limit),
@@ -89,6 +90,7 @@ class DrainPhase:
     counts too, and a cluster that has not recovered is restarted and read again. ``record_vanished`` records what
     crashed nodes still lack at a time of the monotonic clock; it is called if all is healed and runs.
     A workload without messages has ``read_keys`` in place of the rules about messages; it takes a round and a deadline.
+    A drain that ``is_brief`` dumps the replicas of a group that is not Ready without waiting for the end markers.
     """
 
     def __init__(
@@ -109,7 +111,9 @@ class DrainPhase:
         recovery: Recovery | None = None,
         record_vanished: Callable[[float], Awaitable[None]] | None = None,
         read_keys: Callable[[int, int], Awaitable[tuple[bool, str]]] | None = None,
+        is_brief: bool = False,
     ) -> None:
+        self._is_brief = is_brief
         self._topology = topology
         self._bounds = bounds
         self._cluster = cluster
@@ -433,6 +437,8 @@ class DrainPhase:
     async def _dumps(self, views: Mapping[str, Views], outcome: Outcome, turn: int) -> None:
         for group in self._topology.groups:
             sentinels = [sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name]
+            if self._is_brief and not outcome.ready.get(group.name):
+                sentinels = []
             results = []
             for node in self._cluster.members(group):
                 view = views[group.name].get(node)

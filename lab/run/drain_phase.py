@@ -83,6 +83,7 @@ async def _read_back(load: LoadPhase) -> Outcome:
         recovery=None if violation else load.limits,
         record_vanished=None if violation else load.holdings.record_vanished,
         read_keys=None if calls is None else partial(read_keys, cluster, workers, calls.traits),
+        is_brief=bool(violation),
         poll_s=plan.poll_pause_s(READY_POLL_S),
     )
     return await rules.run()

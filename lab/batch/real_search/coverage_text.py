@@ -31,7 +31,7 @@ def render_absence(situation: SituationCoverage) -> str:
 
 def render_omission(workload: WorkloadCoverage) -> str:
     """Render why a workload has no run with a verdict."""
-    return workload.left_out or "no run reached a verdict before the search ended"
+    return workload.left_out or "not drawn yet, or only in runs without a verdict"
 
 
 def limit_sentences(result: RealSearchResult) -> Iterator[str]:

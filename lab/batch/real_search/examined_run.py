@@ -277,14 +277,14 @@ def _symptom(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> tup
 
 
 def _shows_loss_under_load(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> bool:
-    """Return whether one of these checks proves a loss that the final read could not: readers went past acknowledged
-    messages, or others have taken their positions. The run's first sentence then names that check."""
-    for headline in outcome.sentences_of(SentenceKind.RESULT):
-        for record in (record for record in failed if name_of(record.checker) == headline.check):
-            if headline.finding in LOST_MESSAGES.get(record.checker, ()):
-                return True
-            return bool(load_history(folder.history).lab(EARLY_END))
-    return False
+    """Return whether one of these checks proves a loss that the final read could not: readers did not get acknowledged
+    messages, or others have taken their positions and they could not be read back."""
+    if outcome.lost:
+        return False
+    if any(set(record.violations) & set(LOST_MESSAGES.get(record.checker, ())) for record in failed):
+        return True
+    suspects_loss = any(headline.check for headline in outcome.sentences_of(SentenceKind.RESULT))
+    return suspects_loss and bool(load_history(folder.history).lab(EARLY_END))
 
 
 def _doubts(outcome: Outcome, verdict: _Verdict) -> dict[str, str]:

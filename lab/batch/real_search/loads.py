@@ -19,6 +19,7 @@ from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plan_checks.remedied import with_changes
 from lab.plan_checks.slow_consumers import backlog_load
 from lab.plans.aging_table import AgingSigns
+from lab.plans.mistakes import OPTIONS
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
 from lab.systems.registry import product_of
@@ -105,7 +106,7 @@ class LoadMaker:
             try:
                 others.append(self._load(self._with_workload(plain, name)))
             except (PlanError, SetupError) as refusal:
-                left_out[name] = str(refusal).splitlines()[-1].strip().removesuffix(".")
+                left_out[name] = str(refusal).splitlines()[-1].strip().removeprefix(f"{OPTIONS}: ").removesuffix(".")
         added = ", ".join(f"{key}={value}" for key, value in self._added.items())
         return Loads(
             plain=self._load(plain),

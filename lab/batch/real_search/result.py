@@ -9,6 +9,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from checkers.check_names import name_of
+from checkers.explanation.counted_losses import LOST_MESSAGES
 from checkers.node_logs.kinds import is_warning, kind_of_line
 from checkers.reasons import SentenceKind
 from checkers.summary import LoggedKind
@@ -249,7 +251,7 @@ def _failed_check(run: ExaminedRun, usual: str) -> str:
     """Return the check that proves a symptom. Without a final read, a loss has another than the ``usual`` one."""
     if usual in run.violations:
         return usual
-    return next((sentence.check for sentence in run.sentences_of(SentenceKind.RESULT) if sentence.check), usual)
+    return next((check for check in map(name_of, LOST_MESSAGES) if check in run.violations), usual)
 
 
 def _load_sentence(load: Load) -> str:

@@ -17,7 +17,7 @@ from lab.batch.real_search.file_coverage import CrashSeeds, next_plan
 from lab.batch.real_search.known_defects import dropped_faults, without_faults
 from lab.batch.real_search.loads import Loads, SearchLoad
 from lab.batch.real_search.search_runs import Choice, DrawnRun, Purpose, SearchRun
-from lab.generator.admin_operations import ROUND, drawn_operations, operations_among
+from lab.generator.admin_operations import PROMOTE, ROUND, drawn_operations, operations_among
 from lab.generator.consumer_faults import CONSUMER_FAULTS, with_consumer_faults
 from lab.generator.search_plans import MESSAGE_BYTES, search_plan
 from lab.generator.situations.catalogue import BY_ID, SITUATIONS
@@ -81,7 +81,9 @@ class RunChooser:
             has_retries=load.has_retries,
             drawn_bytes=plan.load.message_bytes if is_size_drawn else 0,
         )
-        return DrawnRun(replace(plan, seed=seed, drain=replace(plan.drain, stop_at_violation=True)), choice)
+        if PROMOTE not in plan.nemesis.faults:  # only the former leader's return shows the cause of such a loss
+            plan = replace(plan, drain=replace(plan.drain, stop_at_violation=True))
+        return DrawnRun(replace(plan, seed=seed), choice)
 
     def _refusal(self, situation: Situation) -> str:
         """Return why the search does not aim at a situation; empty if it does."""

@@ -3,7 +3,7 @@
 import pytest
 
 from checkers.check_catalogue import CHECKERS
-from checkers.explanation.counted_losses import LOST_DATA, LOST_MESSAGES
+from checkers.explanation.counted_losses import LOST_DATA, LOST_MESSAGES, counted_loss
 from checkers.explanation.explain_verdict import explain
 from checkers.facts.facts import gather
 from checkers.judgement import judge
@@ -44,3 +44,9 @@ def test_dropped_records_are_no_loss_if_every_message_was_read_back():
     facts = gather(never_ready(PartitionedStory().load(1, 2).end()).history())
     records = [Record(code, "", Validity.INVALID, counts=dict.fromkeys(names, 1)) for code, names in LOST_DATA.items()]
     assert explain(facts, records, Validity.INVALID).sentences[0].finding == ""
+
+
+@pytest.mark.parametrize(("unhandled", "is_result"), [(2, True), (3, False)])
+def test_lost_writes_are_the_result_if_they_are_all_that_consumers_missed(unhandled, is_result):
+    history = never_ready(failover(2).end()).history()
+    assert bool(counted_loss(gather(history), judge(history).records, unhandled)) == is_result

@@ -1,0 +1,23 @@
+"""The page of a search draws the cluster of each finding."""
+
+from pathlib import Path
+
+from lab.batch.process import run_once
+from lab.batch.real_search.examined_run import examine
+from lab.batch.real_search.findings import group_of
+from lab.batch.real_search.result import Subject, result_of
+from lab.batch.real_search.result_files import write_result
+from lab.batch.real_search.search_runs import SearchRun
+from lab.plans.plan import Plan
+from lab.plans.planfile import build_plan
+from tests.simulated import SMALL
+
+
+def test_a_finding_shows_the_node_that_lost_power(open_page, tmp_path):
+    tables = {**SMALL, "cluster": {"replicas": 1}, "fault": [{"kind": "power:all", "at": "3s", "for": "1s"}]}
+    outcome = examine(run_once(build_plan({**tables, "simulated": True}, ""), tmp_path))
+    run = SearchRun(search="", plan="", seed=1, is_repetition=False, ended_s=1.0, took_s=1.0, outcome=outcome)
+    subject = Subject(system="python", nodes=1, settings={}, assumptions=(), versions={}, command="", fetch="")
+    result = result_of(subject, None, [run], [group_of(run, Plan())], tmp_path, 1.0, "")
+    page = open_page(Path(write_result(result, (), {}).page))
+    assert page.locator(".still .node.down[data-node=broker-a-0]").is_visible()
