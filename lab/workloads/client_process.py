@@ -15,7 +15,7 @@ from checkers.workload_routes import LoadTopic, Subscription
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue
-from lab.recording.event import Event
+from lab.recording.event import Event, fault_text
 from lab.recording.journal import Journal
 from lab.workloads.membership import Membership
 from lab.workloads.outcomes import Completion, Guarantee, Refusals, broken
@@ -169,8 +169,8 @@ class ClientProcess(RecordedProcess):
         ``is_late`` knows nothing of the cluster yet."""
 
     async def send_delayed(self, queue: Queue, body: bytes, delay_s: int) -> Completion:
-        """Send one message that is due after a delay. Only clients that meet `ClientNeed.DELAYS` are asked to."""
-        raise NotImplementedError
+        """Send one message that is due after a delay. A library that meets `ClientNeed.DELAYS` overrides this."""
+        return Completion("fail", {"error": fault_text("NO_DELAYS", "local", "this library cannot delay a message")})
 
     @abstractmethod
     async def read(self, queue: Queue, offset: int) -> Batch:

@@ -13,11 +13,12 @@ AUTOMATIC_FAILOVER_S: Final = 25
 MODE_CHOICE: Final = ModeChoice(
     "Master and slave, DLedger or controllers?",
     "If you must lose nothing, run two master-slave pairs with `SYNC_MASTER`, `inSyncReplicas=2` and `SYNC_FLUSH`, and "
-    "never let a former master return with its own store or an empty one, since both lose messages (docs/rocketmq.md, "
+    "never let a former master return with its own store or an empty one, nor promote a slave with its copied progress "
+    "of delays and transactions, since each loses messages (docs/rocketmq.md, "
     '"Failover and failback by hand"): in '
-    f"the lab's assessment of {MEASURED_VERSION} such pairs lost messages only on a suddenly full disk, and retrying "
-    f"producers used the other pair within {TO_OTHER_PAIR_S} s of a master's kill, but the failed pair takes no sends "
-    "until an operator acts. "
+    f"the lab's assessment of {MEASURED_VERSION} such pairs lost plain messages only on a suddenly full disk, and "
+    f"retrying producers used the other pair within {TO_OTHER_PAIR_S} s of a master's kill, but the failed pair takes "
+    "no sends until an operator acts. "
     f"Controllers and the deprecated DLedger fail over by themselves, in about {AUTOMATIC_FAILOVER_S} s, but known "
     "defects lose acknowledged messages in both, above all from 5.4.0 with controllers and from 5.2.0 with DLedger.",
 )

@@ -59,7 +59,8 @@ _DELAYS: Final = KnownLoss(
     "rocketmq/delays-after-lag",
     seen_in=("4.9.7", "5.5.1"),
     affects=UNBOUNDED,
-    procedure='reset a slave\'s progress before you promote it (docs/rocketmq.md, "Failover and failback by hand")',
+    procedure='reset a slave\'s progress before you promote it (docs/rocketmq.md, "Failover and failback by hand"); '
+    "with controllers, no remedy is known",
     least_replicas=2,
     source=UNREPORTED,
     mechanism="The master releases a message without waiting for a slave, and the slave copies the master's progress "
@@ -68,7 +69,7 @@ _DELAYS: Final = KnownLoss(
     is_only_named=True,
     evidence=partial(progress_ahead_of_log, _OF_DELAYS),
     control=Control(ControlKind.PROCEDURE, run="rocketmq/failover-with-reset"),
-    frequency=Frequency(1, 1),
+    frequency=Frequency(3, 3),
 )
 PROGRESS_DEFECTS: Final = (
     _DELAYS,
