@@ -24,13 +24,13 @@ def why_impossible(text: str, plan: Plan) -> str:
     load = plan.load
     groups = routes_of(load).groups
     if not groups:
-        return "the load has no consumer group; set load.consumers, with a workload that has consumers"
+        return 'the load has no consumer group; set load.consumers = 2 and load.handling = "5ms", or another workload'
     if deployment.group not in ("", *groups):
         return f"the load has no consumer group {deployment.group}; it has {', '.join(groups)}"
     has_fixed_queues = load.consume == "pull" and not (load.pops or plan.cluster.has_system_file)
     if has_fixed_queues and effects_of(text).has(Need.REBALANCING):
         return 'pull consumers have fixed queues; set load.consume = "push"'
-    planned = _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults])
+    planned = _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults, *plan.cluster.prepare_for])
     may_grow = any(other.change is ConsumerChange.ADD for other in planned)
     if deployment.change is ConsumerChange.REMOVE and load.consumers < 2 and not may_grow:
         return "a group must keep one consumer; set load.consumers = 2, or write deploy:stop"

@@ -45,7 +45,7 @@ class RunningMember:
         """Obey orders until the clock is stopped."""
         while not clock.stopped.is_set():
             order = self._obeyed = self._newest
-            self._process.membership = Membership()
+            self._process.membership = Membership(is_absence=not order.consumes)
             if order.number:
                 self._begin(order)
             if order.consumes:

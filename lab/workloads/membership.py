@@ -8,8 +8,9 @@ from lab.workloads.load_clock import LoadClock
 
 @dataclass(slots=True)
 class Membership:
-    """One stay of a consumer in its group."""
+    """One stay of a consumer in its group, or the time between two of them."""
 
+    is_absence: bool = False
     leaving: asyncio.Event = field(default_factory=asyncio.Event)  # it shall finish its messages and leave
     has_joined: bool = False  # a broker has answered it
 

@@ -171,6 +171,7 @@ REPORTED_DEFECTS: Final = (
         mechanism="The new leader removes all messages up to its consumer's position, whatever their subjects.",
         breaks=Promise.STORED,
         evidence=_removed_for_other_consumer,
+        frequency=Frequency(1, 1),
         is_only_named=True,
     ),
 )

@@ -145,7 +145,6 @@ class FileConsumer:
         self._load = process.context.plan.load
         self._member: Member | None = None
         self._joins = 0
-        self._is_running = False
         self._has_acknowledged = False
         self._shall_suspend = False
         self._has_left = asyncio.Event()
@@ -156,7 +155,7 @@ class FileConsumer:
         """Return when the member has left the group. It does so only after a receive without messages, because its
         library may hold some that the server has already removed."""
         self._shall_suspend = True
-        if self._is_running:
+        if not self.process.membership.is_absence:
             await self._has_left.wait()
 
     def resume(self) -> None:
@@ -174,7 +173,6 @@ class FileConsumer:
 
     async def run(self, clock: LoadClock) -> None:
         """Consume while the membership lasts. Raises SetupError after a mistake in the system file."""
-        self._is_running = True
         while self.process.membership.lasts(clock):
             member = self._member = self._member or self._new_member()
             is_last = self._shall_suspend  # an earlier receive may have been asked before the load had ended
@@ -193,7 +191,6 @@ class FileConsumer:
                 await rest_after_round(self._load, clock, len(deliveries), began_ns)
         if self.process.membership.leaving.is_set():
             await self._close_member()
-        self._is_running = False
         self._leave()
 
     async def _close_member(self) -> None:

@@ -13,7 +13,18 @@ from nemesis.vocabulary import all_kinds, declared_kind, kind_of
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.test_incidents import run
 
-WITHOUT_FAKE_LEVER = {"block", "hold", "roll", "finalize", "add-group", "remove-group", "alter", "idle", "command"}
+WITHOUT_FAKE_LEVER = {
+    "block",
+    "hold",
+    "roll",
+    "finalize",
+    "add-group",
+    "remove-group",
+    "alter",
+    "deploy",
+    "idle",
+    "command",
+}
 """The kinds whose levers `FakeWorld` lacks. Each has tests of its own."""
 EXAMPLES = [kind.example for kind in all_kinds() if kind.word not in WITHOUT_FAKE_LEVER]
 SKIPPED_HEALINGS = (

@@ -44,7 +44,7 @@ def test_what_others_call_it_is_understood(asked: str, meant: str) -> None:
     assert f"did you mean {meant}?" in said(asked)
 
 
-@pytest.mark.parametrize("asked", ["kick", "fill", "move", "store", "deploy", "kill:al", "kill:mayor", "dusk:master"])
+@pytest.mark.parametrize("asked", ["kick", "fill", "move", "store", "destiny", "kill:al", "kill:mayor", "dusk:master"])
 def test_nothing_grave_is_guessed(asked: str) -> None:
     """A word that merely looks like `kill`, `destroy`, `remove` or `all` leads to none of them."""
     words = said(asked)

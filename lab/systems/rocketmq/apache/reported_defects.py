@@ -131,6 +131,7 @@ REPORTED_DEFECTS: Final = (
         evidence=lambda trace: () if trace.cause == DIFFERING_FILTERS else None,
         symptom=Symptom(delivery_to_consumer_groups.NAME, cause=DIFFERING_FILTERS),
         control=Control(ControlKind.PROCEDURE, run="rocketmq/rolled-tags"),
+        frequency=Frequency(1, 1),
         loses_messages=False,
         category=Category.PITFALL,
     ),

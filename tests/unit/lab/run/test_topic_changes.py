@@ -104,5 +104,7 @@ def test_rocketmq_refuses_what_it_lacks_and_what_the_load_cannot_follow(change, 
     ],
 )
 def test_the_refused_changes_follow_from_the_settings(system, topic, client, refused):
+    if system == "rabbitmq":  # without labels it has no bindings that another group could share
+        refused = refused | {"create-group", "delete-group"}
     plan = build_plan({"cluster": {"system": system, "replicas": 3}, "topic": topic, "client": client}, "test")
     assert refused_changes(system_file_of(plan), plan).keys() == {TopicChange(word).step for word in refused}
