@@ -183,10 +183,8 @@ def _out_of_bounds(ops: Operations, source: Sequence[Operation], first: int) -> 
         least = first + returned_increments(op.invoked, "left") + called_decrements(op.returned, "right")
         most = first + called_increments(op.returned, "right") + returned_decrements(op.invoked, "left")
         if not least <= op.result <= most:
-            text = (
-                f"the {operation_text(ops, row)} shows {op.result}, but the counter was between {least} and "
-                f"{most} at that time"
-            )
+            possible = str(least) if least == most else f"between {least} and {most}"
+            text = f"the {operation_text(ops, row)} shows {op.result}, but the counter was {possible} at that time"
             witnesses.append(Witness("out-of-bounds", (row,), text))
     return witnesses
 
