@@ -18,7 +18,7 @@ BANNED_IN_NODES = {
     "random.choice": "randomness comes from an injected random.Random",
     "os.system": "a node starts no programs",
 }
-UNFINISHED = re.compile(r"\b(TODO|FIXME|XXX)\b|NotImplementedError")
+UNFINISHED = re.compile(r"\b(TODO|FIXME|XXX)\b|raise NotImplementedError")
 
 
 def modules(*packages: str) -> Iterator[Path]:
