@@ -141,7 +141,8 @@ def _awaited(step: FaultStep) -> str:
 
 
 def _lasting_ns(step: FaultStep) -> int:
-    return step.lasting.ns if step.lasting else 0
+    """Return how long a fault lasts at least."""
+    return step.lasting.ns if step.lasting and not step.until else 0
 
 
 def _begins(plan: Plan) -> list[int]:

@@ -65,7 +65,7 @@ def _proven_fault(window: Window) -> ProvenFault:
     return ProvenFault(
         effects=window.effects,
         targets=frozenset(window.targets),
-        begin=window.inject_begin,
+        begin=risk.begin if risk else window.inject_begin,  # an election may fall into the window
         active=window.inject_end,
         end=window.heal_begin,
         cut=window.cut or frozenset(),

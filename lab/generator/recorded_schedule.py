@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from lab.generator.admin_operations import is_operation
 from lab.generator.target_choice import AimedFault
 from lab.plans.duration import Duration
+from lab.plans.fault_tables import ELECTION
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from nemesis.consumer_lever import DEPLOY
 from nemesis.fault import Record
@@ -33,6 +34,8 @@ class InjectedFault:
     delay_s: float
     record: Record | None = None  # of its injection
     lasting_s: float | None = None
+    awaited_recovery: bool = False  # it began only when all replicas were level
+    election_limit_s: float | None = None  # if it had to last until another node led: the limit of that wait
 
 
 def schedule_plan(plan: Plan, faults: Sequence[InjectedFault], first_leader: str, ended_s: float) -> Plan:
@@ -61,13 +64,16 @@ def _step(injected: InjectedFault, record: Record) -> FaultStep:
     if isinstance(drawn := record.evidence.get("replay"), dict):
         options |= drawn
     subject = AimedFault(fault.kind, target, options, ())
+    lasting_s = injected.election_limit_s or injected.lasting_s
     return FaultStep(
         id=injected.id,
         kind=subject.spec,
         at=rounded_duration(injected.delay_s),
-        lasting=None if injected.lasting_s is None else rounded_duration(max(injected.lasting_s, 0.001)),
+        lasting=None if lasting_s is None else rounded_duration(max(lasting_s, 0.001)),
         after=injected.after,
         during=injected.during,
+        until=ELECTION if injected.election_limit_s else "",
+        await_recovery=injected.awaited_recovery,
     )
 
 

@@ -144,7 +144,9 @@ class AdaptiveFaults:
             is_hasty = not (is_hasty and self._acknowledged() < goal) and not episode.needs_service  # never twice
             if not await self._await_start(episode, 0 if is_hasty else goal, needs_level or episode.needs_level):
                 break
-            await self._run_episode(self._operations.accompanied(episode))
+            steps = await self._run_episode(self._operations.accompanied(episode))
+            if needs_level or episode.needs_level:
+                self._note_awaited_recovery(steps)
             goal = max(self._warm_sends, self._acknowledged() + SERVED)
             needs_level = episode.needs_level and episode.steps[0].word.family in self._envelope.alone
         for fault, begun_ns in self._lasting:
@@ -171,7 +173,7 @@ class AdaptiveFaults:
     async def _run_last_episodes(self) -> None:
         for last in self._episodes.last():
             if await self._await(self._state.is_level, max(self._envelope.election_s, LEVEL_S)):
-                await self._run_episode(last)
+                self._note_awaited_recovery(await self._run_episode(last))
 
     async def _run_closing_operations(self) -> None:
         """Carry out the last operations in one group. They end if the cluster does not become safe for the next."""
@@ -181,7 +183,15 @@ class AdaptiveFaults:
             is_safe = await self._await_safety() and await self._clock.rest(episode.rest_s)
             if not (is_safe and await self._await(self._state.is_level, self._recover_s)):
                 return
-            await self._run_episode(episode, group)
+            self._note_awaited_recovery(await self._run_episode(episode, group))
+
+    def _note_awaited_recovery(self, steps: Sequence[_Progress]) -> None:
+        """Let the first faults of this episode wait for the recovery in the recorded plan, too."""
+        ids = {step.fault_id for step in steps}
+        for fault in self._injected:
+            awaited = fault.after or fault.during
+            if fault.id in ids and awaited and awaited not in ids:
+                fault.awaited_recovery = True
 
     async def _await_safety(self) -> bool:
         """Wait until sends are acknowledged and all replicas are level; return whether that came in time."""
@@ -259,7 +269,8 @@ class AdaptiveFaults:
         injected = InjectedFault(f"f{len(self._injected) + 1}", fault, after, during, (clock.now() - since_ns) / 1e9)
         self._injected.append(injected)
         led = state.led_by(fault.nodes) if step.outlasts_failover and self._envelope.fails_over else []
-        only_slows = effects_of(fault.spec).has(Effect.SLOWS_DISK, Effect.DEGRADES_NETWORK)
+        effects = effects_of(fault.spec)
+        only_slows = effects.has(Effect.SLOWS_DISK, Effect.DEGRADES_NETWORK)
         holds_nodes = step.lasting_s is not None and not only_slows
         state.hold(injected.id, fault.nodes if holds_nodes else ())
 
@@ -279,13 +290,18 @@ class AdaptiveFaults:
             if step.lasting_s is None or record.permanent:
                 self._lasting += [] if record.permanent else [(injected, begun_ns)]
                 self._last_over = ("during", injected.id, begun_ns)
-                if effects_of(fault.spec).has(Effect.RESTARTS_PROCESS):  # a roll is over by now
+                if effects.has(Effect.RESTARTS_PROCESS):  # a roll is over by now
                     self._last_over = ("after", injected.id, clock.now())
                 state.forget_answers(group.nodes)  # they may name another leader by now
                 return
             if holds_nodes and step.aim is not Aim.AS_WRITTEN:
                 state.hold(injected.id, progress.nodes)
             await self._await_failover(step, led, group)
+            if led and all(map(state.leader, led)):
+                has_prolonged = clock.now() > begun_ns + int(step.lasting_s * 1e9)
+                has_lost_data = step.word.family in self._envelope.alone and effects.has(Effect.ENDS_PROCESS)
+                if has_prolonged or has_lost_data:
+                    injected.election_limit_s = self._failover_limit_s(step)
             for course in outlasted:
                 await course.over.reached.wait()
             if step.awaits_followers:
@@ -311,10 +327,13 @@ class AdaptiveFaults:
             return all(map(state.leader, led)) or (not is_alone and not has_quorum)
 
         is_alone = step.word.family in self._envelope.alone
-        longest_s = self._recover_s if is_alone else self._envelope.election_s
+        longest_s = self._failover_limit_s(step)
         self._waits.note("no other node has taken over", self._cluster.clock.monotonic_ns() + int(longest_s * 1e9))
         await self._await(is_decided, longest_s)
         self._waits.end()
+
+    def _failover_limit_s(self, step: Step) -> float:
+        return self._recover_s if step.word.family in self._envelope.alone else self._envelope.election_s
 
     def _follow_logs(self, kind: str, nodes: Sequence[str]) -> None:
         """Begin to collect what a single node logs from its return on."""

@@ -73,6 +73,10 @@ def test_unsynced_replicas_lose_their_power_one_at_a_time_and_no_message_with_it
     assert len(run.verdict.faults) > 1
     assert len({node for fault in run.verdict.faults for node in fault["targets"]}) == 1
     assert not overlapping(run)
+    first, *later = tomllib.loads(run.folder.schedule.read_text())["fault"]
+    assert all(step["await_recovery"] for step in later)
+    hit_leader = [row["targets"] == row["evidence"]["leaders"] for row in injections(run)]
+    assert [step.get("until") == "election" for step in (first, *later)] == hit_leader
 
 
 def test_a_node_that_refuses_to_start_with_a_flipped_bit_is_started_when_the_bit_is_restored(tmp_path):
