@@ -89,7 +89,8 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         str,
         key_doc(
             "a node's name: if another node leads when this fault is due, the two swap names in it and in the faults "
-            "that follow; from here on, no fault begins after an await_recovery that has failed",
+            "that follow; from here on, during counts from a fault's proof, and no fault begins after an "
+            "await_recovery that has failed",
             "broker-a-1",
         ),
     ] = ""

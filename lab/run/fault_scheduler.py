@@ -380,7 +380,8 @@ class FaultScheduler:
         course = self._courses[fault.id]
         record = await self.inject_now(fault, notes, lambda step: course.begun.reach(self.done_ns(step, load_clock)))
         since_ns = self.done_ns(record, load_clock)
-        course.begun.reach(since_ns)
+        # After a slow proof, the steps of an episode would otherwise all be due at once.
+        course.begun.reach(load_clock.now() if any(self._episode_leaders) else since_ns)
         is_done = record.skipped or record.verified is Verified.TRUE
         course.is_abandoned = fault.effects.has(Effect.RESTARTS_PROCESS) and not is_done
         if fault.id not in self.open or not fault.has_end:

@@ -20,14 +20,15 @@ from lab.plans.plan import Load
 LAST: Final = "last"
 DOWN_S: Final = 1.0
 LAG_S: Final = 2.0  # long enough for every producer to send
-LONGEST_DELAY_S: Final = 1.0
-DELAY_SHARE: Final = 0.07
+LONGEST_DELAY_S: Final = 1.2
+DELAY_SHARE: Final = 0.08
 """The share of a failover's time by which a link can be delayed without causing an election."""
-SETTLING_DELAYS: Final = 4  # round trips in which TCP adapts to a slow link
+SETTLING_DELAYS: Final = 2  # round trips in which TCP adapts to a slow link
 HEAD_START_SHARE: Final = 0.4
 """Stale replicas run alone for this share of a failover's time, so that they are the first candidates."""
 LONGEST_FILLING_S: Final = 60
 REJOINING_S: Final = 6.0  # until a follower that has caught up counts as in sync again
+FILLING_S: Final = 4.0  # before a lag, so that enough messages wait in the broker
 RELEASE_S: Final = 12.0  # until a broker has released the messages that waited when a lag began
 
 
@@ -61,8 +62,8 @@ def smallest_quorum(outset: Outset) -> list[FaultStep]:
     down_s = 2 * delay_s + _head_start_s(outset)
     return [
         _step("slow", late_answers, until="leader"),
-        _step("holders", _kill(*holders), down_s, during="slow", at_s=cut_s + 0.6 * delay_s),
-        _until_sends(outset, "leader", kill_leader, during="slow", at_s=cut_s + 2 * delay_s, outlasts=("holders",)),
+        _step("holders", _kill(*holders), down_s, during="slow", at_s=cut_s + 0.7 * delay_s),
+        _until_sends(outset, "leader", kill_leader, during="slow", at_s=cut_s + 2.2 * delay_s, outlasts=("holders",)),
         _step(LAST, _cut_between(outset.leader, stale), during="slow", at_s=cut_s, outlasts=("slow", "leader")),
     ]
 
@@ -159,7 +160,7 @@ def retry_across_leaders(outset: Outset) -> list[FaultStep]:
         return [cut, _step("leader", _kill(outset.leader), DOWN_S, during=LAST, at_s=0.5)]
     return [
         _step("answers", cut.kind, outlasts=("transfer",)),
-        _step("transfer", f"transfer:{outset.followers[0]}", during="answers", at_s=0.7),
+        _step("transfer", f"transfer:{outset.followers[0]}", during="answers", at_s=0.5),
         # Some clients retry only when their connection breaks.
         _step(LAST, _kill(outset.leader), DOWN_S, during="transfer", at_s=0.3, outlasts=("answers",)),
     ]
@@ -196,11 +197,11 @@ def _failover_after(outset: Outset, lag: str, lag_s: float) -> list[FaultStep]:
     kill = _kill(outset.leader)
     if outset.envelope.fails_over:
         return [
-            _step(LAST, lag, outlasts=("leader",)),
+            _step(LAST, lag, at_s=FILLING_S, outlasts=("leader",)),
             _step("leader", kill, _limit(outset).s, until=ELECTION, during=LAST, at_s=lag_s),
         ]
     return [
-        _step("lag", lag, outlasts=("promotion",)),
+        _step("lag", lag, at_s=FILLING_S, outlasts=("promotion",)),
         _step(LAST, kill, during="lag", at_s=lag_s, outlasts=("lag", "promotion")),
         _step("promotion", f"promote:{outset.followers[0]}", during=LAST, at_s=DOWN_S),
     ]
