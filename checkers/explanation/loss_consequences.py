@@ -83,16 +83,16 @@ class LostMessages:
 
     def loss(self, record: Record, reason: Reason) -> bool:
         """Tell whether all that is known of a reason's findings is about lost messages."""
-        return reason.finding in FOLLOWS.get(record.checker, ()) and self.covers(record, reason.finding)
-
-    def covers(self, record: Record, kind: str) -> bool:
-        """Tell whether each kept finding of this kind names a lost message, or else a queue that has lost some."""
+        kind = reason.finding
+        if kind not in FOLLOWS.get(record.checker, ()):
+            return False
         anomalies = [
             anomaly for anomaly in record.anomalies if anomaly.type == kind and anomaly.severity is not Severity.NOTE
         ]
-        return bool(anomalies) and all(self._one(anomaly) for anomaly in anomalies)
+        return bool(anomalies) and all(self.covers(anomaly) for anomaly in anomalies)
 
-    def _one(self, anomaly: Anomaly) -> bool:
+    def covers(self, anomaly: Anomaly) -> bool:
+        """Tell whether a finding names a lost message, or else a queue that has lost some."""
         if anomaly.type.endswith("poll-skip"):  # its offsets are those before and after the gap
             between = range(min(anomaly.offsets) + 1, max(anomaly.offsets))
             return len(between) > 0 and all((anomaly.scope, place) in self._places for place in between)

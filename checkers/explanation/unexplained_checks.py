@@ -2,28 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
+import numpy as np
+
 from checkers.check_names import CheckCode
+from checkers.checks.consumers.redeliveries import EXCEEDED
+from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.loss_consequences import LostMessages
 from checkers.facts.facts import Facts
 from checkers.node_logs import traces
 from checkers.node_logs.traces import LossTrace, Recognized
-from checkers.verdict import Record, Severity, Validity, Verdict
+from checkers.verdict import Anomaly, Record, Severity, Validity, Verdict
 
 Matches = Sequence[tuple[LossTrace, Sequence[Recognized]]]
 
 _OF_SERVICE: Final = (CheckCode.PROGRESS_WITH_QUORUM, CheckCode.RECOVERY_TIME, CheckCode.LATENCY)
-_CHECKS_OF_OUTCOME: Final = {
-    traces.LOST: (CheckCode.ACKNOWLEDGED_SURVIVE, CheckCode.LOSS_PER_FAULT),
-    traces.NEVER_HANDLED: (CheckCode.DELIVERY,),
-    traces.REDELIVERED: (CheckCode.DELIVERY,),
-    traces.NOT_INDEXED: (CheckCode.REPLICAS_AGREE,),
-    traces.AFTER_CRASH: (CheckCode.PROCESSES_HEALTHY,),
-    traces.UNREACHABLE: _OF_SERVICE,
-    traces.STALLED: _OF_SERVICE,
+_OF_REPLICAS: Final = (CheckCode.REPLICAS_AGREE, CheckCode.POSITIONS_GO_FORWARD)
+_CHECK_OF_OUTCOME: Final = {
+    traces.LOST: CheckCode.ACKNOWLEDGED_SURVIVE,
+    traces.NEVER_HANDLED: CheckCode.DELIVERY,
+    traces.REDELIVERED: CheckCode.DELIVERY,
+    traces.NOT_INDEXED: CheckCode.REPLICAS_AGREE,
+    traces.AFTER_CRASH: CheckCode.PROCESSES_HEALTHY,
 }
+_FINDINGS_OF_OUTCOME: Final[Mapping[str, tuple[str, ...]]] = {
+    traces.LOST: ("lost", "vanished", "stranded"),
+    traces.NEVER_HANDLED: EXPLAINED_FINDINGS,
+    traces.REDELIVERED: (EXCEEDED,),
+    traces.NOT_INDEXED: ("index-mismatch",),
+}
+_OUTAGES: Final = frozenset({traces.UNREACHABLE, traces.STALLED})
 
 
 def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tuple[str, ...]:
@@ -37,22 +47,56 @@ def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tupl
         missing = sum(cause.messages for cause in verdict.causes if cause.outcome == outcome)
         if missing > sum(trace.messages for trace in recognized if trace.outcome == outcome):
             open_outcomes.add(outcome)
-    open_checks = _checks_of(open_outcomes)
-    explained = _checks_of({trace.outcome for trace in recognized}) - open_checks
-    if any(trace.is_topic_gone or trace.crash is not None for trace in recognized):
-        explained.update(_OF_SERVICE)
-    lost = LostMessages(facts)
-    failed = [one for one in verdict.records if one.valid is Validity.INVALID and one.checker not in explained]
-    return tuple(one.name for one in failed if one.checker in open_checks or not _is_about_loss(one, lost))
+    consequences = _Consequences(facts, recognized, open_outcomes)
+    failed = (record for record in verdict.records if record.valid is Validity.INVALID)
+    return tuple(record.name for record in failed if not consequences.include(record))
 
 
-def _checks_of(outcomes: set[str]) -> set[str]:
-    checks: set[str] = set()
-    for outcome in outcomes:
-        checks.update(_CHECKS_OF_OUTCOME.get(outcome, ()))
-    return checks
+class _Consequences:
+    """The findings that follow from the ``recognized`` traces. Of each of the ``open_outcomes``, the run also has a
+    trace without a defect."""
+
+    def __init__(self, facts: Facts, recognized: Sequence[LossTrace], open_outcomes: set[str]) -> None:
+        outcomes = {trace.outcome for trace in recognized}
+        self._lost = LostMessages(facts)
+        self._open_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in open_outcomes}
+        self._crashed = {trace.crash.node for trace in recognized if trace.crash is not None}
+        self._findings: set[str] = set()
+        for outcome in outcomes:
+            self._findings.update(_FINDINGS_OF_OUTCOME.get(outcome, ()))
+        is_damaged = bool(self._crashed) or any(trace.is_topic_gone for trace in recognized)
+        self._explains_outages = is_damaged or (bool(outcomes & _OUTAGES) and not open_outcomes & _OUTAGES)
+        self._groups = _groups_that_differ_only_there(facts, recognized)
+
+    def include(self, record: Record) -> bool:
+        """Return whether all violations of a failed check are among them."""
+        if record.checker in _OF_SERVICE:
+            return self._explains_outages
+        violations = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION]
+        if record.checker in self._open_checks or not violations:
+            return False
+        return all(self._follows(record.checker, violation) for violation in violations)
+
+    def _follows(self, check: str, violation: Anomaly) -> bool:
+        if violation.type in self._findings or self._lost.covers(violation):
+            return True
+        if check == CheckCode.PROCESSES_HEALTHY:
+            return violation.scope in self._crashed
+        return check in _OF_REPLICAS and violation.scope.partition("/")[0] in self._groups
 
 
-def _is_about_loss(record: Record, lost: LostMessages) -> bool:
-    kinds = {anomaly.type for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION}
-    return bool(kinds) and all(lost.covers(record, kind) for kind in kinds)
+def _groups_that_differ_only_there(facts: Facts, recognized: Sequence[LossTrace]) -> set[str]:
+    """Return the groups of the traces' messages whose replicas have all other acknowledged messages in one order.
+
+    A finding about replicas names their first difference, and so does not tell how far the damage goes.
+    """
+    is_affected = np.zeros_like(facts.promised)
+    for trace in recognized:
+        is_affected[list(trace.rows)] = True
+    others = facts.history.sends.value[facts.promised & ~is_affected]
+    groups = set()
+    for group in {facts.group_of(queue) for queue in np.unique(facts.send_queue[is_affected]).tolist()}:
+        held = (dump.value[np.isin(dump.value, others)].tolist() for dump in facts.replicas.final.get(group, ()))
+        if len({tuple(dict.fromkeys(values)) for values in held}) <= 1:
+            groups.add(group)
+    return groups

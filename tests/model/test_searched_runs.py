@@ -68,7 +68,7 @@ def test_a_consumer_that_a_drawn_fault_kills_starts_again(tmp_path):
     [
         ((), ()),
         ((Defect(DROP, 8.0, 0.5),), ("acknowledged-survive",)),
-        ((Defect(COPY, 8.0, 0.5),), ("read-as-written",)),
+        ((Defect(COPY, 8.0, 0.5),), ("acknowledged-survive", "read-as-written")),
     ],
 )
 def test_a_known_defect_explains_only_its_own_loss(tmp_path, defects, unexplained):
@@ -76,6 +76,8 @@ def test_a_known_defect_explains_only_its_own_loss(tmp_path, defects, unexplaine
         return [Recognized("no-sync", ("It does not sync.",))] if trace.cause == "power-lost" else []
 
     folder = judged_folder(replace(POWER_CUT, defects=defects), tmp_path, stops=False)
-    summary = judge(folder.history, recognize=recognize).summary
-    assert summary.known_losses == ("no-sync",)
-    assert summary.unexplained_checks == unexplained
+    folder.verdict.write_bytes(judge(folder.history, recognize=recognize).encode())
+    run = examined(folder).accepting(["no-sync"])
+    assert run.unexplained_checks == unexplained
+    assert run.symptom.is_accepted == (not unexplained)
+    assert (run.symptom.category is Category.VIOLATION) == any(defect.kind == COPY for defect in defects)

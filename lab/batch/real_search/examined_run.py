@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from checkers.check_names import name_of
 from checkers.drain_rules import EARLY_END
 from checkers.explanation.counted_losses import LOST_MESSAGES
+from checkers.explanation.loss_consequences import FOLLOWS
 from checkers.history.builder import load_history
 from checkers.node_logs.reading import STORE
 from checkers.reasons import Reason, ReasonKind, SentenceKind, check_sentence
@@ -187,7 +188,7 @@ def examine(outcome: Outcome) -> Outcome:
     failed = [record for record in verdict.records if record.valid is False]
     symptom, evidence = _symptom(failed, outcome, folder)
     if unexplained := [record for record in failed if name_of(record.checker) in outcome.unexplained_checks]:
-        other_symptom, other_evidence = _symptom(unexplained, outcome, folder)
+        other_symptom, other_evidence = _symptom([*map(_beyond_losses, unexplained)], outcome, folder)
         known.update(other_symptom=replace(other_symptom, known_loss=""), other_evidence=other_evidence)
     if _may_follow_from_unfinished_operation(symptom, faults) and stored_plan(folder).nemesis.adaptive:
         known.update(verdict="unknown")
@@ -274,6 +275,16 @@ def _symptom(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> tup
         return Symptom(Category.CRASH_DAMAGE, name_of(HEALTH), outcome.crashes[0].finding, known_loss), evidence
     category = Category.STALL if record.checker in STALL_CHECKS else Category.VIOLATION
     return Symptom(category, check, next(iter(anomalies), ""), known_loss), evidence
+
+
+def _beyond_losses(record: _Record) -> _Record:
+    """Return a record without the findings that a loss can cause, if it has other violations."""
+    others = set(record.violations).difference(FOLLOWS.get(record.checker, ()))
+    if not others:
+        return record
+    anomalies = tuple(anomaly for anomaly in record.anomalies if anomaly.type in others)
+    reasons = tuple(reason for reason in record.typed_reasons if reason.finding in others)
+    return replace(record, anomalies=anomalies, typed_reasons=reasons)
 
 
 def _shows_loss_under_load(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> bool:

@@ -100,9 +100,11 @@ class LoadMaker:
             retrying = self._with_settings(consuming, consuming.claims.to_retry_safely.settings)
         others = []
         left_out = {}
-        for name in (*WORKLOADS, *product_of(checked.plan).own_workloads(checked.plan)):
-            if name == checked.plan.load.workload:
-                continue
+        names = dict.fromkeys(
+            (checked.plan.load.workload, *WORKLOADS, *product_of(checked.plan).own_workloads(checked.plan))
+        )
+        _, *other_names = names
+        for name in other_names:
             try:
                 others.append(self._load(self._with_workload(plain, name)))
             except (PlanError, SetupError) as refusal:

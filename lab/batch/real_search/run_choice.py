@@ -208,7 +208,7 @@ def _missing(situations: Sequence[Situation], progress: _Progress) -> list[Situa
 
 
 def _uses_of(load: SearchLoad, progress: _Progress) -> int:
-    return sum(choice.workload == load.workload for choice in progress.choices)
+    return [choice.workload for choice in progress.choices].count(load.workload)
 
 
 def _least_used(loads: Sequence[SearchLoad], progress: _Progress) -> SearchLoad:

@@ -1,0 +1,30 @@
+"""A known defect explains a difference between replicas only if that is confined to its own messages."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+
+from checkers.check_names import CheckCode
+from checkers.explanation.unexplained_checks import unexplained_checks
+from checkers.facts.facts import gather
+from checkers.facts.replica_dumps import Replicas
+from checkers.node_logs.traces import LOST, LossTrace, Recognized
+from checkers.verdict import Anomaly, Record, Severity, Validity
+from tests.unit.checkers.partitioned import failover
+
+
+@pytest.mark.parametrize(("further_gaps", "unexplained"), [([], ()), ([0], ("replicas-agree",))])
+def test_one_replica_that_lacks_a_further_message_is_another_failure(further_gaps, unexplained):
+    facts = gather(failover().end().history())
+    lost = facts.lost.lost.tolist()
+    (group,) = facts.history.meta.groups
+    gaps = ([], lost, lost + further_gaps)
+    dumps = tuple(SimpleNamespace(value=np.delete(facts.history.sends.value, rows)) for rows in gaps)
+    facts = replace(facts, replicas=Replicas(dumps, {group: dumps}, ()))
+    difference = Anomaly("different-content", Severity.VIOLATION, "", group)
+    record = Record(CheckCode.REPLICAS_AGREE, "", Validity.INVALID, anomalies=(difference,))
+    trace = LossTrace(outcome=LOST, cause="", first_sent=0, last_ack=0, messages=len(lost), rows=lost)
+    verdict = SimpleNamespace(causes=(), records=(record,))
+    assert unexplained_checks(facts, verdict, [(trace, [Recognized("gap", ())])]) == unexplained
