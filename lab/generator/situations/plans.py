@@ -35,7 +35,7 @@ def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:
         runs.append([])
     for situation in fitting:
         if not situation.ends_run:
-            min(reversed(runs), key=len).append(situation)
+            min(runs, key=len).append(situation)
     chosen = next(run for run in runs if wanted[0] in run)
     return tuple(sorted(chosen, key=SITUATIONS.index))
 
