@@ -177,9 +177,12 @@ def _send_terms(history: History, replicas: Replicas) -> Int:
     term = sends.epoch.astype(np.int64)
     rows = np.flatnonzero((sends.type == OK) & (term < 0) & (sends.queue >= 0) & (sends.offset >= 0))
     abilities = history.meta.abilities
+    lowest_term = 0 if abilities.commits_by_majority else 1  # 0 marks records before the table's first epoch
+    if abilities.durable_terms and history.meta.brokers_store_copies:
+        is_held = (sends.type == OK) & (term < 0) & (sends.offset < 0) & (sends.node >= 0) & (sends.attempts <= 1)
+        term[is_held] = _terms_of_first_records(history, replicas, lowest_term)[sends.value[is_held]]
     if not abilities.durable_terms or not len(rows):
         return term
-    lowest_term = 0 if abilities.commits_by_majority else 1  # 0 marks records before the table's first epoch
     disputed = np.zeros(len(sends), dtype=bool)
     send_keys = _offset_keys(sends.queue[rows].astype(np.int64), sends.offset[rows])
     for dump in (dump for dumps in replicas.final.values() for dump in dumps):
@@ -200,6 +203,21 @@ def _send_terms(history: History, replicas: Replicas) -> Int:
         term[send_rows] = record_terms
     term[disputed] = -1
     return term
+
+
+def _terms_of_first_records(history: History, replicas: Replicas, lowest_term: int) -> Int:
+    """Return for each value the term of its first record, which for a delayed or half message is the acknowledged one.
+    It is -1 unless all logs that have the value and their beginning agree."""
+    terms = np.full(len(history.values), -1, dtype=np.int64)
+    disputed = np.zeros(len(terms), dtype=bool)
+    for dump in (dump for dumps in replicas.final.values() for dump in dumps if dump.begin == 0):
+        values, rows = np.unique(dump.value, return_index=True)
+        rows = rows[(values >= 0) & (dump.epoch[rows] >= lowest_term)]
+        values = dump.value[rows]
+        disputed[values] |= (terms[values] >= 0) & (terms[values] != dump.epoch[rows])
+        terms[values] = dump.epoch[rows]
+    terms[disputed] = -1
+    return terms
 
 
 def _offset_keys(queue: Int, offset: Int) -> Int:

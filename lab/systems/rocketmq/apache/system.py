@@ -544,7 +544,7 @@ def delayed_of(runtime: Mapping[str, str], queues: Mapping[str, Mapping[str, int
 
 def timers_in_wheel(runtime: Mapping[str, str]) -> int:
     """Return how many timers a broker has yet to fire, those of POP included. The counts by topic are wrong after a
-    failover, since a slave overwrites them with its master's."""
+    failover, since a slave only counts up between its copies of the master's."""
     return int(runtime.get("timerCongestNum", "0")) + max(0, int(runtime.get("timerOffsetBehind", "0")))
 
 

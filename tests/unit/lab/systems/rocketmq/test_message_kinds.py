@@ -8,6 +8,7 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.apache.progress_files import reset_progress
 from lab.systems.rocketmq.apache.system import timers_in_wheel, waiting_timers
+from lab.systems.rocketmq.clients import classify, process
 from lab.systems.rocketmq.plan_checks.client_needs import unmet_needs
 from lab.workload_catalogue.declaration import ClientNeed
 from nodes.remoting.command import request
@@ -54,6 +55,17 @@ def test_a_wait_inside_the_broker_is_no_stall_and_the_next_leader_may_end_it(tmp
     plan = tables(load, cluster={"mode": "dledger", "namesrvs": 1}, time_limit="16s", fault=[kill])
     verdict = simulate(plan, tmp_path).verdict
     assert verdict.valid is Validity.VALID, verdict.why
+
+
+def test_without_terms_in_the_answers_a_held_message_has_that_of_its_first_record(tmp_path, monkeypatch):
+    def without_term(result, *others):  # as with Apache's brokers
+        return classify.sent(result._replace(epoch=None), *others)
+
+    monkeypatch.setattr(process, "sent", without_term)
+    kill = {"kind": "kill:leader", "at": "3s", "for": "2s"}
+    plan = tables({"workload": "timers"}, cluster={"mode": "dledger", "namesrvs": 1}, fault=[kill])
+    record = simulate(plan, tmp_path).verdict.record("one-leader-per-term")
+    assert record.valid is Validity.VALID, record.reasons
 
 
 def test_an_orderly_consumer_keeps_the_order_while_it_retries(tmp_path):
