@@ -165,7 +165,12 @@ WEAKENINGS: Final[Mapping[str, Change]] = {
         "true",
     ),
     "rabbitmq-no-fsync": ErlangFunction("ra_file_handle", "datasync(_) -> ok."),
-    "rabbitmq-async-replication": ErlangFunction("ra_server", "agreed_commit(Positions) -> lists:max(Positions)."),
+    "rabbitmq-async-replication": ErlangFunction(  # a node confirms a message as soon as it has passed it to the queue
+        "rabbit_channel",
+        "process_routing_confirm(false, _, _, _, Channel) -> Channel; "
+        "process_routing_confirm(true, _, Number, Exchange, Channel) -> "
+        "record_confirms([{Number, Exchange}], Channel).",
+    ),
     "rocketmq-async-flush": JavaMethod(
         "lib/rocketmq-store",
         "org.apache.rocketmq.store.config.MessageStoreConfig",
