@@ -93,9 +93,9 @@ final class Clients {
      * Reads the queue from its beginning with a new consumer group, and returns how many acknowledged messages it skips.
      *
      * The reading ends when the consumer's only thread gets a mark that was sent after all other messages. So a slow
-     * consumer cannot look like a loss.
+     * consumer cannot look like a loss. The mark is sent only after the `awaited` messages have arrived.
      */
-    int countUndelivered() throws Exception {
+    int countUndelivered(String... awaited) throws Exception {
         Set<String> delivered = ConcurrentHashMap.newKeySet();
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("consumers-" + ++instances);
         consumer.setNamesrvAddr(Servers.NAME_SERVER);
@@ -110,6 +110,7 @@ final class Clients {
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
         consumer.start();
+        Experiment.await("the awaited messages arrive", () -> delivered.containsAll(List.of(awaited)));
         String mark = END_MARK + instances;
         Experiment.await("the consumer reaches the end of the queue", () -> {
             producer.send(message(mark, mark.length()), QUEUE);
@@ -121,6 +122,11 @@ final class Clients {
         String range = missing.isEmpty() ? "" : " (" + missing.get(0) + " ... " + missing.get(missing.size() - 1) + ")";
         Experiment.say("a new consumer misses " + missing.size() + " of " + acknowledged.size() + " acknowledged" + range);
         return missing.size();
+    }
+
+    /** Counts a message that another producer has sent as acknowledged. Its body is its name. */
+    void expect(String name) {
+        acknowledged.add(name);
     }
 
     private String sendOne(String name, int bytes) {

@@ -28,6 +28,17 @@ final class Servers {
         return "127.0.0.1:" + port(broker);
     }
 
+    /** Returns the settings of a pair's broker with this role. */
+    static List<String> withRole(List<String> settings, String role) {
+        List<String> lines = new ArrayList<>(settings);
+        lines.add("brokerRole=" + role);
+        lines.add("brokerId=" + (role.equals("SLAVE") ? 1 : 0));
+        if (role.equals("ASYNC_MASTER")) {
+            lines.add("inSyncReplicas=1");
+        }
+        return lines;
+    }
+
     private static int port(String broker) {
         return 10911 + 100 * Integer.parseInt(broker.substring(1));
     }
@@ -49,7 +60,7 @@ final class Servers {
             "brokerIP2=127.0.0.1",
             "listenPort=" + port(name),
             "haListenPort=" + (port(name) + 1),
-            "timerWheelEnable=false")); // only saves CPU time; no message is delayed
+            "timerWheelEnable=false")); // only saves CPU time; no message has a timer
         lines.addAll(settings);
         start(name, "org.apache.rocketmq.broker.BrokerStartup", lines);
     }
@@ -91,6 +102,12 @@ final class Servers {
 
     /** Prints how often a server has logged a text, and the first such line. */
     void quoteLog(String name, String text) throws IOException {
+        List<String> matches = logged(name, text);
+        Experiment.say(name + " logged " + matches.size() + " times: " + (matches.isEmpty() ? text : matches.get(0)));
+    }
+
+    /** Returns each line of a server's logs that has a text, from that text on. */
+    List<String> logged(String name, String text) throws IOException {
         List<String> matches = new ArrayList<>();
         try (Stream<Path> paths = Files.walk(home(name).resolve("logs"))) {
             for (Path log : paths.filter(Files::isRegularFile).sorted().toList()) {
@@ -99,6 +116,6 @@ final class Servers {
                     .forEach(line -> matches.add(line.substring(line.indexOf(text))));
             }
         }
-        Experiment.say(name + " logged " + matches.size() + " times: " + (matches.isEmpty() ? text : matches.get(0)));
+        return matches;
     }
 }

@@ -24,9 +24,9 @@ public final class SlaveAhead {
 
     private static int lostMessages(Servers servers, Clients clients, List<String> settings) throws Exception {
         // 1. The master n0 and the slave n1 have the same log.
-        servers.startBroker("n0", withRole(settings, "SYNC_MASTER"));
+        servers.startBroker("n0", Servers.withRole(settings, "SYNC_MASTER"));
         clients.connectToMaster("n0");
-        servers.startBroker("n1", withRole(settings, "SLAVE"));
+        servers.startBroker("n1", Servers.withRole(settings, "SLAVE"));
         clients.send("replicated", 20, BYTES);
 
         // 2. n0 stores messages that n1 never gets, and rightly acknowledges none of them.
@@ -37,9 +37,9 @@ public final class SlaveAhead {
         servers.kill("n0");
 
         // 3. n1 is promoted, and n0 returns as its slave with the longer log.
-        servers.startBroker("n1", withRole(settings, "SYNC_MASTER"));
+        servers.startBroker("n1", Servers.withRole(settings, "SYNC_MASTER"));
         clients.connectToMaster("n1");
-        servers.startBroker("n0", withRole(settings, "SLAVE"));
+        servers.startBroker("n0", Servers.withRole(settings, "SLAVE"));
         clients.send("after-return", 20, BYTES);
         Thread.sleep(2000); // time for any replication, and for the servers' logs
         servers.quoteLog("n1", "request offset");
@@ -47,18 +47,8 @@ public final class SlaveAhead {
         // 4. n1 is lost, and n0 is promoted. It has no slave, so it must not wait for one.
         servers.kill("n1");
         servers.kill("n0");
-        servers.startBroker("n0", withRole(settings, "ASYNC_MASTER"));
+        servers.startBroker("n0", Servers.withRole(settings, "ASYNC_MASTER"));
         clients.connectToMaster("n0");
         return clients.countUndelivered();
-    }
-
-    private static List<String> withRole(List<String> settings, String role) {
-        List<String> lines = new ArrayList<>(settings);
-        lines.add("brokerRole=" + role);
-        lines.add("brokerId=" + (role.equals("SLAVE") ? 1 : 0));
-        if (role.equals("ASYNC_MASTER")) {
-            lines.add("inSyncReplicas=1");
-        }
-        return lines;
     }
 }

@@ -10,7 +10,7 @@
 set -u
 here=$(dirname "$0")
 if [ $# -lt 2 ] || [ ! -f "$here/$1.java" ] || [ ! -d "$2" ]; then
-    echo "usage: sh run.sh LoneMaster|SlaveAhead|UncommittedEntries|FullDisk FOLDER_OF_JARS [ARGUMENT...]" >&2
+    echo "usage: sh run.sh LoneMaster|SlaveAhead|ProgressAhead|UncommittedEntries|FullDisk FOLDER_OF_JARS [ARGUMENT...]" >&2
     exit 2
 fi
 program=$1

@@ -23,6 +23,7 @@ pytestmark = [pytest.mark.interop, pytest.mark.thorough]
         ("UncommittedEntries", "5.5.1", [], LOST, "of 120 acknowledged (successor-"),
         ("UncommittedEntries", "5.5.1", ["--workaround"], KEPT, "misses 0 of 120 acknowledged"),
         ("SlaveAhead", "5.5.1", [], LOST, "misses 20 of 40 acknowledged"),
+        ("ProgressAhead", "5.5.1", [], LOST, "misses 20 of 32 acknowledged"),
         ("FullDisk", "5.5.1", [], LOST, "of 1064 acknowledged (while-full-0000"),
     ],
 )
