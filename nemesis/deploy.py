@@ -60,6 +60,8 @@ class Deploy:
         """Make the change. Raises MissedError if it has no occasion."""
         del fault_id
         consumers = _consumers(world)
+        if not world.ledger.skips_missed:
+            await poll(world, lambda: self._has_occasion(world), world.patience.moment_s)
         async with consumers.lock:
             chosen = self.chosen_consumers(world)
             begun_ns = world.now_ns()
@@ -94,6 +96,13 @@ class Deploy:
         """Return whether the members have reported their return."""
         del world
         return self._proof
+
+    async def _has_occasion(self, world: World) -> bool:
+        """Return whether a consumer can be changed now. Another step may have to be healed first."""
+        try:
+            return bool(self.chosen_consumers(world))
+        except MissedError:
+            return False
 
     async def _change(self, world: World, members: Sequence[Member]) -> None:
         change = self.deployment.change

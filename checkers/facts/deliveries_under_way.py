@@ -9,6 +9,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.client_absences import EVENT, runs_on, spares_load
+from checkers.facts.deployments import member_changes
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import first_of_later, passed_by_consumers, receipts
@@ -60,8 +61,18 @@ def under_way(
             is_working = np.isin(queue[rows], queue[sent[own & (received >= begin - patience)]])
             is_sharing = np.isin(queue[rows], queue[sent[own]])
             caught |= is_behind & (is_working | (is_sharing & (passed >= begin - UNDER_WAY_NS)))
-        masks.append(caught & (time[history.sends.invoked[rows]] <= fault.heal_end) & fault.injected.holds)
+        caught &= time[history.sends.invoked[rows]] <= _catches_until(history, fault)
+        masks.append(caught & fault.injected.holds)
     return masks
+
+
+def _catches_until(history: History, fault: Window) -> int:
+    """Return until when a fault can catch messages. A clean stop costs only what a server has sent ahead to a member
+    that leaves."""
+    if not fault.has(Effect.CHANGES_CONSUMERS):
+        return fault.heal_end
+    leaves = (change.time for change in member_changes(history) if not change.consumes and fault.covers(change.time))
+    return -1 if history.meta.claims.pops_singly else max(leaves, default=-1)
 
 
 def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queue: Int, rows: Int) -> Mask:

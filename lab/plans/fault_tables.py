@@ -217,9 +217,14 @@ class Nemesis(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 def waits_for_cluster(steps: tuple[FaultStep, ...], nemesis: Nemesis) -> bool:
     """Return whether one of these faults begins or ends when the cluster has reached a state, as a roll does."""
     texts = (*(step.kind for step in steps), *(() if nemesis.adaptive else nemesis.faults))
-    slow = (Effect.RESTARTS_PROCESS, Effect.CHANGES_CONSUMERS, Need.BROKER_GROUPS)
-    takes_long = any(effects_of(text).has(*slow) for text in texts)
+    takes_long = any(effects_of(text).has(Effect.RESTARTS_PROCESS, Need.BROKER_GROUPS) for text in texts)
     return takes_long or any(map(_waits, steps))
+
+
+def changes_consumers(steps: tuple[FaultStep, ...], nemesis: Nemesis) -> bool:
+    """Return whether one of these steps is a deployment, which lasts until the consumers have left or joined."""
+    texts = (*(step.kind for step in steps), *nemesis.faults)
+    return any(effects_of(text).has(Effect.CHANGES_CONSUMERS) for text in texts)
 
 
 def _waits(step: FaultStep) -> bool:

@@ -18,7 +18,7 @@ from lab.plans.drain_table import Drain as Drain
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep as FaultStep
 from lab.plans.fault_tables import Nemesis as Nemesis
-from lab.plans.fault_tables import waits_for_cluster
+from lab.plans.fault_tables import changes_consumers, waits_for_cluster
 from lab.plans.judge_table import Judge as Judge
 from lab.plans.key_doc import Setting as Setting
 from lab.plans.key_doc import key_doc
@@ -411,7 +411,8 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     def is_open_ended(self) -> bool:
         """Whether the times of the faults depend on the cluster, so that the load waits for the last one."""
         are_chained = self.from_experiment or any(step.after or step.during for step in self.fault)
-        return self.nemesis.adaptive or self.awaits_service or self.aging.is_wanted or are_chained
+        take_long = self.awaits_service or changes_consumers(self.fault, self.nemesis)
+        return self.nemesis.adaptive or take_long or self.aging.is_wanted or are_chained
 
     @property
     def awaits_service(self) -> bool:

@@ -31,7 +31,7 @@ def offered_changes(values: Resolved, servers: int, *, has_labels: bool = False)
         reasons[TopicChange.REPLICAS] = "this version does not sync the Raft log of replicas, which weakens the promise"
     if values.has("topic.retention", "workqueue") and not has_labels:
         reason = "a work queue has one consumer for each subject; use a workload with labels, such as routing"
-        reasons |= {change: reason for change in TopicChange if change.is_of_group}
+        reasons |= {change: reason for change in reasons if change.is_of_group}
     return {change.value: reason for change, reason in reasons.items()}
 
 

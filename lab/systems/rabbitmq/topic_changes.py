@@ -30,7 +30,7 @@ def offered_changes(values: Resolved, *, has_labels: bool = False) -> dict[str, 
         reasons[TopicChange.REPLICAS] = "the lab changes the members of quorum queues only"
     if not has_labels:
         reason = "another group is another queue with the same bindings; use a workload with labels, such as routing"
-        reasons |= {change: reason for change in TopicChange if change.is_of_group}
+        reasons |= {change: reason for change in reasons if change.is_of_group}
     return {change.value: reason for change, reason in reasons.items()}
 
 
