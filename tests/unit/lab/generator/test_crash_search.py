@@ -7,6 +7,7 @@ import random
 import pytest
 from msgspec.structs import replace
 
+from lab.batch.real_search import run_choice
 from lab.batch.real_search.examined_run import ExaminedRun
 from lab.batch.smaller_plans import last_crashes
 from lab.commands import real_search_run
@@ -94,7 +95,7 @@ def test_a_finding_names_its_moment_and_shrinks_to_its_last_crashes_with_what_pr
 
 
 @pytest.fixture
-def crashing(played):  # noqa: F811
+def crashing(played, monkeypatch):  # noqa: F811
     """Each run with crashes sees five kinds, and crashes at the first that is new. Seeds 7, 11 and 12 are unknown."""
     plans, submit = {}, played.submit
 
@@ -108,6 +109,8 @@ def crashing(played):  # noqa: F811
 
     played.submit = lambda plan, name: submit(plans.setdefault(plan.seed, plan), name)
     played.outcome = outcome
+    monkeypatch.setattr(run_choice, "SITUATIONS", ())  # every seed has random faults
+    monkeypatch.setattr(run_choice, "CYCLE", run_choice.CYCLE[:1])
     return plans
 
 
