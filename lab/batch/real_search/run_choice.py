@@ -137,6 +137,9 @@ class RunChooser:
         chosen = next_situations([situation for situation in wanted if _fits(situation, load)])
         if seed % WITHOUT_RETRIES_EVERY == 0 and all(_fits(situation, loads.with_consumers) for situation in chosen):
             load = loads.with_consumers
+        is_large = all(LoadNeed.LARGE_MESSAGES in one.needs and _fits(one, loads.plain) for one in chosen)
+        if is_large and purpose is Purpose.MISSING_SITUATIONS:  # many runs start together then, and CPU time is short
+            load = loads.plain
         return load, Choice(purpose=purpose, situations=tuple(situation.id for situation in chosen))
 
     def _choose_workload(self, rarest: Sequence[Situation], progress: _Progress) -> tuple[SearchLoad, Choice]:
