@@ -22,6 +22,8 @@ SENDS: Final = "sends"
 USUAL_SENDS: Final = 10
 REACTIONS: Final = (FAILOVER, SERVICE, ELECTION, SENDS, *OF_DISKS)
 """What a fault can last until, apart from the beginning of another fault."""
+LONGEST_HEALING: Final = Duration.seconds(20)
+"""A fault waits at most so long for a healing that it outlasts: a node may not start while another is away."""
 DISK_IN_USE: Final = Duration.seconds(10)
 SERVING: Final = Duration.seconds(3)
 """A cluster serves when every group has acknowledged sends for so long."""
@@ -83,7 +85,11 @@ class FaultStep(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = None
     outlasts: Annotated[
         tuple[str, ...],
-        key_doc("the ids of faults that must be over before it is healed; for and until count from then", ["f2"]),
+        key_doc(
+            f"the ids of faults that are healed before it, which may take {LONGEST_HEALING} each; for and until count "
+            "from then",
+            ["f2"],
+        ),
     ] = ()
     episode_leader: Annotated[
         str,

@@ -11,7 +11,7 @@ from checkers.facts.restarts import ROLL
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_tables
 from lab.generator.faults import FaultPlan, with_leader
-from lab.plans.fault_tables import ELECTION, REACTIONS, SENDS, USUAL_SENDS
+from lab.plans.fault_tables import ELECTION, LONGEST_HEALING, REACTIONS, SENDS, USUAL_SENDS
 from lab.recording.event import LAB, NEMESIS, encode_line
 from lab.recording.journal import Journal
 from lab.workloads.load_clock import LoadClock
@@ -124,11 +124,19 @@ class Course:
     is_abandoned: bool = False  # it is a roll that has stopped, or was to come after one
     released: Stage = field(default_factory=Stage)
     begun: Stage = field(default_factory=Stage)
+    healing: Stage = field(default_factory=Stage)
     over: Stage = field(default_factory=Stage)
+
+    async def await_healing(self) -> None:
+        """Wait until the fault is over, or its healing has lasted for `LONGEST_HEALING`."""
+        await self.healing.reached.wait()
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(LONGEST_HEALING.s):
+                await self.over.reached.wait()
 
     def end(self, at_ns: int) -> None:
         """Let all go on that wait for this fault, however far it has come."""
-        for stage in (self.released, self.begun, self.over):
+        for stage in (self.released, self.begun, self.healing, self.over):
             stage.reach(at_ns)
 
 
@@ -387,12 +395,13 @@ class FaultScheduler:
         if fault.id not in self.open or not fault.has_end:
             return
         for name in fault.outlasts:
-            await self._courses[name].over.reached.wait()
+            await self._courses[name].await_healing()
             since_ns = load_clock.now()
         # A fault that had to wait for its condition lasts as long as planned, too; a shorter one would show nothing.
         end_ns = None if fault.heal_ns is None else since_ns + fault.heal_ns - fault.at_ns
         seen = await self._await_end(fault, record, leaders, end_ns, load_clock)
         if not load_clock.stopped.is_set():
+            course.healing.reach(load_clock.now())
             await self.heal_now(fault.id, seen)
             if service is not None and not fault.effects.has(Effect.STOPS_LOAD):
                 await service.after_fault(record)

@@ -28,7 +28,7 @@ HEAD_START_SHARE: Final = 0.4
 """Stale replicas run alone for this share of a failover's time, so that they are the first candidates."""
 LONGEST_FILLING_S: Final = 60
 REJOINING_S: Final = 6.0  # until a follower that has caught up counts as in sync again
-FILLING_S: Final = 4.0  # before a lag, so that enough messages wait in the broker
+FILLING_S: Final = 4.0  # until enough messages wait in the broker or in its consumers
 RELEASE_S: Final = 12.0  # until a broker has released the messages that waited when a lag began
 
 
@@ -58,13 +58,14 @@ def smallest_quorum(outset: Outset) -> list[FaultStep]:
         ]
     delay_s = min(LONGEST_DELAY_S, DELAY_SHARE * outset.envelope.election_s)
     late_answers = f"line:{outset.leader},way=in,to={_joined(*outset.followers)},delay={1000 * delay_s:.0f}ms"
+    cut = _cut_between(outset.leader, stale)
     cut_s = SETTLING_DELAYS * delay_s
     down_s = 2 * delay_s + _head_start_s(outset)
     return [
-        _step("slow", late_answers, until="leader"),
+        _step("slow", late_answers, until=LAST),
         _step("holders", _kill(*holders), down_s, during="slow", at_s=cut_s + 0.7 * delay_s),
-        _until_sends(outset, "leader", kill_leader, during="slow", at_s=cut_s + 2.2 * delay_s, outlasts=("holders",)),
-        _step(LAST, _cut_between(outset.leader, stale), during="slow", at_s=cut_s, outlasts=("slow", "leader")),
+        _step("cut", cut, outset.envelope.election_s / 2, during="slow", at_s=cut_s, outlasts=("holders",)),
+        _until_sends(outset, LAST, kill_leader, during="slow", at_s=cut_s + 2.2 * delay_s, outlasts=("slow", "cut")),
     ]
 
 
@@ -148,7 +149,7 @@ def partition_after_member_change(outset: Outset) -> list[FaultStep]:
 def consumers_hold_messages(outset: Outset) -> list[FaultStep]:
     """Kill a busy consumer, and all brokers before they redeliver: any of them may keep the group's state."""
     return [
-        _step(LAST, "kill:busy-consumer", outlasts=("brokers",)),
+        _step(LAST, "kill:busy-consumer", at_s=FILLING_S, outlasts=("brokers",)),
         _step("brokers", "kill:all", DOWN_S, during=LAST, at_s=0.3),
     ]
 
