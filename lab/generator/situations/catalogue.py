@@ -62,13 +62,13 @@ def _redelivers(envelope: Envelope) -> str:
 
 SITUATIONS: Final = (
     Situation(
-        id="consumers-hold-messages",
-        title="the leader changes or restarts while consumers hold messages",
-        exposes="deliveries that count as acknowledged; lost progress of a group",
-        conditions=(_has_leader, _redelivers),
-        steps=steps.consumers_hold_messages,
-        has_occurred=evidence.consumers_hold_messages,
-        needs=frozenset({LoadNeed.CONSUMERS}),
+        id="smallest-quorum",
+        title="only the smallest quorum has a message, and its leader returns last",
+        exposes="votes that ignore the log; truncation to an old commit position",
+        conditions=(_elects_safely, _has_two_followers, _spares_a_follower),
+        steps=steps.smallest_quorum,
+        has_occurred=evidence.smallest_quorum,
+        needs=frozenset({LoadNeed.SMALL_MESSAGES}),
     ),
     Situation(
         id="followers-lose-power",
@@ -105,13 +105,13 @@ SITUATIONS: Final = (
         needs=frozenset({LoadNeed.RETRIES}),
     ),
     Situation(
-        id="smallest-quorum",
-        title="only the smallest quorum has a message, and its leader returns last",
-        exposes="votes that ignore the log; truncation to an old commit position",
-        conditions=(_elects_safely, _has_two_followers, _spares_a_follower),
-        steps=steps.smallest_quorum,
-        has_occurred=evidence.smallest_quorum,
-        needs=frozenset({LoadNeed.SMALL_MESSAGES}),
+        id="consumers-hold-messages",
+        title="the leader changes or restarts while consumers hold messages",
+        exposes="deliveries that count as acknowledged; lost progress of a group",
+        conditions=(_has_leader, _redelivers),
+        steps=steps.consumers_hold_messages,
+        has_occurred=evidence.consumers_hold_messages,
+        needs=frozenset({LoadNeed.CONSUMERS}),
     ),
     Situation(
         id="stale-returns-first",
