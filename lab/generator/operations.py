@@ -6,10 +6,11 @@ unique in the history, and show if a store contains data of another run.
 
 import zlib
 from collections.abc import Iterator
-from dataclasses import dataclass
 from itertools import count
 from random import Random
 from typing import Final
+
+import msgspec
 
 from lab.generator.threads import Thread
 from lab.plans.duration import NS_PER_S
@@ -24,8 +25,7 @@ OPEN_END_NS: Final = 1800 * NS_PER_S
 """So long the schedule goes on after the time limit if faults wait for each other. `lab.run.overtime` stops it."""
 
 
-@dataclass(frozen=True, slots=True)
-class Op:
+class Op(msgspec.Struct, frozen=True):
     """One scheduled operation. ``position`` (0 to 1) says where in the known log a read starts."""
 
     at_ns: int
