@@ -70,7 +70,8 @@ def test_sends_that_a_window_has_held_up_are_no_overload() -> None:
 def test_a_load_that_fell_short_before_anything_was_broken_is_told() -> None:
     for story in (loaded(60), loaded(60, fault=5)):
         assert shortfall_text(gather(story.history())) == "asked for 100 sends/s, managed 60"
-    for story in (loaded(95), loaded(60, fault=2), loaded(60, rate=None), loaded(60, workload="log")):
+    assert shortfall_text(gather(loaded(60, workload="log").history())) == "asked for 100 operations/s, managed 60"
+    for story in (loaded(95), loaded(60, fault=2), loaded(60, rate=None), loaded(95, workload="log")):
         assert shortfall_text(gather(story.history())) == ""
 
 

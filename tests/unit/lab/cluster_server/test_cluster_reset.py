@@ -59,6 +59,7 @@ def test_no_load_runs_on_brokers_whose_logs_have_the_offsets_of_an_earlier_test(
     cluster.recording = SimpleNamespace(programs=["shop"] * has_program, faults=[])
     cluster._experiment = mock.Mock(has_used_up_cluster=False, reads_logs=False)
     cluster._own_clients.are_in_use = False
+    cluster._is_used = lambda: Cluster._is_used(cluster)
     cluster._replace_reused_nodes = lambda: Cluster._replace_reused_nodes(cluster)
     with pytest.raises(PlanError, match="fresh=True") if has_program else contextlib.nullcontext():
         Cluster.load(cluster)

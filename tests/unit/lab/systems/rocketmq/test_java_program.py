@@ -70,6 +70,8 @@ def test_the_program_is_told_what_the_plan_says(tmp_path: Path) -> None:
         "retriesWeak=0",
         "avoidsFailed=0",
         "attemptTimeout=0",
+        "transactions=0",
+        "orderly=0",
         "poll=30000",
         "timeout=1000",
     ]
