@@ -8,10 +8,9 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Coroutine, Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
 from typing import Any, ClassVar
 
-from checkers.workload_routes import LoadTopic, Subscription
+from checkers.workload_routes import Subscription
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue
@@ -104,15 +103,12 @@ class RecordedProcess(ABC):
         self.retired = 0
         self.subscriptions: tuple[Subscription, ...] = ()  # of a consumer: the present ones, all of one group
         self.membership = Membership()  # likewise
+        self._labelled_topics = {topic.name: topic for topic in routes_of(context.plan.load).topics if topic.labels}
 
     @property
     def group(self) -> str:
         """The consumer group for which this process reads."""
         return self.subscriptions[0].group if self.subscriptions else self.context.plan.load.group
-
-    @cached_property
-    def _labelled_topics(self) -> dict[str, LoadTopic]:
-        return {topic.name: topic for topic in routes_of(self.context.plan.load).topics if topic.labels}
 
     def label_of(self, topic: str, body: bytes) -> str:
         """Return the label with which a message must be sent; empty if its topic has none."""

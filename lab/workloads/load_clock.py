@@ -70,10 +70,12 @@ class LoadClock:
 
     async def until(self, at_ns: int) -> bool:
         """Wait until this time of the load; return False if the load is stopped meanwhile."""
-        delay = (at_ns - self.now()) / 1e9
-        if delay > 0 and await self.stopped.is_set_within(delay):
-            return False
-        if self.now() - at_ns > LATE_NS:
+        late_ns = self.now() - at_ns
+        if late_ns < 0:
+            if await self.stopped.is_set_within(-late_ns / 1e9):
+                return False
+            late_ns = self.now() - at_ns
+        if late_ns > LATE_NS:
             self.when_late()
         return not self.stopped.is_set()
 

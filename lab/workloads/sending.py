@@ -50,7 +50,8 @@ async def send_one(
     context = process.context
     load = context.plan.load
     roaming = process.roams and options == NO_OPTIONS and not extras.get("sentinel")
-    queue_extras = {} if roaming else {"queue": str(queue)}
+    queue_name = str(queue)
+    queue_extras = {} if roaming else {"queue": queue_name}
     process.invoke(f, value, **queue_extras, **extras)
     try:
         body = body_of(value, load.message_bytes, noise=load.bodies == NOISE)
@@ -70,11 +71,11 @@ async def send_one(
             1 + load.retries
         )  # the largest possible number, because not all attempts may be known
     process.complete(f, value, completion, **queue_extras, **completion_extras)
-    count_send(context, completion, queue)
+    count_send(context, completion, queue_name)
     return completion
 
 
-def count_send(context: WorkerContext, completion: Completion, queue: Queue) -> None:
+def count_send(context: WorkerContext, completion: Completion, queue: Queue | str) -> None:
     """Add the result of a send to the worker's counts. The answer may name another queue than the planned one."""
     tally = context.tally
     setattr(tally, completion.kind, getattr(tally, completion.kind) + 1)

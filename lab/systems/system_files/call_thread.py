@@ -15,13 +15,29 @@ class NoReturnError(TimeoutError):
     """A call has not returned in time, and may still occupy its thread."""
 
 
+def _done_or_timeout(result: asyncio.Future[Any], timeout_s: float) -> asyncio.Future[None]:
+    """Return a future that is done as soon as ``result`` is, or after the timeout. Every send waits here, and
+    `asyncio.wait` would lower the highest rate."""
+    loop = result.get_loop()
+    waiter: asyncio.Future[None] = loop.create_future()
+
+    def wake(_: object = None) -> None:
+        timer.cancel()
+        if not waiter.done():
+            waiter.set_result(None)
+
+    timer = loop.call_later(timeout_s, wake)
+    result.add_done_callback(wake)
+    return waiter
+
+
 async def _result_within(result: asyncio.Future[Any], timeout_s: float) -> Any:
     """Return the result of a future, or cancel it and raise NoReturnError. This does not wait for the cancellation,
     which a library may ignore."""
     left_s = timeout_s
     try:
         while left_s > 0 and not result.done():
-            await asyncio.wait([result], timeout=min(left_s, 1.0))
+            await _done_or_timeout(result, min(left_s, 1.0))
             left_s -= 1.0
     finally:
         is_late = result.cancel()
