@@ -73,6 +73,7 @@ ROCKETMQ: Final = Cluster(
 SINGLE_NATS: Final = Cluster("nats", "2.12.1", 1, ("sync_interval=always",))
 SINGLE_ROCKETMQ: Final = Cluster("rocketmq", "4.9.7", 1)
 LOSSES_OF_A_RETURN: Final = ("returning-slave-ahead", "emptied-slave-lacks-files")
+LOSSES_AFTER_LAG: Final = ("delays-after-lag", "transactions-after-lag")
 
 SUBJECTS: Final = (
     Subject("nats-no-quorum", Kind.MUTANT, NATS, LOSS),
@@ -94,6 +95,7 @@ SUBJECTS: Final = (
     Subject("nats-hidden-stream", Kind.KNOWN_DEFECT, SINGLE_NATS, Harm(defects=("nats-hidden-stream",))),
     Subject("rocketmq-empty-log-file", Kind.KNOWN_DEFECT, SINGLE_ROCKETMQ, Harm(defects=("empty-log-file",))),
     Subject("rocketmq-old-master-returns", Kind.KNOWN_DEFECT, ROCKETMQ, Harm(defects=LOSSES_OF_A_RETURN)),
+    Subject("rocketmq-pending-after-lag", Kind.KNOWN_DEFECT, ROCKETMQ, Harm(defects=LOSSES_AFTER_LAG)),
     Subject("nats-control", Kind.CONTROL, NATS, Harm()),
     Subject("valkey-control", Kind.CONTROL, VALKEY, Harm()),
     Subject("kafka-control", Kind.CONTROL, KAFKA, Harm()),
