@@ -326,7 +326,8 @@ def test_messages_count_as_stored_only_if_they_are_on_the_disk(
             running_nodes=cluster.supervisor.running_pids,
             topology=SimpleNamespace(group_of=lambda node: "group"),
             system=SimpleNamespace(
-                store_of=lambda node: cluster.parent_thread.view(cluster.supervisor.spec(node).store)
+                abilities=SimpleNamespace(calls=None),
+                store_of=lambda node: cluster.parent_thread.view(cluster.supervisor.spec(node).store),
             ),
         )
         return await store_evidence.store_evidence(tested, "0123abcd")

@@ -142,6 +142,7 @@ def servers(tmp_path, monkeypatch):
     monkeypatch.setenv("JAVA_HOME", str(tmp_path / "cache"))
     for name in (
         "nats/2.12.1/nats-server",
+        "nats/2.10.17/nats-server",
         "nats/2.10.22/nats-server",
         "nats/2.15.3/nats-server",
         "nats/2.15.4/nats-server",
@@ -173,7 +174,9 @@ def test_every_shipped_file_takes_its_plans_and_its_own_advice(name, servers, tm
     plan = check_tables(with_changes(tables, before.to_copy or before.to_sync), source).plan
     after = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), Hosts()).promise
     assert after.copies >= min(2, plan.cluster.replicas)
-    assert after.synced or before.to_copy or plan.cluster.version == "2.10.22", "only that NATS cannot sync"
+    assert after.synced or before.to_copy or plan.cluster.version in ("2.10.17", "2.10.22"), (
+        "these NATS releases cannot sync"
+    )
 
 
 @pytest.mark.parametrize("source", [[], ["--from", "nats"]], ids=["starter", "nats"])
