@@ -6,6 +6,9 @@ from typing import Any
 
 from lab.errors import PlanError
 from lab.plan_checks.options import set_value
+from lab.plans.client_behaviour import (
+    consumers_need_handling,
+)
 from lab.plans.mistakes import Source
 from lab.plans.plan import Load, Plan
 from lab.plans.planfile import plan_tables
@@ -42,7 +45,7 @@ def tables_with_workload(plan: Plan, workload: str) -> dict[str, Any]:
     tables["load"]["workload"] = workload
     if plan.load.sends_messages and plan.load.clients == Load().clients:
         del tables["load"]["clients"]
-    if plan.cluster.has_system_file and plan.load.handling is None:
+    if consumers_need_handling(plan) and plan.load.handling is None:
         del tables["load"]["handling"], tables["load"]["consumers"]
     return tables
 

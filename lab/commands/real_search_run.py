@@ -199,7 +199,7 @@ def _as_searched(plan: Plan) -> Plan:
 def _with_release(plan: Plan) -> Plan:
     """Return the plan with the default release if it names none, since a finding must name its release."""
     download = product_of(plan).download()
-    if plan.cluster.version or download is None or not plan.cluster.has_system_file:
+    if plan.cluster.version or download is None:
         return plan
     return replace(plan, cluster=replace(plan.cluster, version=download.default_version))
 
@@ -222,7 +222,7 @@ def _users_sources(plan: Plan) -> dict[str, bytes]:
     sources = {}
     if (system := product.kept_file(plan)) is not None:
         sources[Path(plan.cluster.system).name] = system
-    if plan.load.names_file and (workload := product.workload(plan)) is not None:
+    if plan.load.has_workload_file and (workload := product.workload(plan)) is not None:
         sources[Path(plan.load.workload).name] = workload.file.source
     return sources
 
@@ -287,7 +287,7 @@ def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
         command=command,
         fetch=f"lab fetch {cluster.system} {cluster.version}" if is_release else "",
         system_file=Path(cluster.system).name if Path(cluster.system).is_absolute() else "",
-        workload_file=Path(checked.load.workload).name if checked.load.names_file else "",
+        workload_file=Path(checked.load.workload).name if checked.load.has_workload_file else "",
         sends_messages=checked.load.sends_messages,
     )
 

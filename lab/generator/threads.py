@@ -10,6 +10,10 @@ from enum import Enum
 from msgspec.structs import replace
 
 from checkers.workload_routes import GroupMember, Routes, Subscription
+from lab.plans.client_behaviour import (
+    consumers_have_fixed_queues,
+    subscriptions_of_members,
+)
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import Queue, Topology, spare_consumers
@@ -82,13 +86,13 @@ def threads_of(plan: Plan, topology: Topology) -> Threads:
     kind = Kind.SEND if load.declared.next_operation is None else Kind.LOG
     for index in range(load.clients):
         add(kind, index, topology.queues)
-    for subscriptions in _subscriptions_of_members(plan):
+    for subscriptions in subscriptions_of_members(plan):
         subscribed = _subscribed(topology.queues, subscriptions)
         for index in range(load.consumers + spare_consumers(plan)):
             if load.consume == "push":
                 add(Kind.PUSH, index, subscribed, subscriptions)
                 add(Kind.HANDLE, index, subscribed, subscriptions)
-            elif load.pops or plan.cluster.has_system_file:
+            elif not consumers_have_fixed_queues(plan):
                 add(Kind.PULL, index, subscribed, subscriptions)
             elif index < load.consumers:
                 share = _share(topology, index, load.consumers)
@@ -109,15 +113,6 @@ def routes_with_members(plan: Plan, topology: Topology) -> Routes:
         for thread in threads_of(plan, topology).of(Kind.PULL, Kind.PUSH)
     )
     return replace(routes_of(plan.load), members=members)
-
-
-def _subscriptions_of_members(plan: Plan) -> list[tuple[Subscription, ...]]:
-    """Return what each set of load.consumers consumers subscribes to. A consumer of a system file reads one topic,
-    while RocketMQ demands that each member of a group subscribes to all of the group's topics."""
-    routes = routes_of(plan.load)
-    if plan.cluster.has_system_file:
-        return [(subscription,) for subscription in routes.subscriptions]
-    return [routes.of_group(group) for group in routes.groups]
 
 
 def _subscribed(queues: tuple[Queue, ...], subscriptions: tuple[Subscription, ...]) -> tuple[Queue, ...]:

@@ -9,6 +9,7 @@ from lab.plans.plan import SYSTEM_FILE_DEFAULTS, Load, Plan
 from lab.plans.plan_from_tables import place_text
 from lab.plans.synonyms import nearest
 from lab.plans.workload_needs import WORKLOAD
+from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.command_lever import Removal
 
@@ -24,11 +25,11 @@ def call_mistakes(plan: Plan) -> Iterator[Mistake]:
     if load.sends_messages:
         return
     name = Path(load.workload).name
-    if plan.cluster.has_system_file:
+    if product_of(plan).takes_own_workloads:
         for place in _places_about_messages(plan):
             key = place_text(place)
             yield Mistake(f"{key} is about messages, and workload {name} sends none; leave it out", place, (WORKLOAD,))
-    elif load.names_file:
+    elif load.has_workload_file:
         text = f"workload {name} needs a system with a system file, and RocketMQ has none; choose one with --system"
         yield Mistake(text, WORKLOAD, (SYSTEM,))
     else:

@@ -5,6 +5,9 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from checkers.check_names import code_of, name_of
+from lab.plans.client_behaviour import (
+    sends_half_messages,
+)
 from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import GRPC, Plan
 from lab.workload_catalogue.lookup import workload_names
@@ -36,8 +39,7 @@ NO_MONITORING: Final = "no monitoring watches the run; set monitor.command, or -
 def waived_by_load(plan: Plan) -> dict[str, str]:
     """Return the checks that cannot judge the plan's kind of load, each with the reason."""
     through_proxies = THROUGH_PROXIES if plan.load.client == GRPC else {}
-    is_checked_back = plan.load.traits.in_transactions and not plan.cluster.has_system_file
-    is_stored_later = is_checked_back or plan.load.traits.is_delayed
+    is_stored_later = sends_half_messages(plan) or plan.load.traits.is_delayed
     return through_proxies | (STORED_LATER if is_stored_later else {})
 
 

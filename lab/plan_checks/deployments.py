@@ -3,6 +3,9 @@
 import contextlib
 from collections.abc import Iterable
 
+from lab.plans.client_behaviour import (
+    consumers_have_fixed_queues,
+)
 from lab.plans.fault_tables import spec_of
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
@@ -27,8 +30,7 @@ def why_impossible(text: str, plan: Plan) -> str:
         return 'the load has no consumer group; set load.consumers = 2 and load.handling = "5ms", or another workload'
     if deployment.group not in ("", *groups):
         return f"the load has no consumer group {deployment.group}; it has {', '.join(groups)}"
-    has_fixed_queues = load.consume == "pull" and not (load.pops or plan.cluster.has_system_file)
-    if has_fixed_queues and effects_of(text).has(Need.REBALANCING):
+    if consumers_have_fixed_queues(plan) and effects_of(text).has(Need.REBALANCING):
         return 'pull consumers have fixed queues; set load.consume = "push"'
     planned = _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults, *plan.cluster.prepare_for])
     may_grow = any(other.change is ConsumerChange.ADD for other in planned)

@@ -30,6 +30,6 @@ def resolve(plan: Plan) -> Plan:
         "brokerlab": VERSION,
         "commit": commit(),
     }
-    if plan.load.names_file and (workload := product_of(plan).workload(plan)) is not None:
+    if plan.load.has_workload_file and (workload := product_of(plan).workload(plan)) is not None:
         of_lab[WORKLOAD_DIGEST_KEY] = workload.digest
     return msgspec.structs.replace(plan, seed=seed_of(plan), versions=of_lab | plan.versions)

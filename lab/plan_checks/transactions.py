@@ -3,6 +3,9 @@
 from collections.abc import Iterator
 from typing import Final
 
+from lab.plans.client_behaviour import (
+    sends_half_messages,
+)
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Load, Plan
 from lab.plans.workload_needs import WORKLOAD
@@ -36,7 +39,7 @@ def transaction_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each key that has no effect with the plan's workload."""
     load = plan.load
     for flaw, is_affected in _IS_AFFECTED_BY.items():
-        if flaw in plan.client_flaws and (not plan.cluster.has_system_file or not is_affected(load.declared)):
+        if flaw in plan.client_flaws and (sends_half_messages(plan) or not is_affected(load.declared)):
             words = f"client flaw {flaw} affects workload {workload_names(is_affected)} of a system file only"
             yield Mistake(words, ("client_flaws",), (WORKLOAD,))
     if load.transaction_time.ns and not load.traits.in_transactions:

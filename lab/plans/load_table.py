@@ -185,7 +185,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         return self.traits.model is None
 
     @property
-    def names_file(self) -> bool:
+    def has_workload_file(self) -> bool:
         """Whether ``workload`` is the path of a workload file."""
         return self.workload.endswith(FILE_SUFFIX)
 

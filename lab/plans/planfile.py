@@ -58,7 +58,7 @@ def _folder_of(path: str, place: Place, source: Source) -> Path:
 
 
 def _with_workload_in(plan: Plan, folder: Path) -> Plan:
-    if not plan.load.names_file:
+    if not plan.load.has_workload_file:
         return plan
     load = msgspec.structs.replace(plan.load, workload=str(folder.absolute() / plan.load.workload))
     return msgspec.structs.replace(plan, load=load)

@@ -32,7 +32,7 @@ def tables() -> Iterator[Table]:
         declarations.append((code(name), says, codes(CALLS.checks)))
         rows.append([code(name), *("yes" if name in own else "no" for own in own_by_column)])
     declarations.append((code(CALLS.name), CALLS.says, codes(CALLS.checks)))
-    takes_files = ["yes" if plan.cluster.has_system_file else "no" for plan in _PLAN_OF_COLUMN.values()]
+    takes_files = ["yes" if product_of(plan).takes_own_workloads else "no" for plan in _PLAN_OF_COLUMN.values()]
     rows.append([code(CALLS.name), *takes_files])
     yield Table("What the clients do", ("`load.workload`", "clients", "additional checks"), declarations)
     yield Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), rows)

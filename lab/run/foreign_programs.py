@@ -40,7 +40,7 @@ def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
     if watched and monitor.webhook:
         yield f"the plan accepts alerts from other machines at {monitor.webhook}"
     yield from (f"the plan runs {program}" for program in product_of(plan).foreign_programs(plan))
-    if load.names_file:
+    if load.has_workload_file:
         yield f"the plan runs the code in the workload file {load.workload}"
     if watched and load.client == "java" and load.client_version and names_folder(load.client_version):
         yield f"the plan runs the client in the folder {load.client_version}"

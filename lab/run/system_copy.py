@@ -22,7 +22,7 @@ def with_copied_system_file(plan: Plan, folder: RunDir) -> Plan:
     load = plan.load
     if (content := product.kept_file(plan)) is not None:
         cluster = replace(cluster, system=_write_copy(folder, SYSTEM_FOLDER, cluster.system, content))
-    if load.names_file and (workload := product.workload(plan)) is not None:
+    if load.has_workload_file and (workload := product.workload(plan)) is not None:
         load = replace(load, workload=_write_copy(folder, WORKLOAD_FOLDER, load.workload, workload.file.source))
     return replace(plan, cluster=cluster, load=load)
 

@@ -178,6 +178,8 @@ class PlanChecking(Protocol):
     """The steps that check and complete a plan, in the order in which `lab.plan_checks.checked_plan` takes them."""
 
     can_be_simulated: bool = False
+    takes_own_workloads: bool = False
+    """Whether it can run workloads without messages, which bring their own clients."""
     topic_punctuation: str = "%|_-"
     """What the name of a topic may have beside letters and digits."""
     routing_settings: tuple[str, ...] = ()

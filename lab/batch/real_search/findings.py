@@ -53,7 +53,7 @@ def group_of(run: SearchRun, base: Plan) -> Group:
     assert run.outcome.symptom is not None
     plan = build_plan(tomllib.loads(run.outcome.schedule), f"the schedule of seed {run.seed}")
     cluster = replace(plan.cluster, system=base.cluster.system)
-    load = replace(plan.load, workload=base.load.workload) if plan.load.names_file else plan.load
+    load = replace(plan.load, workload=base.load.workload) if plan.load.has_workload_file else plan.load
     return Group(run.outcome.symptom, [run], replace(plan, cluster=cluster, load=load))
 
 

@@ -46,6 +46,7 @@ if TYPE_CHECKING:
 class FileProduct(Product):
     """A system in the form of a system file, which is executed to answer."""
 
+    takes_own_workloads = True
     overtime_ns = 120 * NS_PER_S
     topic_punctuation = "%|_-.:"
 

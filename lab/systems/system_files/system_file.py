@@ -175,7 +175,7 @@ class SystemFile(FileSource):
         """Return the plan's workload without messages; None if it has none, or an unknown one. Raises PlanError."""
         if plan.load.sends_messages:
             return None
-        if plan.load.names_file:
+        if plan.load.has_workload_file:
             return workload_in_file(plan)
         name = plan.load.workload
         if name not in self._loaded_workloads and name in self.workloads:
