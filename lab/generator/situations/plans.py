@@ -19,6 +19,8 @@ CLIENTS: Final = 36
 """So many producers keep up the rate behind a slow link."""
 RETRYING_TIMEOUT: Final = Duration.seconds(8)
 """A send with its retries must outlast a transfer of the leadership, and each attempt a slow link."""
+REJOINING_TIMEOUT: Final = Duration.seconds(8)
+"""After a restart of all nodes, a fixed leader takes sends before its follower is back, and answers them late."""
 BUSY_SHARE: Final = 0.95  # of a consumer's time
 _SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES})
 
@@ -48,6 +50,8 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
     needs = frozenset[LoadNeed]().union(*(situation.needs for situation in chosen))
     words = fault_words(chosen, envelope)
     loaded = replace(base, load=_load_for(base.load, needs)) if base.load.sends_messages else base
+    if envelope.claims.successor == "by-hand" and envelope.claims.copies > 1 and PROMOTE not in words:
+        loaded = replace(loaded, load=with_unset(loaded.load, Load(), operation_timeout=REJOINING_TIMEOUT))
     plan = replace(
         search_plan(loaded, envelope, seed),
         cluster=base.cluster,
