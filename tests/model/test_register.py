@@ -82,3 +82,22 @@ def test_a_search_that_reaches_its_limit_leaves_the_run_unknown(tmp_path, monkey
     monkeypatch.setattr(operations_linearizable, "BUDGET", Budget(nodes=1))
     summary = judge(folder.history).summary
     assert (summary.verdict, summary.undecided_checks) == ("unknown", ("operations-linearizable",))
+
+
+class SlowRegister:
+    """A model that accepts everything, and takes longer for one step than the test allows for all."""
+
+    def init(self):
+        return 0
+
+    def step(self, state, op):
+        sum(range(500_000))
+        return True, state + 1
+
+
+def test_a_model_that_reaches_the_time_limit_leaves_the_run_unknown(tmp_path, monkeypatch):
+    folder, _ = register_run(tmp_path, ISOLATION)
+    monkeypatch.setattr(operations_linearizable, "BUDGET", Budget(wall_ms=1))
+    verdict = judge(folder.history, model=SlowRegister())
+    assert (verdict.summary.verdict, verdict.summary.undecided_checks) == ("unknown", ("operations-linearizable",))
+    assert not verdict.record("operations-linearizable").anomalies  # the model itself was accepted
