@@ -20,10 +20,14 @@ def suspected_episodes(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
 
 
 def fewer_episodes(plan: Plan) -> Iterator[Plan]:
-    """Yield the plan with each episode alone, then without each episode, and then without each step that can go."""
+    """Yield the plan with each episode alone, then without each episode, and then without each step that can go.
+
+    Of the single episodes, those with the fewest faults come first, and among these the last, whose harm stays.
+    """
     episodes = episodes_of(plan)
     if len(episodes) > 1:
-        yield from (with_episodes(plan, [episode]) for episode in episodes)
+        last_first = episodes[::-1]
+        yield from (with_episodes(plan, [episode]) for episode in sorted(last_first, key=len))
     if len(episodes) > 2:
         for left_out in reversed(episodes):
             yield with_episodes(plan, [episode for episode in episodes if episode is not left_out])

@@ -93,6 +93,7 @@ def test_shrinking_keeps_the_waits_of_an_episode():
     (alone,) = around(plan, ["f4"])
     assert [(step.id, step.after, step.until) for step in alone.fault] == [("f4", "", "sends"), ("f5", "f4", "")]
     assert next(smaller(alone)).fault == alone.fault[:1]
+    assert next(smaller(plan)) == alone  # it has fewer faults than the first episode
     for less in smaller(plan):
         check_plan(less)
 
