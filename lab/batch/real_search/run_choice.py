@@ -183,13 +183,14 @@ def _fits(situation: Situation, load: SearchLoad) -> bool:
 def _lack(situation: Situation, load: SearchLoad) -> str:
     """Return what a load lacks for a situation; empty if nothing."""
     traits = load.base.load.traits
-    if LoadNeed.CONSUMERS in situation.needs and not load.tolerates_consumer_faults:
+    needs = situation.needs - situation.optional_needs
+    if LoadNeed.CONSUMERS in needs and not load.tolerates_consumer_faults:
         return "the load has no consumers that are promised every message"
-    if LoadNeed.RETRIES in situation.needs and not load.has_retries:
+    if LoadNeed.RETRIES in needs and not load.has_retries:
         return "the load has no retries whose duplicates the system drops"
-    if LoadNeed.LARGE_MESSAGES in situation.needs and not load.base.load.sends_messages:
+    if LoadNeed.LARGE_MESSAGES in needs and not load.base.load.sends_messages:
         return "the workload sends no messages"
-    if LoadNeed.WAITING_MESSAGES in situation.needs and not (traits.is_delayed or traits.in_transactions):
+    if LoadNeed.WAITING_MESSAGES in needs and not (traits.is_delayed or traits.in_transactions):
         return "no workload has delayed messages or transactions"
     return ""
 

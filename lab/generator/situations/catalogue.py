@@ -86,6 +86,7 @@ SITUATIONS: Final = (
         steps=steps.all_lose_power,
         has_occurred=evidence.all_lose_power,
         needs=frozenset({LoadNeed.LARGE_MESSAGES}),
+        optional_needs=frozenset({LoadNeed.LARGE_MESSAGES}),
     ),
     Situation(
         id="all-killed",

@@ -51,6 +51,7 @@ class Situation:
     steps: Callable[[Outset], list[FaultStep]]
     has_occurred: Callable[[Timeline], bool]
     needs: frozenset[LoadNeed] = frozenset()
+    optional_needs: frozenset[LoadNeed] = frozenset()  # those of `needs` that only make it expose more mistakes
     ends_run: bool = False
     """No episode may follow, since it could repair the harm, take the harmed replica out of the final read, or exceed
     the promise."""

@@ -62,7 +62,8 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
         procedure = envelope.claims.return_procedure
         returns = procedure.returns if procedure and base.cluster.returns == WITH_STORE else ""
         plan = replace(plan, cluster=promoting_cluster(base.cluster, returns))
-    if "power" in words and plan.load.message_bytes >= max(MESSAGE_BYTES) and not plan.aging.is_wanted:
+    has_large_messages = plan.load.sends_messages and plan.load.message_bytes >= max(MESSAGE_BYTES)
+    if "power" in words and has_large_messages and not plan.aging.is_wanted:
         plan = replace(plan, aging=replace(plan.aging, messages=sends_until_compaction(plan.load)))
     return plan
 

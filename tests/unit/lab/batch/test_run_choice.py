@@ -31,6 +31,18 @@ class System(System):
         promise = super().promise(settings, node_count)
         return dataclasses.replace(promise, redelivery_s=1, to_retry_safely={"ids": "true"}, to_acknowledge_late=late)
 """
+WRITES = """
+from brokerlab.workload import Operation
+
+class Workload:
+    model = "register"
+
+    def operations(self, process):
+        yield Operation("write", key=1, value=process.fresh())
+
+    def client(self, node):
+        raise NotImplementedError
+"""
 
 
 def loads_of(tables):
@@ -94,6 +106,19 @@ def test_later_runs_have_random_faults_file_moments_consumers_and_every_workload
     assert any("when=file" in faults for faults in random_faults)
     assert any("consumer" in faults for faults in random_faults)
     assert {plan.load.workload for plan in plans} == {name for name, why in chooser.scope.workloads.items() if not why}
+
+
+def test_a_workload_without_messages_meets_a_failure_of_all_nodes(tmp_path):
+    system = tmp_path / "own.py"
+    system.write_text(first_system_file(None))
+    workload = tmp_path / "writes.py"
+    workload.write_text(WRITES)
+    tables = {"cluster": {"system": str(system)}, "broker": {"sync": "true"}, "load": {"workload": str(workload)}}
+    drawn = side_by_side(RunChooser(loads_of(tables), CrashSeeds.SOME, first=1), 6)
+    aimed = set()
+    for run in drawn:
+        aimed.update(check_plan(run.plan).plan.nemesis.situations)
+    assert aimed & {"all-lose-power", "all-killed"}
 
 
 def test_a_new_workload_is_drawn_unless_the_plan_names_one(monkeypatch):
