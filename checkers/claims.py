@@ -262,6 +262,8 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """With it, producers repeat a send without an answer, and the system promises to store it only once."""
     to_redeliver_sooner: Remedy = msgspec.field(default_factory=Remedy)
     """With it, consumers go on within seconds after a fault. It changes no promise."""
+    consumers_can_reject: bool = False
+    """The load's consumers can reject a message, and the system promises to deliver it again."""
     replaces_former_store: bool = False
     """At a promotion the lab can empty the former leader's store, or give it a copy of its successor's."""
     topic_copy_s: float = 0.0
@@ -320,7 +322,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         stored = msgspec.to_builtins(self)
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"], stored["consumer_timer"]
         del stored["replaces_former_store"], stored["topic_copy_s"], stored["return_procedure"]
-        del stored["to_retry_safely"], stored["to_redeliver_sooner"]
+        del stored["to_retry_safely"], stored["to_redeliver_sooner"], stored["consumers_can_reject"]
         optional = ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs")
         for name in (*optional, "cleanup", "periodic_copy"):
             if not stored[name]:

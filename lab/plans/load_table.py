@@ -72,7 +72,9 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     ] = "pull"
     reconsume_share: Annotated[
         Share,
-        key_doc("the share of messages that a push or gRPC consumer returns at first, to consume them later", 0.1),
+        key_doc(
+            "the share of messages that consumers reject at first, [if they can](../search.md#rejected-messages)", 0.1
+        ),
     ] = 0.0
     reconsume_times: Annotated[
         int,

@@ -9,15 +9,18 @@ from lab.workloads.outcomes import Completion
 from lab.workloads.values import thread_and_counter
 
 
-async def handle(process: ClientProcess, clock: LoadClock, queue: str, entries: Entries) -> bool:
+async def handle(
+    process: ClientProcess, clock: LoadClock, queue: str, entries: Entries, *, fails: bool = False
+) -> bool:
     """Work on messages for the plan's handling time, and record that as one operation. Return whether the work has
-    ended; it is given up when the clock is stopped."""
+    ended; it is given up when the clock is stopped. With ``fails``, it ends without success."""
     load = process.context.plan.load
     value, extras = {queue: entries}, {"group": process.group, "reconsume": 0}
     process.invoke("handle", value, **extras)
     work_s = max(load.handling_s * len(entries), _lacking_lag_s(process.context.plan, clock, entries))
     has_ended = not work_s or await clock.rest(work_s)
-    process.complete("handle", value, Completion("ok" if has_ended else "info"), **extras)
+    outcome = "fail" if fails else "ok"
+    process.complete("handle", value, Completion(outcome if has_ended else "info"), **extras)
     return has_ended
 
 

@@ -125,10 +125,11 @@ class InlineCalls:
         """Do nothing: there is no thread."""
 
 
-async def _recorded_handling(process, clock, queue, entries):
+async def _recorded_handling(process, clock, queue, entries, fails):
     """Handle messages as the lab does, and record the end of that work, which a broker cannot see."""
-    has_ended, broker = await handle(process, clock, queue, entries), BROKER.get()
-    for _, value in entries if has_ended else ():
+    has_ended = await handle(process, clock, queue, entries, fails=fails)
+    broker = BROKER.get()
+    for _, value in entries if has_ended and not fails else ():
         message = broker.record.messages[value]
         message.handled_s = message.handled_s or broker.now
     return has_ended

@@ -14,6 +14,7 @@ from nats.aio.client import Client as Connection
 from lab.systems.nats.connections import Connector, request
 from lab.systems.nats.options import client_options, connect_arguments
 from lab.systems.nats.settings import CONSUMER_FIELDS, DECLARED
+from lab.systems.nats.units import SECOND
 from lab.systems.system_files.api import (
     Delivery,
     Extent,
@@ -24,6 +25,7 @@ from lab.systems.system_files.api import (
 )
 
 BATCH: Final = 256
+LONGEST_RETRY_DELAY_S: Final = 4.0  # of a rejected message
 
 
 def subject_of(topic: str, label: str) -> str:
@@ -126,6 +128,7 @@ class Consumer:
     """See `lab.systems.system_files.api.Consumer`. ``subscribe`` binds a connection to the durable consumer."""
 
     has_created_group = False
+    retry_delay_s = LONGEST_RETRY_DELAY_S
 
     def __init__(
         self, connector: Connector, subscribe: Callable[[Connection], Awaitable[Any]], batch: int, *, acknowledges: bool
@@ -152,6 +155,9 @@ class Consumer:
     async def acknowledge(self, delivery: Delivery) -> None:
         if self.acknowledges:
             await delivery.receipt.ack_sync(timeout=2)
+
+    async def reject(self, delivery: Delivery) -> None:
+        await delivery.receipt.nak(delay=self.retry_delay_s)
 
     async def close(self) -> None:
         await self.connection.close()
@@ -184,6 +190,7 @@ async def join_group(nodes: Sequence[Node], topic: str, group: str, labels: Sequ
 
     connector = Connector(nodes, connect_arguments(values))
     consumer = Consumer(connector, subscribe, options["batch"], acknowledges=options["ack_policy"] != "none")
+    consumer.retry_delay_s = min(LONGEST_RETRY_DELAY_S, options["ack_wait"] / SECOND)
     consumer.has_created_group = is_new_consumer(info, asked)
     await consumer.use(await connector.open())
     return consumer

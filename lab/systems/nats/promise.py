@@ -58,6 +58,7 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         to_keep_progress=values.lacking({"client.deliver_policy": "all"}),
         consuming_removes=not values.has("topic.retention", "limits"),
         keeps_progress=replicas > 1 and not to_disk and _confirms_replicated_acks(values),
+        can_reject=client["ack_policy"] == "explicit" and client["max_deliver"] <= 0,
         sharing=_sharing(values),
         resends=client["retries"] > 0 and not client["message_ids"],
         to_retry_safely=_to_retry_safely(values),

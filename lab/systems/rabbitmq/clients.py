@@ -66,6 +66,9 @@ class Consumer:
         if not self.auto_ack:
             await delivery.receipt.ack()
 
+    async def reject(self, delivery: Delivery) -> None:
+        await delivery.receipt.reject(requeue=True)
+
     async def close(self) -> None:
         async with asyncio.timeout(3):
             await self.connection.close()

@@ -56,6 +56,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
         redelivery_s=max(_consumer_silence_s(values), stall_s if node_count > 1 else 0),
         redelivery_setting="heartbeat" if int(values["client.heartbeat"]) else "consumer_timeout",
         consuming_removes=True,
+        can_reject=values.has("client.auto_ack", "false") and not _limits_deliveries(values),
         why_no_replica=_why_unreadable(values, has_consumers=has_consumers),
         untried_faults={"destroy": RESET_NODE} if node_count > 1 else {},
         operated_faults={"destroy": AS_OPERATOR},
@@ -63,6 +64,10 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
         idle_limit=_idle_limit(values),
     )
     return _with_mirrors(promise, values, node_count) if replica_count(values, node_count) > 1 else promise
+
+
+def _limits_deliveries(values: Resolved) -> bool:
+    return bool(values.get(DELIVERY_LIMIT)) and not values.has(DELIVERY_LIMIT, "-1")
 
 
 def _node_silence_s(values: Resolved) -> float:
@@ -143,7 +148,7 @@ def _why_unreadable(values: Resolved, *, has_consumers: bool) -> str:
     """Return why the replicas cannot be read one by one; empty if they can."""
     if not is_quorum(values):
         return "a mirror delivers no messages" if is_mirrored(values) else "a classic queue has only one replica"
-    if values.get(DELIVERY_LIMIT) and not values.has(DELIVERY_LIMIT, "-1"):
+    if _limits_deliveries(values):
         return "reading a replica would count towards x-delivery-limit"
     return "consumers take the messages out of the queue" if has_consumers else ""
 

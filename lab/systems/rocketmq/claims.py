@@ -75,6 +75,7 @@ def claims_of(plan: Plan) -> Claims:
         recovery_s=recovery_s(plan, settings),
         lag_s=promise.lag_s,
         consumer_timer=_consumer_timer(plan),
+        consumers_can_reject=plan.load.pushes and not plan.load.traits.is_ordered,  # an orderly one retries by itself
         vendor_advice=dict(VENDOR_ADVICE),
         retention_setting="fileReservedTime",
         limits=[Limit(f"fileReservedTime={hours}", age_s=int(hours) * 3600)] if hours.isdecimal() else [],

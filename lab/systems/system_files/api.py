@@ -264,6 +264,9 @@ class Promise:
     have them, unless the user has given one another value."""
     to_redeliver_sooner: Mapping[str, str] = field(default_factory=dict)
     """The settings that shorten the consumers' timers to a few seconds. A search uses them likewise."""
+    can_reject: bool = False
+    """True if consumers have the method ``reject(delivery)``, after which the group gets the message again within
+    `redelivery_s`, however often it was rejected. A subclass with its own ``consumer`` does not inherit it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -54,6 +54,7 @@ def claims_of(
         resends=file.resends if promise.resends is None else promise.resends,
         election_s=0.0 if file.election_s is None else promise.election_s or file.election_s,
         recovery_s=(stall_s(file, promise) or 0.0) + RECONNECT_S + plan.load.operation_timeout.s,
+        consumers_can_reject=consumers_can_reject(file, plan),
         storing_roles=[role.name for role in file.roles if role.stores],
         untried_faults={**_texts(promise.untried_faults), **refused},
         caveats=_caveats(file, plan, announced, replicas),
@@ -104,6 +105,11 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         repairs=list(promise.repairs),
         groups_expire=bool(promise.groups_expire),
     )
+
+
+def consumers_can_reject(file: SystemFile, plan: Plan) -> bool:
+    """See `Claims.consumers_can_reject`."""
+    return plan.load.consumes and bool(file.promise(plan).can_reject) and not _replaces_consumer(file)
 
 
 def _replaces_consumer(file: SystemFile) -> bool:

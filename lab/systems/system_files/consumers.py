@@ -14,10 +14,12 @@ from lab.errors import SetupError
 from lab.plans.plan import Load
 from lab.plans.topology import Queue
 from lab.recording.event import LAB, fault_text
+from lab.recording.randomness import random_stream
 from lab.systems.system_files.api import Consumer, Delivery, Node
 from lab.systems.system_files.call_thread import CallsInLoop, CallThread, NoReturnError
+from lab.systems.system_files.claims import consumers_can_reject
 from lab.systems.system_files.connection import CLOSE_S, CONNECT_S, READ_S, as_list, is_position
-from lab.systems.system_files.method_signatures import CONSUMER_METHODS
+from lab.systems.system_files.method_signatures import CONSUMER_METHODS, REJECTING_METHODS
 from lab.systems.system_files.present_brokers import present_brokers
 from lab.systems.system_files.system_file import CallFailedError, SystemFile
 from lab.systems.system_files.whole_numbers import is_whole, with_plain_numbers
@@ -83,6 +85,13 @@ class Member:
         consumer = await self._joined()
         await self._call(consumer.acknowledge, partial(consumer.acknowledge, delivery), READ_S)
 
+    async def reject(self, delivery: Delivery) -> None:
+        """Tell the consumer that the handling of a message has failed."""
+        consumer: Any = await self._joined()
+        if mistakes := self._file.method_mistakes(consumer, REJECTING_METHODS, {}):
+            raise SetupError("; ".join(mistakes))
+        await self._call(consumer.reject, partial(consumer.reject, delivery), READ_S)
+
     async def close(self) -> None:
         """Leave the group, whatever that raises, and end the thread."""
         try:
@@ -143,6 +152,9 @@ class FileConsumer:
         self._nodes = nodes
         self._queues = [str(queue) for queue in queues]
         self._load = process.context.plan.load
+        self._rejects = bool(self._load.reconsume_share) and consumers_can_reject(file, process.context.plan)
+        self._rng = random_stream(process.context.seed, "later", process.thread)
+        self._rejected: set[str] = set()
         self._member: Member | None = None
         self._joins = 0
         self._has_acknowledged = False
@@ -181,10 +193,8 @@ class FileConsumer:
             if is_last and not deliveries:
                 await self._stay_away(clock)
             for delivery in deliveries or ():
-                if not await handle(self.process, clock, self._queues[delivery.partition], [self._entry(delivery)]):
+                if not await self._handle(member, delivery, clock):
                     break
-                if self._member is member:  # a consumer that was closed has no use for its receipts
-                    await self._acknowledge(member, delivery)
             if deliveries is None:
                 await clock.rest(FAILURE_PAUSE_S)
             else:
@@ -192,6 +202,26 @@ class FileConsumer:
         if self.process.membership.leaving.is_set():
             await self._close_member()
         self._leave()
+
+    async def _handle(self, member: Member, delivery: Delivery, clock: LoadClock) -> bool:
+        """Work on a message, and acknowledge or reject it. Return False if the clock was stopped meanwhile."""
+        fails = self._draw_failure(delivery)
+        queue = self._queues[delivery.partition]
+        if not await handle(self.process, clock, queue, [self._entry(delivery)], fails=fails):
+            return False
+        if self._member is member:  # a consumer that was closed has no use for its receipts
+            answer = self._reject if fails else self._acknowledge
+            await answer(member, delivery)
+        return True
+
+    def _draw_failure(self, delivery: Delivery) -> bool:
+        """Return whether this handling fails. A member rejects no message twice, so all are handled in the end."""
+        if not self._rejects or self._rng.random() >= self._load.reconsume_share:
+            return False
+        value = self._value(delivery)
+        is_first = value not in self._rejected
+        self._rejected.add(value)
+        return is_first
 
     async def _close_member(self) -> None:
         if self._member is not None:
@@ -244,6 +274,13 @@ class FileConsumer:
         else:
             self._has_acknowledged = True
             self.process.complete("ack", value, Completion("ok"), **extras)
+
+    async def _reject(self, member: Member, delivery: Delivery) -> None:
+        """The history has only the failed handling, since the message must come again whatever this call achieves."""
+        try:
+            await member.reject(delivery)
+        except CallFailedError as failure:
+            self._failed("info", member, failure)
 
     def _failed(self, kind: str, member: Member, failure: CallFailedError) -> Completion:
         """Leave the group unless the consumer reconnects by itself; return the completion of the failed call."""

@@ -51,6 +51,7 @@ OPTIONAL_CLIENT_METHODS: Final = {
     "publish": ("topic", "body", "keys", "timeout_s"),
 }
 CONSUMER_METHODS: Final = {"receive": ("timeout_s",), "acknowledge": ("delivery",), "close": ()}
+REJECTING_METHODS: Final = {"reject": ("delivery",)}
 TRANSACTOR_METHODS: Final = {"begin": (), "send": ("topic", "body"), "commit": (), "abort": (), "close": ()}
 PIPELINE_METHODS: Final = {"consumed": ("topic", "position"), "progress": ("topic",)}
 PARTITION_METHODS: Final = ("replica", "send", "ends", "read", "extent", "send_labelled")

@@ -21,6 +21,7 @@ def weakest_promise(promises: Sequence[Promise]) -> Promise:
         written=all(promise.written for promise in promises),
         reads_committed=all(promise.reads_committed for promise in promises),
         all_in_sync=all(promise.all_in_sync for promise in promises),
+        can_reject=all(promise.can_reject for promise in promises),
         needs={role: max(other.needs.get(role, 0) for other in promises) for one in promises for role in one.needs},
         stall_s=most([promise.stall_s for promise in promises]),
         redelivery_s=most([promise.redelivery_s for promise in promises]),

@@ -181,6 +181,9 @@ class Consumer:
         if not self.noack:
             self.server.xack(self.topic, self.group, f"0-{delivery.position}")
 
+    def reject(self, delivery: Delivery) -> None:
+        """Leave the entry pending, so that a member claims it when it has been idle for long enough."""
+
     def close(self) -> None:
         """Only disconnect: XGROUP DELCONSUMER would drop the messages that this member has not acknowledged."""
         self.server.close()

@@ -66,6 +66,7 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
         redelivery_setting="min-idle-time",
         consuming_removes=uses_list(values),
         keeps_progress=node_count == 1 and not to_sync and not uses_list(values),  # no replica confirms an XACK
+        can_reject=not uses_list(values) and not values.has("noack", "true"),
         pops_singly=pops,
         to_acknowledge_late=values.lacking({RECEIVE: BLMOVE} if pops else {"noack": "false"}),
         limits=[Limit(f"maxlen={values['maxlen']}", number(values, "maxlen"))] if values.get("maxlen") else [],
