@@ -6,8 +6,11 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from lab.errors import PlanError
+from lab.errors import PlanError, SetupError
+from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
+from lab.plans.workload_needs import need_mistakes
 from lab.systems.config_parsing.configuration import Configuration
+from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS, workload_names
 
 RATE_OF_PRODUCER: Final = 25
@@ -41,7 +44,21 @@ def apply_load_options(
     for configuration in configurations:
         load = {**defaults, **configuration.tables.get("load", {}), **chosen}
         changed.append(replace(configuration, tables={**configuration.tables, "load": load}))
+        if workload is not None:
+            _refuse_unmet_needs(changed[-1])
     return changed
+
+
+def _refuse_unmet_needs(configuration: Configuration) -> None:
+    """Raise PlanError if a cluster's clients cannot run its workload. This needs no server, so it also works in a dry
+    run and before a download."""
+    plan = plan_of_tables(configuration.tables, NOWHERE)
+    try:
+        unmet_needs = product_of(plan).unmet_needs(plan)
+    except SetupError:  # a client library or the survey of a compose file is missing; the full check comes later
+        return
+    if mistake := next(need_mistakes(plan, unmet_needs), None):
+        raise PlanError(f"{configuration.name}: {mistake.words}")
 
 
 def consumers_needed(rate: int) -> int:

@@ -26,6 +26,14 @@ def test_a_workload_is_for_all_candidates_and_must_send_messages():
         apply_load_options(PLAN, None, None, "register")
 
 
+@pytest.mark.parametrize(("system", "workload"), [("nats", "timers"), ("rabbitmq", "log"), ("rocketmq", "pipeline")])
+def test_a_workload_that_one_candidate_cannot_run_is_refused_without_a_server(system, workload):
+    candidates = [*PLAN, Configuration("other", {"cluster": {"system": system}})]
+    assert apply_load_options(candidates, None, None, "routing")
+    with pytest.raises(PlanError, match=f"workload {workload}"):
+        apply_load_options(candidates, None, None, workload)
+
+
 @pytest.mark.parametrize("size", ["47", "5MB", "large", "-100"])
 def test_an_impossible_size_is_refused(size):
     with pytest.raises(PlanError, match="--size"):
