@@ -41,18 +41,28 @@ from lab.systems.interface.plan_settings import added_by_lab
 HISTORY = "history.jsonl.zst"
 
 
-def tables_of(path: Path | None, options: RunOptions) -> tuple[dict[str, Any], Source]:
+def tables_of(path: Path | None, options: RunOptions, *, is_trusted: bool = True) -> tuple[dict[str, Any], Source]:
     """Read the tables of a plan and lay the options over them. `path` is a file or the name of a shipped plan.
 
     Without a path the plan is empty; a compose file in its place is the system of the default plan. The returned source
-    locates mistakes in the plan. Raises PlanError.
+    locates mistakes in the plan. A path as the plan's version counts as --version only if the plan `is_trusted`, since
+    that program is executed. Raises PlanError.
     """
     if path is not None and stands_for_default_plan(path):
         if options.system:
             raise PlanError(f"{path} is a compose file, and so the system; leave out --system")
         return tables_to_run(None, replace(options, system=str(path)))
     source = Source(OPTIONS) if path is None else for_system(read_source(find_plan(path)), options.system)
+    if is_trusted and options.version is None:
+        options = replace(options, version=_path_of_build(source.tables))
     return _with_options(source.tables, source, options)
+
+
+def _path_of_build(tables: Mapping[str, Any]) -> str | None:
+    """Return a plan's version if it is a path, and otherwise None."""
+    cluster = tables.get("cluster")
+    version = cluster.get("version") if isinstance(cluster, Mapping) else None
+    return version if isinstance(version, str) and "/" in version else None
 
 
 def _with_options(tables: Mapping[str, Any], source: Source, options: RunOptions) -> tuple[dict[str, Any], Source]:

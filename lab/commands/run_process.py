@@ -34,7 +34,8 @@ def main() -> None:
     report_phase = partial(_report_phase, Path(result).with_name(ENDED_PHASES))
     result_or_error: Verdict | LabError
     try:
-        tables, source = tables_of(Path(plan), RunOptions(simulated="--simulated" in flags))
+        options = RunOptions(simulated="--simulated" in flags)
+        tables, source = tables_of(Path(plan), options, is_trusted=False)  # it may come from somebody else's run
         if not tables.get("simulated"):
             enter_namespace()
         if sys.platform == "linux":

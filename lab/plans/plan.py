@@ -112,7 +112,7 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     version: Annotated[
         str,
         key_doc(
-            "the system's release; of rocketmq also the folder of an unpacked one",
+            "the system's release; commands also take the path of your own build, as with --version",
             "5.3.3",
             without="rocketmq needs one",
         ),

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from lab.commands import as_root
 from lab.commands.cli import main
+from lab.commands.run_and_judge import tables_of, tables_to_replay
 from lab.errors import PlanError, SetupError
 from lab.plan_checks.options import RunOptions, apply_options, version_named
 from lab.plans.planfile import build_plan
@@ -155,6 +156,16 @@ def test_a_path_names_the_users_own_server(programs, tmp_path, system, file, ans
     assert version_numbers(version) == version_numbers(release)
     folder = server_folder("redis" if "redis" in release else system, version.removeprefix("redis-"))
     assert (folder / linked).samefile(own)
+
+
+def test_a_plan_may_have_a_path_as_its_version_unless_it_comes_from_a_stored_run(tmp_path):
+    program = str(script(tmp_path / "server", "echo nats-server: v2.12.1"))
+    plan = tmp_path / "plan.toml"
+    plan.write_text(f'[cluster]\nsystem = "nats"\nversion = "{program}"\n')
+    assert tables_of(plan, RunOptions())[0]["cluster"]["version"].startswith("2.12.1+own-")
+    assert tables_of(plan, RunOptions(version="2.14.0"))[0]["cluster"]["version"] == "2.14.0"
+    assert tables_of(plan, RunOptions(), is_trusted=False)[0]["cluster"]["version"] == program
+    assert tables_to_replay(plan)[0]["cluster"]["version"] == program
 
 
 def test_a_rebuilt_program_is_another_version(tmp_path):
