@@ -8,7 +8,7 @@ from typing import Final
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
-from lab.systems.interface.known_losses import UNBOUNDED, KnownLoss, Promise
+from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 _TRUNCATED: Final = re.compile(r"Truncating the AOF (\S+) at offset (\d+)")
@@ -41,9 +41,9 @@ REPORTED_DEFECTS: Final = (
         "all messages between two starts, when a power cut before the first has torn a transaction or a script",
         "valkey-torn-transaction",
         seen_in=("9.1.0",),
-        affects=UNBOUNDED,
+        affects=Versions.union(Versions(last="8.1.9"), Versions("8.2", "9.0.5"), Versions(first="9.1")),
         procedure="run `BGREWRITEAOF` after a start that has truncated the append-only file",
-        source="valkey #4342, a merged fix; the lab has run no release that has it",
+        source="valkey #4342, a fix that the release notes of Valkey 8.1.10 and 9.0.6 list; 9.1.1 is older than it",
         reports=("valkey #4342",),
         mechanism="The first start removes only the torn command from the append-only file, and leaves its `MULTI`. "
         "The second takes all later writes for a part of that unfinished transaction.",
