@@ -12,6 +12,7 @@ from lab.events.exposures import Exposure, exposures_of
 from lab.events.user_topic import Subject
 from lab.findings.finding import Basis, Counted, Finding, Severity
 from lab.findings.rule import Match, Rule
+from lab.systems.interface.known_loss_texts import category_noun
 from lab.systems.interface.known_losses import Promise
 from lab.systems.interface.versions import version_numbers
 from lab.systems.registry import product_of
@@ -63,7 +64,7 @@ def known_defect(subject: Subject) -> Iterator[Match]:
 
 @Rule[Subject](
     id="unsafe-operation",
-    finds="a usual step of operators that a known defect makes unsafe, in spite of these settings",
+    finds="a usual step of operators that a known defect or pitfall makes unsafe, in spite of these settings",
     severity=BREAKS_PROMISE,
     cost="acknowledged messages can be lost in spite of these settings",
     change="follow the procedure that avoids the defect",
@@ -163,9 +164,10 @@ def _defect_problem_text(exposure: Exposure, version: str) -> str:
     lost = "messages"
     if exposure.breaks_promise and loss.breaks:
         lost = f"acknowledged messages that should {_PROMISES[loss.breaks]}"
+    noun = category_noun([loss])
     if version in loss.seen_in:
-        return f"a defect that was seen in this version can lose {lost}"
-    return f"a defect can lose {lost}; it was seen in {listed(loss.seen_in)}, and is not ruled out for this version"
+        return f"a {noun} that was seen in this version can lose {lost}"
+    return f"a {noun} can lose {lost}; it was seen in {listed(loss.seen_in)}, and is not ruled out for this version"
 
 
 def _defect_advice_text(subject: Subject, exposure: Exposure) -> str:

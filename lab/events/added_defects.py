@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from checkers.remedy import MODE, Remedy
 from checkers.text.formatting import listed
 from lab.plans.plan import Plan
+from lab.systems.interface.known_loss_texts import category_noun
 from lab.systems.interface.known_losses import KnownLoss
 from lab.systems.registry import product_named, product_of
 
@@ -24,7 +25,7 @@ def added_defects(plan: Plan, move: Remedy) -> tuple[KnownLoss, ...]:
 
 def defects_phrase(defects: Sequence[KnownLoss]) -> str:
     """Return "the known defects `a` and `b`"."""
-    return f"the known defect{'s' if len(defects) > 1 else ''} {listed([f'`{loss.id}`' for loss in defects])}"
+    return f"the known {category_noun(defects)} {listed([f'`{loss.id}`' for loss in defects])}"
 
 
 def with_caveat(advice: str, plan: Plan, move: Remedy) -> str:

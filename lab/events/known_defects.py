@@ -31,10 +31,10 @@ def defects_sentence(defects: Sequence[Exposure], *, names_all: bool = False, mu
         return ""
     named = [each for each in defects if names_all or each.first_fixed or each.loss.id in must_name]
     for further in [each for each in defects if each not in named]:
-        if named and len(_sentence([*named, further], len(defects))) > _LINE_CHARS:
+        if named and len(_sentence([*named, further], defects)) > _LINE_CHARS:
             break
         named.append(further)
-    return _sentence(named, len(defects))
+    return _sentence(named, defects)
 
 
 def defects_json(defects: Sequence[Exposure]) -> list[dict[str, Any]]:
@@ -43,6 +43,7 @@ def defects_json(defects: Sequence[Exposure]) -> list[dict[str, Any]]:
         {
             "id": exposure.loss.id,
             "what": exposure.loss.what,
+            "category": exposure.loss.effective_category.value,
             "loses_messages": exposure.loss.loses_messages,
             "reports": list(exposure.loss.reports),
             "first_fixed": exposure.first_fixed or None,
@@ -59,8 +60,16 @@ def _rank(exposure: Exposure) -> tuple[bool, ...]:
     return not exposure.breaks_promise, not exposure.first_fixed, not loss.loses_messages, bool(loss.same_as)
 
 
-def _sentence(named: Sequence[Exposure], total: int) -> str:
-    """Return "Known defects: …" with the `named` defects, and with how many more of `total` there are."""
-    names = [f"{each.loss.id} (fixed in {each.first_fixed})" if each.first_fixed else each.loss.id for each in named]
-    more = f" and {total - len(named)} more" if total > len(named) else ""
-    return f"Known defects: {', '.join(names)}{more}."
+def _sentence(named: Sequence[Exposure], defects: Sequence[Exposure]) -> str:
+    """Return "Known defects: …" with the `named` ones among `defects`, and with the number of the others."""
+    heading = "Known defects and pitfalls" if any(each.loss.is_pitfall for each in defects) else "Known defects"
+    unnamed = len(defects) - len(named)
+    more = f" and {unnamed} more" if unnamed else ""
+    return f"{heading}: {', '.join(map(_name_with_remark, named))}{more}."
+
+
+def _name_with_remark(exposure: Exposure) -> str:
+    loss = exposure.loss
+    if loss.is_pitfall:
+        return f"{loss.id} (pitfall)"
+    return f"{loss.id} (fixed in {exposure.first_fixed})" if exposure.first_fixed else loss.id

@@ -6,8 +6,9 @@ from typing import Final
 
 from checkers.history.meta import Meta
 from checkers.node_logs.traces import LossTrace, Recognized, Recognizer
+from lab.plans.system_names import ENTRIES
 from lab.systems.downloads.users_servers import OWN_VERSION
-from lab.systems.interface.known_loss_texts import naming_sentences
+from lab.systems.interface.known_loss_texts import category_noun, naming_sentences
 from lab.systems.registry import known_losses_of
 
 _VERSION: Final = re.compile(r"\d+(?:\.\d+)+")
@@ -35,3 +36,8 @@ def recognizer_for(meta: Meta) -> Recognizer:
         ]
 
     return recognize
+
+
+def category_noun_of(ids: Sequence[str]) -> str:
+    """Return what results call the entries that a verdict has named, such as "defect" or "pitfalls"."""
+    return category_noun([loss for system in ENTRIES for loss in known_losses_of(system) if loss.id in ids])

@@ -94,7 +94,7 @@ def _loss_texts(risks: Risks) -> Iterator[str]:
     if unprepared := [row for row in table.rows if row.without_procedure and row.without_procedure.lost]:
         yield f"Without the manual's procedure, messages were lost {events_phrase(unprepared)}."
     if untried := [row for row in table.rows if _is_safe_only_by_procedure(row)]:
-        yield f"Without the manual's procedure, known defects lose messages {events_phrase(untried)}."
+        yield f"Without the manual's procedure, messages can be lost {events_phrase(untried)}."
     if table.at_risk and table.failures:
         yield f"Messages were also at risk {events_phrase(table.at_risk)}."
 

@@ -8,6 +8,7 @@ from checkers.text.formatting import listed
 from lab.assessment.result import INVALID, VALID, RowVerdict, WithoutProcedure
 from lab.assessment.trials.outcomes import lost_count
 from lab.assessment.trials.row_runs import RowRun
+from lab.finished_runs.known_defects import category_noun_of
 
 
 def result_without_procedure(procedure: ReturnProcedure, row_run: RowRun | None) -> WithoutProcedure:
@@ -24,7 +25,8 @@ def result_without_procedure(procedure: ReturnProcedure, row_run: RowRun | None)
     outcome = row_run.run.outcome
     if lost := lost_count(outcome):
         defects = listed([f"`{name}`" for name in outcome.known_losses])
-        result = f"{lost:,} of {outcome.acknowledged:,} messages were lost{defects and f' (known defect {defects})'}."
+        remark = f" (known {category_noun_of(outcome.known_losses)} {defects})" if defects else ""
+        result = f"{lost:,} of {outcome.acknowledged:,} messages were lost{remark}."
     elif outcome.verdict == VALID:
         result = f"one run lost nothing. {procedure.risk}"
     else:

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Iterator
 from checkers.text.formatting import many
 from lab.batch.real_search.coverage import SituationCoverage, WorkloadCoverage
 from lab.batch.real_search.result import RealSearchResult
+from lab.finished_runs.known_defects import category_noun_of
 
 
 def coverage_rows(result: RealSearchResult) -> Iterator[tuple[str, str]]:
@@ -43,7 +44,7 @@ def limit_sentences(result: RealSearchResult) -> Iterator[str]:
     if tried.refused_message_bytes:
         yield f"{render_refused_size(tried.refused_message_bytes).capitalize()}, so the search drew smaller ones."
     for fault, defect in tried.dropped_faults.items():
-        yield f"The search stopped drawing {fault}, which kept showing the known defect {defect}."
+        yield f"The search stopped drawing {fault}, which kept showing the known {category_noun_of([defect])} {defect}."
 
 
 def render_refused_size(message_bytes: int) -> str:

@@ -13,6 +13,7 @@ from lab.batch.real_search.examined_run import WHOLE_TOPIC, Category, FaultEvent
 from lab.batch.real_search.file_coverage import FileCoverage
 from lab.batch.real_search.result import Doubt, FailureGroup, RealSearchResult, Subject, Tried
 from lab.cluster.privileges.sudo_user import lab_command
+from lab.finished_runs.known_defects import category_noun_of
 from lab.generator.tolerated_faults import Envelope, Reach
 
 SHOWN_SEEDS: Final = 8
@@ -94,7 +95,8 @@ def render_title(finding: FailureGroup) -> str:
         if finding.anomaly == "never-recovered"
         else "the cluster does not serve in time",
     }[finding.category]
-    known = f": known defect {', '.join(finding.known_losses)}" if finding.known_losses else ""
+    ids = finding.known_losses
+    known = f": known {category_noun_of(ids)} {', '.join(ids)}" if ids else ""
     if not finding.fault_kinds:
         return f"{what} without any fault{known}"
     state = POSIX_STATE if finding.only_by_posix else ""

@@ -1,9 +1,17 @@
 """The words for the versions and remedies of a known loss, which verdicts, assessments and the manual share."""
 
 import shlex
+from collections.abc import Sequence
 
 from checkers.text.formatting import listed, many
 from lab.systems.interface.known_losses import KnownLoss, Versions
+
+
+def category_noun(losses: Sequence[KnownLoss]) -> str:
+    """Return what results call these entries: "defect", "pitfalls", or "defects and pitfalls"."""
+    nouns = sorted({"pitfall" if loss.is_pitfall else "defect" for loss in losses}) or ["defect"]
+    ending = "s" if len(losses) > 1 else ""
+    return " and ".join(noun + ending for noun in nouns)
 
 
 def effect_sentence(loss: KnownLoss) -> str:
@@ -48,4 +56,5 @@ def naming_sentences(loss: KnownLoss) -> tuple[str, ...]:
     drawbacks = [each.drawback for each in loss.remedies]
     mitigation = "" if has_remedy and loss.loses_messages else loss.mitigation  # hidden messages need the repair
     help_text = " ".join(filter(None, (remedy, *drawbacks, mitigation)))
-    return f"The evidence matches the known defect {loss.id} ({about}).", f"{loss.mechanism} {help_text}".strip()
+    naming = f"The evidence matches the known {category_noun([loss])} {loss.id} ({about})."
+    return naming, f"{loss.mechanism} {help_text}".strip()

@@ -158,6 +158,11 @@ class KnownLoss:
         return self.category or (Category.REPRODUCED if self.reports else Category.FOUND)
 
     @property
+    def is_pitfall(self) -> bool:
+        """Whether the vendor probably intends it, so that results must not call it a defect."""
+        return self.category is Category.PITFALL
+
+    @property
     def is_found_by_lab(self) -> bool:
         """Whether it is a defect of which neither a public report nor an earlier fix is known."""
         return self.is_defect and self.effective_category is Category.FOUND

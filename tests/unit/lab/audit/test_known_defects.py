@@ -177,7 +177,16 @@ def test_a_defect_is_not_named_where_the_settings_have_its_remedy(tmp_path, read
 def test_the_screen_names_each_warning_and_counts_the_rest_which_all_names():
     audit = audit_of_folder(EXAMPLES / "rocketmq", "5.3.3")
     short, full = (" ".join(audit_text(audit, shows_all=shows_all).split()) for shows_all in (False, True))
-    hidden = [name for name in listed_defects(audit) if name not in short.partition("Known defects: ")[2]]
+    hidden = [name for name in listed_defects(audit) if name not in short.partition("Known defects")[2]]
     assert f" and {len(hidden)} more." in short
     assert "full-disk" in broken(audit) - set(hidden)
-    assert [name for name in hidden if name not in full.partition("Known defects: ")[2]] == []
+    assert [name for name in hidden if name not in full.partition("Known defects")[2]] == []
+
+
+def test_a_pitfall_is_not_called_a_defect():
+    audit = audit_of_folder(EXAMPLES / "rocketmq", "5.3.3")
+    names = " ".join(audit_text(audit, shows_all=True).split()).partition("Known defects and pitfalls: ")[2]
+    assert "dead-host (pitfall)" in names
+    assert "full-disk (pitfall)" not in names
+    assert finding_of(audit, "known-defect-emptied-slave-lacks-files").problem.startswith("a pitfall ")
+    assert finding_of(audit, "known-defect-full-disk").problem.startswith("a defect ")
