@@ -48,11 +48,22 @@ class GroupMember(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
 
 
 class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """Where the messages of a load go. Faults aim at the leaders of the first topic. Only a history has `members`."""
+    """Where the messages of a load go. Faults aim at the leaders of the first topic. Only a history has `members`.
+
+    The topics in `bound` are queues behind one exchange, and stand for the first topic together. Each has one group,
+    whose filter is its bindings. A message for one of them also goes to the others that are bound to its label. An end
+    marker has no label there, and goes to its own queue alone.
+    """
 
     topics: tuple[LoadTopic, ...]
     subscriptions: tuple[Subscription, ...] = ()
     members: tuple[GroupMember, ...] = ()
+    bound: tuple[str, ...] = ()
+
+    @property
+    def first_topics(self) -> tuple[str, ...]:
+        """The name of the first topic, or those of the queues that stand for it. A step may change their filters."""
+        return self.bound or (self.topics[0].name,)
 
     @property
     def topic_names(self) -> list[str]:
@@ -68,12 +79,17 @@ class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the subscriptions of a consumer group, one for each of its topics."""
         return tuple(subscription for subscription in self.subscriptions if subscription.group == group)
 
+    def subscription_for(self, group: str, topic: str) -> Subscription | None:
+        """Return the subscription through which a group can get the messages that are sent to a topic, if any."""
+        sources = self.bound if topic in self.bound else (topic,)
+        return next((one for one in self.of_group(group) if one.topic in sources), None)
+
     def filters_of_members(self, group: str) -> dict[int, tuple[str, ...]]:
         """Return by thread the filters with which the members of a group begin to read the first topic."""
         filters = {}
         for member in self.members:
             for one in () if member.is_spare else member.subscriptions:
-                if one.group == group and one.topic == self.topics[0].name:
+                if one.group == group and one.topic in self.first_topics:
                     filters[member.thread] = one.labels
         return filters
 
@@ -83,8 +99,8 @@ class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     def is_for(self, group: str, topic: str, value: str) -> bool:
         """Return whether a consumer group must get the message with this value."""
-        label = self.label_of(topic, value)
-        return any(one.topic == topic and one.accepts(label) for one in self.of_group(group))
+        subscription = self.subscription_for(group, topic)
+        return subscription is not None and subscription.accepts(self.label_of(topic, value))
 
     def share_of(self, topic: str) -> float:
         """Return the share of the sends that go to a topic."""

@@ -63,6 +63,8 @@ class Consumers(Protocol):
 
     lock: asyncio.Lock
     """Held while a step gives orders and waits for their results."""
+    filters_are_disjoint: bool
+    """Whether the brokers refuse a filter with a label that another group has."""
 
     def members(self) -> Sequence[Member]:
         """Return all members with their last orders, beginning with those of the first group."""

@@ -39,6 +39,7 @@ class Deploy:
     def chosen_consumers(self, world: World) -> list[list[Member]]:
         """Return the members of each consumer that the step would change now. Raises MissedError if there is none."""
         change = self.deployment.change
+        self._require_free_labels(_consumers(world))
         members = [one for one in _consumers(world).members() if self.deployment.group in ("", one.group)]
         duty = Duty.SPARE if change is ConsumerChange.ADD else Duty.CONSUMING
         by_consumer: dict[int, list[Member]] = {}
@@ -97,6 +98,18 @@ class Deploy:
         del world
         return self._proof
 
+    def _require_free_labels(self, consumers: Consumers) -> None:
+        """Raise MissedError if the brokers would refuse the step's filter, since it overlaps with another group's."""
+        if not consumers.filters_are_disjoint:
+            return
+        for member in consumers.members():
+            taken = [label for label in member.labels or () if label in self.deployment.labels]
+            if taken and member.group != self._filtered_group(consumers):
+                raise MissedError(f"the group {member.group} still has the label {taken[0]}")
+
+    def _filtered_group(self, consumers: Consumers) -> str:
+        return self.deployment.group or consumers.members()[0].group
+
     async def _has_occasion(self, world: World) -> bool:
         """Return whether a consumer can be changed now. Another step may have to be healed first."""
         try:
@@ -114,7 +127,7 @@ class Deploy:
     def _with_filter(self, consumers: Consumers, members: Sequence[Member]) -> list[Member]:
         """Return the members with the step's filter in place of their own, if it is meant for them."""
         labels = self.deployment.labels
-        group = self.deployment.group or consumers.members()[0].group
+        group = self._filtered_group(consumers)
         return [
             replace(member, labels=labels) if labels and member.group == group and member.labels is not None else member
             for member in members

@@ -71,6 +71,14 @@ def filter_periods(history: History, group: str, first_labels: Sequence[str]) ->
     return [*periods, FilterPeriod(labels, int(NEVER))]
 
 
+def first_filter_change(history: History, group: str, first_labels: Sequence[str]) -> int:
+    """Return when a member of a group first started with another filter than this one; NEVER if none did."""
+    for change in member_changes(history, group):
+        if change.consumes and change.labels and set(change.labels) != set(first_labels):
+            return change.time
+    return int(NEVER)
+
+
 def disputed_labels(history: History, group: str) -> dict[str, int]:
     """Return the labels to which only some members of a group subscribed at the end, each with the time of the first
     change that made it so."""

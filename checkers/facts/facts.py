@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 
 from checkers.drain_rules import DrainRule
+from checkers.facts.bound_queues import storing_queues
 from checkers.facts.cleanup import possible_cleanup
 from checkers.facts.client_absences import cluster_faults
 from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
@@ -23,6 +24,7 @@ from checkers.facts.restarts import recorded_hangs
 from checkers.facts.retention import Retention, judge_retention
 from checkers.facts.run_facts import Facts as Facts
 from checkers.facts.run_facts import Lost as Lost
+from checkers.facts.subscriptions import named_queues
 from checkers.facts.topic_readings import judge_readings
 from checkers.history.columns import OK, History, Int, Mask
 
@@ -242,7 +244,7 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     replicas = load_replicas(history, dumps)
     promised = promises(history)
     sends = history.sends
-    queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
+    queue = storing_queues(history, named_queues(history))
     retention, handed_over = (
         judge_retention(history, faults, drain, logs),
         _handed_over(history, faults, queue, sends.type == OK),

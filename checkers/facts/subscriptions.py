@@ -3,18 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import Final
 
 import numpy as np
 
-from checkers.facts.deployments import FilterPeriod, filter_periods
+from checkers.facts.deployments import FilterPeriod, filter_periods, first_filter_change
 from checkers.facts.drain import split_queue
-from checkers.history.columns import NEVER, History, Mask
+from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.meta import Meta
+
+ROUTING_NS: Final = 1_000_000_000
+"""How long after its send a message may reach an exchange, if the producer waits for no confirmation."""
 
 
 def queues_of_topic(history: History, topic: str) -> list[int]:
     """Return the numbers of a topic's queues."""
     return [number for number, name in enumerate(history.queues) if split_queue(name)[0] == topic]
+
+
+def named_queues(history: History) -> Int:
+    """Return for each send the queue that its answer names, or else its request. Its topic decides the label."""
+    sends = history.sends
+    return np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
 
 
 def unsubscribed_values(history: History, group: str) -> Mask:
@@ -35,24 +45,33 @@ def _rejected_values(history: History, group: str, combine: Callable[..., Mask])
     if routes is None or group not in routes.groups:
         return marked
     sends = history.sends
-    queues = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
-    subscriptions = {subscription.topic: subscription for subscription in routes.of_group(group)}
+    queues = named_queues(history)
     for topic in routes.topics:
         of_topic = np.isin(queues, queues_of_topic(history, topic.name))
         values = sends.value[of_topic]
-        subscription = subscriptions.get(topic.name)
+        subscription = routes.subscription_for(group, topic.name)
         if subscription is None:
             marked[values] = True
         elif subscription.labels:
             labels = [topic.label_of(str(history.values[value])) for value in values.tolist()]
             periods = [FilterPeriod(frozenset(subscription.labels), int(NEVER))]
-            if topic is routes.topics[0]:
+            if topic.name in routes.first_topics:
                 periods = filter_periods(history, group, subscription.labels)
             sent = history.events.time[sends.invoked[of_topic]]
             rejects = np.array([~np.isin(labels, list(period.labels)) for period in periods])
             applies = np.array([sent < period.until for period in periods])
             marked[values] = combine(rejects, axis=0, where=applies)
+            if topic.name in routes.bound:  # new bindings change nothing for the messages that were routed before
+                is_early = _routed_by(history)[of_topic] < first_filter_change(history, group, subscription.labels)
+                marked[values[is_early]] = rejects[0, is_early]
+                marked[sends.value[of_topic & (sends.sentinel != 0)]] = subscription.topic != topic.name
     return marked
+
+
+def _routed_by(history: History) -> Int:
+    """Return for each send by when an exchange had routed its message; NEVER if it was not acknowledged."""
+    sends = history.sends
+    return np.where(sends.type == OK, history.events.time[sends.returned] + ROUTING_NS, NEVER)
 
 
 def subscribed_sends(history: History, group: str) -> Mask:

@@ -17,13 +17,15 @@ from checkers.text.passwords import command_secrets, masked_program_arguments, m
 from lab.cluster_server.driven_faults import DrivenFaults
 from lab.control.fault_requests import BeginExec, BegunStep, EndExec, FindTools, Injection, Tools
 from lab.control.program_requests import CommandStep, GetProgram, ProgramState, StartedProgram, StartProgram
+from lab.errors import PlanError
+from lab.plans.load_routes import routes_of
 from lab.plans.planfile import plan_tables
 from lab.programs.hosted_programs import HostedPrograms
 from lab.run.host_commands import OUTPUT_BYTES
 from lab.run.program_variables import invocation
 from lab.run.testcluster import TestCluster
 from nemesis.command import TARGET_HOST, literal_arguments
-from nemesis.command_lever import Command, CommandResult
+from nemesis.command_lever import Command, CommandResult, Removal
 
 POLL_S: Final = 0.02
 SHELLS: Final = ("sh", "bash", "dash", "zsh", "fish")
@@ -41,6 +43,8 @@ class DrivenCommands:
 
     async def spawn(self, request: StartProgram, step: CommandStep) -> StartedProgram:
         """Start a program as an operator's command. It is recorded as a step of the run until it ends."""
+        if step.may_remove is not Removal.NOTHING and routes_of(self._cluster.plan.load).bound:
+            raise PlanError('may_remove needs each message in one queue; start the cluster with load.sharing = "none"')
         command = Command(argv=step.run, host=request.host, exit_code=step.exit_code, may_remove=step.may_remove)
         started: asyncio.Future[StartedProgram] = asyncio.get_running_loop().create_future()
 

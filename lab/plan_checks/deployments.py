@@ -1,7 +1,7 @@
 """Checks that the steps deploy of a plan fit its consumers, groups and labels."""
 
 import contextlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from lab.plans.client_behaviour import (
     consumers_have_fixed_queues,
@@ -10,7 +10,7 @@ from lab.plans.fault_tables import spec_of
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.systems.registry import product_of
-from lab.workload_catalogue.declaration import OVERLAPPING
+from lab.workload_catalogue.declaration import BOUND, DISJOINT, OVERLAPPING, UNSHARED
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.consumer_lever import ConsumerChange, Deployment
 from nemesis.deploy import Deploy
@@ -36,25 +36,49 @@ def why_impossible(text: str, plan: Plan) -> str:
     may_grow = any(other.change is ConsumerChange.ADD for other in planned)
     if deployment.change is ConsumerChange.REMOVE and load.consumers < 2 and not may_grow:
         return "a group must keep one consumer; set load.consumers = 2, or write deploy:stop"
-    return _why_no_filter(deployment, planned, plan) if deployment.labels else ""
+    if not deployment.labels:
+        return ""
+    return _why_no_filter(deployment, planned, product_of(plan).with_possible_load(plan))
 
 
 def _why_no_filter(deployment: Deployment, planned: list[Deployment], plan: Plan) -> str:
     routes = routes_of(plan.load)
-    topic = routes.topics[0]
-    if not topic.labels:
+    sharing = plan.load.sharing
+    group = deployment.group or routes.groups[0]
+    filters = {one.group: set(one.labels) for one in routes.subscriptions if one.topic in routes.first_topics}
+    labels = sorted(set[str]().union(*filters.values()))
+    if not labels:
         return "the messages have no labels; a filter needs a workload such as routing, on a system with filters"
-    if plan.load.sharing != OVERLAPPING:
+    if sharing == UNSHARED:
         return "each message goes to a single group here, so no group can take over or give up a label"
-    if unknown := [label for label in deployment.labels if label not in topic.labels]:
-        return f"{topic.name} has no label {unknown[0]}; it has {', '.join(topic.labels)}"
-    lasting = {one.group: set(one.labels) for one in routes.subscriptions if one.topic == topic.name}
+    if unknown := [label for label in deployment.labels if label not in labels]:
+        return f"{plan.load.topic} has no label {unknown[0]}; it has {', '.join(labels)}"
+    if group not in filters:
+        return f"{group} does not read {plan.load.topic} here; choose {' or '.join(filters)}"
+    if sharing != OVERLAPPING and deployment.change is ConsumerChange.ADD:
+        return "all members of a group have the same filter here; write deploy:roll"
+    lasting = {name: set(own) for name, own in filters.items()}  # the labels that no step takes from each group
     for step in (deployment, *planned):
         if step.labels:
             lasting.get(step.group or routes.groups[0], set()).intersection_update(step.labels)
-    dropped = sorted(set(topic.labels).difference(*lasting.values()))
-    if dropped and product_of(plan).claims(plan).consuming_removes:
+    if sharing == DISJOINT:
+        return _why_overlapping(group, deployment.labels, lasting)
+    dropped = sorted(set(labels).difference(*lasting.values()))
+    if dropped and (sharing == BOUND or product_of(plan).claims(plan).consuming_removes):
         return f"no group would keep the label {dropped[0]}, and this topic discards messages that no group wants"
+    if sharing == BOUND and not lasting[group]:
+        return f"{group} must keep {' or '.join(sorted(filters[group]))}, by which the lab measures its queue"
+    return ""
+
+
+def _why_overlapping(group: str, labels: Iterable[str], lasting: Mapping[str, set[str]]) -> str:
+    """Return why a group of a work queue cannot have these labels; empty if no other group keeps one of them."""
+    for other, kept in lasting.items():
+        if other != group and (taken := sorted(kept.intersection(labels))):
+            return (
+                f"the filters of a work queue must not overlap, and {other} has the label {taken[0]}; "
+                "leave it out, or first roll that group onto a filter without it"
+            )
     return ""
 
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from checkers.workload_routes import LoadTopic, Routes, Subscription
 from lab.plans.plan import Load
-from lab.workload_catalogue.declaration import DISJOINT, OF_PLAN, OVERLAPPING
+from lab.workload_catalogue.declaration import BOUND, DISJOINT, OF_PLAN, OVERLAPPING
 
 
 @lru_cache(maxsize=16)
@@ -17,7 +17,9 @@ def routes_of(load: Load) -> Routes:
     has_filters = load.filters and load.consumes
     if not load.consumes:
         routes = replace(routes, subscriptions=())
-    if load.sharing != OVERLAPPING:
+    if load.sharing == BOUND and has_filters and routes.topics[0].labels:
+        routes = _with_bound_queues(routes)
+    elif load.sharing != OVERLAPPING:
         routes = _without_overlaps(routes)
         if load.sharing != DISJOINT or not has_filters:
             routes = _with_one_group_per_topic(routes)
@@ -33,11 +35,19 @@ def routes_of(load: Load) -> Routes:
         )
         for one in routes.subscriptions
     ]
-    return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions))
+    bound = tuple(_joined(load.topic, name) for name in routes.bound)
+    return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions), bound=bound)
 
 
 def _joined(*names: str) -> str:
     return "-".join(name for name in names if name != OF_PLAN)
+
+
+def _with_bound_queues(routes: Routes) -> Routes:
+    """Return the routes in which the first topic is an exchange, with a queue for each of its groups."""
+    queue_count = sum(one.topic == routes.topics[0].name for one in routes.subscriptions)
+    routes = _with_one_group_per_topic(routes)
+    return replace(routes, bound=tuple(routes.topic_names[:queue_count]))
 
 
 def _without_overlaps(routes: Routes) -> Routes:
@@ -53,8 +63,7 @@ def _without_overlaps(routes: Routes) -> Routes:
 
 
 def _with_one_group_per_topic(routes: Routes) -> Routes:
-    """Return the routes in which each further group of a topic has a topic of its own, with the labels of its filter.
-    The filters must not overlap."""
+    """Return the routes in which each further group of a topic has a topic of its own, with its filter's labels."""
     topics: list[LoadTopic] = []
     subscriptions: list[Subscription] = []
     for topic in routes.topics:
@@ -67,8 +76,9 @@ def _with_one_group_per_topic(routes: Routes) -> Routes:
 
 def _parts_of(topic: LoadTopic, readers: Sequence[Subscription]) -> list[LoadTopic]:
     parts: list[LoadTopic] = []
+    label_count = sum(len(reader.labels) for reader in readers)
     for reader in readers:
         name = _joined(topic.name, reader.group) if parts else topic.name
-        weight = max(1, topic.weight * len(reader.labels) // len(topic.labels))
+        weight = max(1, topic.weight * len(reader.labels) // label_count)
         parts.append(LoadTopic(name=name, weight=weight, labels=reader.labels))
     return parts

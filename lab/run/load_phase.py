@@ -183,7 +183,7 @@ class LoadPhase:
             processes=processes,
             sends=sends,
             producers=WorkerProducers(self.pool),
-            consumers=WorkerConsumers(self.pool, self.threads, plan.load.topic),
+            consumers=WorkerConsumers(self.pool, self.threads, plan.load),
             topic_watch=self.observers.extents,
             clients_stay_connected=not plan.load.sends_messages,
         )

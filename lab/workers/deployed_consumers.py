@@ -4,18 +4,25 @@ import asyncio
 from collections.abc import Sequence
 
 from lab.generator.threads import Kind, Threads
+from lab.plans.load_routes import routes_of
+from lab.plans.plan import Load
 from lab.workers.messages import MemberOrder, OrderMembers
 from lab.workers.pool import WorkerPool
+from lab.workload_catalogue.declaration import DISJOINT
 from nemesis.consumer_lever import Duty, Member, Presence
 
 
 class WorkerConsumers:
-    """Implements `nemesis.consumer_lever.Consumers`. ``topic`` is the load's first topic."""
+    """Implements `nemesis.consumer_lever.Consumers`."""
 
-    def __init__(self, pool: WorkerPool, threads: Threads, topic: str) -> None:
+    def __init__(self, pool: WorkerPool, threads: Threads, load: Load) -> None:
+        routes = routes_of(load)
+        self.filters_are_disjoint = load.sharing == DISJOINT
         self.lock = asyncio.Lock()
         self._pool = pool
         self._threads = threads
+        self._has_bindings = bool(routes.bound)
+        self._refiltered: set[int] = set()  # the threads whose filter has ever changed
         self._orders: dict[int, MemberOrder] = {}
         self._members = {
             thread.number: Member(
@@ -24,7 +31,7 @@ class WorkerConsumers:
                 host=thread.host,
                 group=thread.subscriptions[0].group,
                 duty=Duty.SPARE if thread.is_spare else Duty.CONSUMING,
-                labels=next((one.labels for one in thread.subscriptions if one.topic == topic), None),
+                labels=next((one.labels for one in thread.subscriptions if one.topic in routes.first_topics), None),
             )
             for thread in threads.of(Kind.PULL, Kind.PUSH)
         }
@@ -35,6 +42,7 @@ class WorkerConsumers:
 
     def order(self, members: Sequence[Member]) -> None:
         """Send the workers these orders, together with all that are still in force."""
+        self._refiltered.update(one.thread for one in members if one.labels != self._members[one.thread].labels)
         self._members.update((member.thread, member) for member in members)
         number = 1 + max((order.number for order in self._orders.values()), default=0)
         for member in members:
@@ -42,6 +50,7 @@ class WorkerConsumers:
                 number=number,
                 consumes=member.duty is Duty.CONSUMING,
                 labels=() if member.duty is Duty.SPARE else member.labels or (),
+                rebinds=self._has_bindings and member.thread in self._refiltered,
                 unserved=self._unserved_queues(member),
             )
         self._pool.send(OrderMembers(dict(self._orders)))

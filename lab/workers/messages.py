@@ -23,6 +23,7 @@ class MemberOrder:
     number: int = 0  # later orders have higher ones; 0 stands for the start of the load
     consumes: bool
     labels: tuple[str, ...] = ()
+    rebinds: bool = False  # it reads a bound queue, and has had another filter before
     unserved: tuple[str, ...] = ()  # the queues that no member of the group reads once this one has left
 
 

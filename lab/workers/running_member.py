@@ -4,6 +4,7 @@ import msgspec
 
 from checkers.member_changes import MEMBER_CHANGE, MemberChange
 from lab.generator.threads import Thread
+from lab.plans.load_routes import routes_of
 from lab.recording.event import LAB
 from lab.workers.messages import MemberOrder, MemberReport
 from lab.workloads.clients import ConsumerWork
@@ -45,7 +46,7 @@ class RunningMember:
         """Obey orders until the clock is stopped."""
         while not clock.stopped.is_set():
             order = self._obeyed = self._newest
-            self._process.membership = Membership(is_absence=not order.consumes)
+            self._process.membership = Membership(is_absence=not order.consumes, must_rebind=order.rebinds)
             if order.number:
                 self._begin(order)
             if order.consumes:
@@ -55,10 +56,10 @@ class RunningMember:
     def _begin(self, order: MemberOrder) -> None:
         """Go on as a new process with a new client and the order's filter, and record that."""
         process = self._process
-        topic = process.context.plan.load.topic
+        topics = routes_of(process.context.plan.load).first_topics
         process.retire()
         process.subscriptions = tuple(
-            msgspec.structs.replace(one, labels=order.labels) if one.topic == topic else one
+            msgspec.structs.replace(one, labels=order.labels) if one.topic in topics else one
             for one in process.subscriptions
         )
         change = MemberChange(

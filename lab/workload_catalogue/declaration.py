@@ -16,10 +16,12 @@ ONE_TOPIC: Final = Routes(
 )
 
 OVERLAPPING: Final = "overlapping"
+BOUND: Final = "bound"
 DISJOINT: Final = "disjoint"
 UNSHARED: Final = "none"
-SHARINGS: Final = (OVERLAPPING, DISJOINT, UNSHARED)
-"""How consumer groups can share a topic: with any filters, with filters that no message passes twice, or not at all."""
+SHARINGS: Final = (OVERLAPPING, BOUND, DISJOINT, UNSHARED)
+"""How consumer groups can share a topic: with any filters, through a queue for each that is bound to an exchange, with
+filters that no message passes twice, or not at all."""
 
 
 class ClientNeed(Enum):

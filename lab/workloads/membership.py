@@ -13,6 +13,7 @@ class Membership:
     is_absence: bool = False
     leaving: asyncio.Event = field(default_factory=asyncio.Event)  # it shall finish its messages and leave
     has_joined: bool = False  # a broker has answered it
+    must_rebind: bool = False  # the bindings of its queue may still be those of an earlier filter
 
     def lasts(self, clock: LoadClock) -> bool:
         """Return whether the consumer shall ask for further messages."""

@@ -26,6 +26,7 @@ class Router:
     topics: list = field(default_factory=list)  # each is the model's partition with its index
     labels: dict = field(default_factory=dict)  # by body
     filters: dict = field(default_factory=dict)  # by topic and group
+    bindings: dict = field(default_factory=dict)  # the labels of each topic, if the broker has an exchange
     lent_until_s: dict = field(default_factory=dict)  # by group and entry; infinite once it is acknowledged
     skipped: set = field(default_factory=set)  # the values
     misrouted: set = field(default_factory=set)
@@ -101,6 +102,8 @@ class Subscriber:
             for entry in self._log.entries:
                 self._router.lent_until_s.pop((group, entry), None)
         filters = self._router.filters.setdefault(topic, {})
+        taken = {label for other in filters.keys() - {group} for label in filters[other]}
+        assert self._router.sharing != "disjoint" or taken.isdisjoint(labels)
         if filters.setdefault(group, labels) != labels and self._router.on_new_filter == "reset":
             for entry in self._log.readable(self._log.leader):
                 self._router.finish(topic, group, entry)

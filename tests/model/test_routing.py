@@ -23,11 +23,11 @@ SECOND_TOPIC = 1
 IDLE_TOPIC = 2
 
 
-def answer_and_record(folder, scenario, router=None, system="SystemWithFilters"):
+def answer_and_record(folder, scenario, router=None, system="SystemWithFilters", module="routing_system"):
     """The model's node with the number of a topic is its first leader."""
     ROUTER.set(router or Router())
     system_file = write_system_file(scenario, folder)
-    system_file.write_text(f"from tests.model.routing_system import {system} as System\n")
+    system_file.write_text(f"from tests.model.{module} import {system} as System\n")
     tables = scenario.plan_tables(system_file)
     tables["load"] |= {"workload": "routing", "queues": 1}
     if scenario.shape.is_work_queue:
@@ -170,3 +170,54 @@ def test_a_broker_that_forgets_the_confirmed_acknowledgements_of_one_group_is_in
     scenario = replace(SOUND, faults=(), steps=(Fault("deploy:roll", 3.0, 0.0),))
     answer, _ = answer_and_record(tmp_path, scenario, Router(forgetful="readers-shipping"))
     assert violations(answer) == {"forgotten-acknowledgement"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("on_new_filter", "verdict"), [("", "valid"), ("reset", "invalid")])
+def test_a_label_of_a_work_queue_moves_to_another_group_once_it_is_free(tmp_path, on_new_filter, verdict):
+    take = Fault("deploy:roll,group=readers-shipping,filter=packed+returned", 3.0, 0.0)
+    give_up = Fault("deploy:roll,group=readers,filter=paid", 4.0, 0.0)
+    router = Router(sharing="disjoint", on_new_filter=on_new_filter)
+    answer, _ = answer_and_record(tmp_path, replace(WORK_QUEUE, faults=(), steps=(take, give_up)), router)
+    assert answer.summary.verdict == verdict, answer.summary.why
+    assert router.filters["lab"] == {"readers": ("paid",), "readers-shipping": ("packed", "returned")}
+
+
+EXCHANGE = replace(WORK_QUEUE, shape=replace(WORK_QUEUE.shape, partitions=5, has_positions=False))
+
+
+def answer_of_exchange(folder, scenario, **flaws):
+    router = Router(sharing="bound", **flaws)
+    return answer_and_record(folder, scenario, router, "SystemWithExchange", "exchange_system")[0]
+
+
+@pytest.mark.slow_after_first
+@pytest.mark.parametrize(
+    ("options", "on_new_filter", "expected"),
+    [
+        ("filter=paid+packed", "", set()),
+        ("filter=paid+packed", "ignore", {"misrouted", "skipped"}),
+        ("group=readers-audit,filter=returned+paid", "unbind-first", {"skipped"}),
+        ("filter=paid", "reset", {"lost", "lost-promised", "skipped"}),
+    ],
+)
+def test_a_roll_changes_the_bindings_of_a_queue_and_keeps_its_messages(tmp_path, options, on_new_filter, expected):
+    steps = (Fault("deploy:stop,group=readers", 1.0, 3.0), Fault(f"deploy:roll,{options}", 3.5, 0.0))
+    scenario = replace(EXCHANGE, faults=(Fault("kill:leader", 6.0, 1.0),), steps=steps)
+    answer = answer_of_exchange(tmp_path, scenario, on_new_filter=on_new_filter)
+    assert violations(answer) == expected
+    assert answer.summary.verdict == ("invalid" if expected else "valid"), answer.summary.why
+
+
+@pytest.mark.slow
+def test_a_copy_in_another_queue_does_not_hide_a_loss(tmp_path):
+    queue_of_audit = 2
+    answer = answer_of_exchange(tmp_path, replace(EXCHANGE, defects=(Defect(DROP, 0.0, 3.0, 4, queue_of_audit),)))
+    assert violations(answer) == {"skipped"}
+
+
+@pytest.mark.slow
+def test_copies_wait_in_the_queue_of_their_stopped_group(tmp_path):
+    scenario = replace(EXCHANGE, time_limit_s=25, faults=(), steps=(Fault("deploy:stop,group=readers", 2.0, 20.0),))
+    answer = answer_of_exchange(tmp_path, scenario)
+    assert answer.summary.verdict == "valid", answer.summary.why

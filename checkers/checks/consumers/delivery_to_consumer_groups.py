@@ -26,6 +26,7 @@ from checkers.checks.consumers.unsubscribed_messages import MISROUTED, report_mi
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.drain_rules import DrainRule
+from checkers.facts.bound_queues import delivering_queues
 from checkers.facts.deployments import deployments
 from checkers.facts.drain import Step, split_queue
 from checkers.facts.facts import Facts
@@ -127,7 +128,7 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
     promised = _promised_and_retained(facts, _subscribed(facts, used, final)) & _owed_sends(facts, group)
     waits = _waits_for(facts, group)
     finished = max((step.time for step in waits), default=0)
-    end_doubt = _why_not_caught_up(facts, final, waits, promised)
+    end_doubt = _why_not_caught_up(facts, final, waits, delivering_queues(history, facts.send_queue, group)[promised])
     if end_doubt:
         findings.doubt(f"group {group}: {end_doubt}")
 
@@ -161,7 +162,7 @@ def _owed_sends(facts: Facts, group: str) -> Mask:
     history = facts.history
     owed = subscribed_sends(history, group)
     routes = history.meta.traits.routes
-    if routes is None or not deployments(facts.windows):
+    if routes is None or routes.bound or not deployments(facts.windows):
         return owed
     is_received = deliveries_to(history, group).mask(history)[history.sends.value]
     rows = np.flatnonzero(~owed & ~is_received & facts.promised & (facts.send_queue >= 0))
@@ -188,8 +189,8 @@ def _waits_for(facts: Facts, group: str) -> list[Step]:
     return [step for step in steps if step.scope in {"*", "", group} or step.scope in facts.history.queues]
 
 
-def _why_not_caught_up(facts: Facts, final: dict[str, Any] | None, waits: list[Step], promised: Mask) -> str:
-    """Return why it is not proven that a group read to the end of every queue with a `promised` send; "" if it is."""
+def _why_not_caught_up(facts: Facts, final: dict[str, Any] | None, waits: list[Step], owed_queues: Int) -> str:
+    """Return why it is not proven that a group read to the end of each of the `owed_queues`; "" if it is."""
     if is_broken(facts.history):
         return "the history is broken, and may lack what the group handled"
     if final is None:
@@ -199,7 +200,7 @@ def _why_not_caught_up(facts: Facts, final: dict[str, Any] | None, waits: list[S
         return f"it still lags, or is beyond the end, in {names_text(lagging)}"
     if final.get("ok") is not True:
         return "the lab could not read its final state"
-    queues = {facts.queue_name(queue) for queue in np.unique(facts.send_queue[promised]).tolist()}
+    queues = {facts.queue_name(queue) for queue in np.unique(owed_queues).tolist()}
     if without_lag := queues - set(lag):
         return f"nobody knows how far it has read {names_text(sorted(without_lag))}"
     if not waits or not all(step.ok for step in waits):

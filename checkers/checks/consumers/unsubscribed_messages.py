@@ -9,7 +9,7 @@ import numpy as np
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.message_order import receipts
-from checkers.facts.subscriptions import forbidden_values
+from checkers.facts.subscriptions import forbidden_values, named_queues
 from checkers.facts.text import value_text
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
@@ -30,9 +30,9 @@ def report_misrouted(facts: Facts, findings: Findings) -> None:
         topics = [one.topic for one in routes.of_group(group)]
         for row, first_read in zip(rows[:KEPT_PER_TYPE].tolist(), first_reads.tolist(), strict=False):
             value = value_text(history, int(history.sends.value[row]))
-            topic = split_queue(facts.queue_name(int(facts.send_queue[row])))[0]
+            topic = split_queue(facts.queue_name(int(named_queues(history)[row])))[0]
             text = f"group {group} got {value} of {topic}"
-            if topic in topics:
+            if routes.subscription_for(group, topic):
                 text += f" with the label {routes.label_of(topic, value)}, which its filter rejects"
             else:
                 text += f", but subscribes only to {', '.join(topics)}"

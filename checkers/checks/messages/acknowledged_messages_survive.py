@@ -16,6 +16,7 @@ from checkers.checks.messages.removal_excuses import removal_excuses
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
 from checkers.explanation.loss_faults import causing_faults
+from checkers.facts.bound_queues import is_bound
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import undelivered_loss_count
 from checkers.facts.queue_logs import first_seen
@@ -195,11 +196,23 @@ def _unreadable(facts: Facts, findings: Findings) -> None:
     findings.more("unexpected", Severity.VIOLATION, len(rows) - KEPT_PER_TYPE)
 
 
+def _copy_counts(facts: Facts, rows: Int) -> Int:
+    """Return for each value in how many of these rows of the logs it stands. Each queue behind an exchange may have a
+    copy, so only the one with the most counts."""
+    values = facts.logs.value[rows]
+    queues = facts.logs.queue[rows].astype(np.int64)
+    is_copied = is_bound(facts.history, queues)
+    most = np.zeros(len(facts.history.values), dtype=np.int64)
+    for queue in np.unique(queues[is_copied]):
+        most = np.maximum(most, np.bincount(values[queues == queue], minlength=len(most)))
+    return most + np.bincount(values[~is_copied], minlength=len(most))
+
+
 def _report_duplicates(facts: Facts, findings: Findings) -> None:
     """Report values that stand at several offsets, and assert that the counts of deliveries add up."""
     history, logs = facts.history, facts.logs
     rows = np.flatnonzero(logs.observed & (logs.value >= 0))
-    copies = np.bincount(logs.value[rows], minlength=len(history.values))
+    copies = _copy_counts(facts, rows)
     # Values that were read only from topics of duplicates count as delivered once.
     only_alias = logs.seen & (copies == 0)
     copies = copies + only_alias

@@ -15,6 +15,7 @@ from typing import Final
 import numpy as np
 
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
+from checkers.facts.bound_queues import delivering_queues
 from checkers.facts.client_absences import absent_hosts
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import split_queue
@@ -215,7 +216,8 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
     owed = facts.promised & (sends.sentinel == 0) & (ready <= facts.span.load_end)
     scopes = []
     for group, served in progress.items():
-        parts = {DELIVERY: owed} if is_grpc else _parts(facts, owed & subscribed_sends(history, group))
+        queues = delivering_queues(history, facts.send_queue, group)
+        parts = {DELIVERY: owed} if is_grpc else _parts(facts, queues, owed & subscribed_sends(history, group))
         done = served.first_times(history)[sends.value]
         exists = (done < NEVER) | facts.logs.drained[sends.value]
         is_expired = ~exists & facts.retention.too_late[sends.value]
@@ -226,24 +228,24 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
             if is_nearly_idle(meta, name.partition(" ")[2]):  # a single message that is being handled is no stall
                 until = np.minimum(until, deliveries_to(history, group).first_times(history)[sends.value])
             waits = message_waits(name, ready[rows & (exists | is_expired)], until[rows & (exists | is_expired)])
-            topics = {split_queue(facts.queue_name(queue))[0] for queue in _queues_of(facts, rows)}
+            topics = {split_queue(facts.queue_name(queue))[0] for queue in _distinct(queues[rows])}
             scopes.append(replace(waits, members=member_threads(meta, group, topics)))
     idle = idle_without_backlog(facts, [scope for scope in scopes if scope.name == DELIVERY])
     return [replace(scope, idle=idle) for scope in scopes]
 
 
-def _queues_of(facts: Facts, sends: Mask) -> list[int]:
-    return [int(queue) for queue in np.unique(facts.send_queue[sends]) if queue >= 0]
+def _distinct(queues: Int) -> list[int]:
+    return [int(queue) for queue in np.unique(queues) if queue >= 0]
 
 
-def _parts(facts: Facts, owed: Mask) -> dict[str, Mask]:
+def _parts(facts: Facts, queues: Int, owed: Mask) -> dict[str, Mask]:
     """Divide the sends that a group must get into scopes, by their names. The first has those of all busy topics."""
     parts = {DELIVERY: owed.copy()}
-    for queue in _queues_of(facts, owed):
+    for queue in _distinct(queues[owed]):
         name = facts.queue_name(queue)
-        parts[f"{DELIVERY} {name}"] = owed & (facts.send_queue == queue)
+        parts[f"{DELIVERY} {name}"] = owed & (queues == queue)
         if is_nearly_idle(facts.history.meta, name):
-            parts[DELIVERY] &= facts.send_queue != queue
+            parts[DELIVERY] &= queues != queue
     return parts
 
 

@@ -5,11 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
+from checkers.facts.bound_queues import groups_sharing_sends
 from checkers.facts.client_absences import absent_hosts, runs_on
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
-from checkers.facts.machine_pauses import subtract_spans
+from checkers.facts.machine_pauses import clip_spans, subtract_spans
 from checkers.facts.serving_conditions import (
     FaultState,
     Participants,
@@ -89,6 +90,17 @@ def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list
             for host in hosts
             for obligation in _obligations_to_hosts(facts, group, (host,))
         )
+    return [Obligation(group, *span) for span in spans]
+
+
+def send_obligations(facts: Facts, group: str) -> list[Obligation]:
+    """Return the parts of a group's `obligations` in which all groups that get copies of its messages must serve."""
+    spans = [(owed.begin, owed.end) for owed in obligations(facts, group)]
+    for other in groups_sharing_sends(facts.history, group):
+        common = []
+        for owed in obligations(facts, other):
+            common += clip_spans(spans, owed.begin, owed.end)
+        spans = common
     return [Obligation(group, *span) for span in spans]
 
 

@@ -23,7 +23,14 @@ from checkers.checks.service.changed_consumers import rebalance_text, vacancy_ex
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.excused_silences import grace_excuses, idle_excuses
 from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
-from checkers.checks.service.owed_progress import Obligation, last_send, obligations, participants, promotions
+from checkers.checks.service.owed_progress import (
+    Obligation,
+    last_send,
+    obligations,
+    participants,
+    promotions,
+    send_obligations,
+)
 from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.drain_rules import EARLY_END, DrainRule
 from checkers.facts.client_absences import disturbed
@@ -226,7 +233,7 @@ def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligatio
     period = float(np.median(np.diff(idle.load_times(tried)))) if len(tried) > 2 else 0.0
     window = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * period))
     is_sparse = is_nearly_idle(facts.history.meta, group)
-    all_owed = obligations(facts, group)
+    all_owed = send_obligations(facts, group)
     silences = gaps(done, facts.span.load_begin, facts.span.load_end, window)
     findings.excuses += grace_excuses(facts, all_owed, silences, window)
     group_obligations = [owed for owed in all_owed if idle.loaded_ns(owed.begin, owed.end) > window]

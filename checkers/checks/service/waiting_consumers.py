@@ -16,6 +16,7 @@ from typing import Final
 import numpy as np
 
 from checkers.checks.service.consumer_standstill import STANDSTILL_NS
+from checkers.facts.bound_queues import delivering_queues
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import reads_of
@@ -138,7 +139,8 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
     reads, entries, sends = history.reads, history.entries, history.sends
     # A delivery need not name its queue, so the send says to which one a message belongs.
     sent_to = np.full(len(history.values) + 1, -1, dtype=np.int64)
-    sent_to[sends.value] = sends.queue
+    sent_to[sends.value] = delivering_queues(history, sends.queue.astype(np.int64), consumer_group)
+    source = delivering_queues(history, facts.send_queue, consumer_group)
     queue = np.where(sent_to[entries.value] >= 0, sent_to[entries.value], reads.queue[entries.read])
     usable = mine[entries.read] & (entries.value >= 0) & of_group[queue]
 
@@ -153,10 +155,10 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
     # A reader that reads by offset may well read again what others have read.
     by_offset = ordinary & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
     has_waited = facts.promised & (_is_there(facts) | (first_ever[sends.value] < NEVER))
-    rows = np.flatnonzero(has_waited & of_group[facts.send_queue] & (sends.sentinel == 0))
+    rows = np.flatnonzero(has_waited & of_group[source] & (sends.sentinel == 0))
     if consumer_group:  # what a group has gone past for good waits no more; the check "delivery" judges that
         rows = rows[subscribed_sends(history, consumer_group)[rows]]
-        is_skipped = passed_by_consumers(history, facts.send_queue, rows, consumer_group) < NEVER
+        is_skipped = passed_by_consumers(history, source, rows, consumer_group) < NEVER
         rows = rows[~is_skipped | (first_ever[sends.value[rows]] < NEVER)]
     timed = by_offset & (not history.meta.abilities.reads_wait_for_messages)
     took = (time[reads.returned] - time[reads.invoked])[timed]
@@ -164,7 +166,7 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
         history, consumer_group,
         got=distinct(np.concatenate([first[first < NEVER], time[reads.returned[by_offset]]])),
         last_got=int(first_ever[first_ever < NEVER].max(initial=-1)),
-        queue=facts.send_queue[rows], acked=ready_times(history)[rows], first=first[sends.value[rows]],
+        queue=source[rows], acked=ready_times(history)[rows], first=first[sends.value[rows]],
         asked=_questions(facts, ordinary & (reads.kind != HANDLE)), usual_ns=int(np.median(took)) if len(took) else 0,
     )  # fmt: skip
 

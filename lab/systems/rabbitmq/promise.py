@@ -17,6 +17,7 @@ from lab.systems.rabbitmq.settings import (
     QUEUE_VERSION,
 )
 from lab.systems.system_files.api import Limit, Promise
+from lab.workload_catalogue.declaration import BOUND
 from nemesis.effects import Effect
 from nemesis.vocabulary import kinds_with
 
@@ -56,6 +57,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
         redelivery_s=max(_consumer_silence_s(values), stall_s if node_count > 1 else 0),
         redelivery_setting="heartbeat" if int(values["client.heartbeat"]) else "consumer_timeout",
         consuming_removes=True,
+        sharing=BOUND,
         can_reject=values.has("client.auto_ack", "false") and not _limits_deliveries(values),
         why_no_replica=_why_unreadable(values, has_consumers=has_consumers),
         untried_faults={"destroy": RESET_NODE} if node_count > 1 else {},

@@ -266,6 +266,16 @@ class System:
         """Each group has a queue of its own, whose bindings are the filter."""
         return await self.consumer(nodes, topic, group, name)
 
+    async def rebind(self, nodes: Sequence[Node], topic: str, labels: Sequence[str]) -> None:
+        """AMQP cannot list a queue's bindings, and removing one that does not exist is no error."""
+        all_labels = set[str]().union(*nodes[0].settings.labels.values())
+        async with await self.connect(nodes[0]) as connection:
+            queue = await (await connection.channel()).get_queue(topic)
+            for label in labels:
+                await queue.bind(LABEL_EXCHANGE, label, timeout=3)
+            for label in sorted(all_labels.difference(labels)):
+                await queue.unbind(LABEL_EXCHANGE, label, timeout=3)
+
     def values(self, settings: Settings) -> Resolved:
         """Return the settings in force."""
         return settings.resolved(self.declared_settings)

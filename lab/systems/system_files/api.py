@@ -255,7 +255,9 @@ class Promise:
     """True if the server deletes an idle consumer group, so that a missing one is no finding."""
     sharing: str = ""
     """How consumer groups can share a topic: with "overlapping" filters, only with "disjoint" ones, or "none". By
-    default that is "none" with `consuming_removes`, and else "overlapping"."""
+    default that is "none" with `consuming_removes`, and else "overlapping". With "disjoint", the topic must keep the
+    messages that no filter matches. With "bound", each group has a topic of its own, and a labelled message goes to all
+    that have its label; that needs `rebind`, one partition and no positions."""
     keeps_progress: bool = False
     """True if `Consumer.acknowledge` waits for the server's confirmation, and no kill or restart then brings the
     message back. It needs `Delivery.position`. A subclass with its own ``consumer`` does not inherit it."""

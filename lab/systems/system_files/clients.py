@@ -9,6 +9,7 @@ from typing import Final
 
 from lab.errors import SetupError
 from lab.generator.threads import Kind, Thread
+from lab.plans.load_routes import routes_of
 from lab.plans.topology import Queue
 from lab.recording.event import fault_text
 from lab.systems.system_files.api import Node, NotStored
@@ -75,7 +76,10 @@ class FileClients(Clients):
 
     def process(self, thread: Thread) -> "FileProcess":
         """See `Clients`."""
-        return FileProcess(self.context, thread.number, *self._arguments)
+        process = FileProcess(self.context, thread.number, *self._arguments)
+        if thread.kind is Kind.DRAIN:  # an end marker must reach its queue, whatever the bindings are by then
+            process.unlabelled_topics = routes_of(self.context.plan.load).bound
+        return process
 
     def consumers(self, clocks: Clocks) -> list[ConsumerWork]:
         """See `Clients`."""
@@ -109,6 +113,7 @@ class FileProcess(ClientProcess):
     """A process of the history with the client of a system file."""
 
     guard_s = GUARD_S + READ_S  # until the first messages have shown how long the file's read() takes
+    unlabelled_topics: tuple[str, ...] = ()  # it sends to these directly, and not through their exchange
 
     def __init__(
         self,
@@ -139,7 +144,7 @@ class FileProcess(ClientProcess):
             return self._failed_send("fail", fault_text("NOT_SENT", "before-append", str(failure)), is_refusal=False)
         try:
             timeout_s = self.context.plan.load.operation_timeout.s
-            label = self.label_of(queue.topic, body)
+            label = "" if queue.topic in self.unlabelled_topics else self.label_of(queue.topic, body)
             position = await connection.send(queue.topic, body, timeout_s, self._partitions[queue.group], label)
         except NotStored as refusal:
             error = fault_text("NOT_SENT", "before-append", self._file.error_text(refusal, "send"))

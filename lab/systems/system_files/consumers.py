@@ -70,6 +70,12 @@ class Member:
         """Whether the consumer may be used again after its last call has failed."""
         return self._file.consumer_reconnects and self._consumer is not None and not self._hangs
 
+    async def rebind(self) -> None:
+        """Make the member's filter the bindings of its queue."""
+        system: Any = self._file.system
+        rebind = partial(system.rebind, self._nodes, self._subscription.topic, self._subscription.labels)
+        await self._call(system.rebind, rebind, CONNECT_S)
+
     async def receive(self) -> list[Delivery]:
         """Return the next messages; the first call joins the group."""
         consumer = await self._joined()
@@ -254,6 +260,9 @@ class FileConsumer:
         extras = {"mode": "subscribe", "group": self.process.group, "member": member.name}
         self.process.invoke("poll", None, **extras)
         try:
+            if self.process.membership.must_rebind:
+                await member.rebind()
+                self.process.membership.must_rebind = False
             deliveries = await member.receive()
         except CallFailedError as failure:
             self.process.complete("poll", None, self._failed("fail", member, failure), **extras)

@@ -208,6 +208,8 @@ class GroupProgress:
 
     def _is_wanted(self, queue: str, value: str) -> bool:
         topic = Queue.parse(queue).topic
+        if topic in self._routes.bound:  # the exchange has filtered already
+            return True
         if topic == self._routes.topics[0].name and any(self._filters.values()):
             label = self._routes.label_of(topic, value)
             return any(label in labels for labels in self._filters.values())

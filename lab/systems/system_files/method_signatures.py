@@ -35,6 +35,7 @@ OPTIONAL_METHODS: Final = {
     "habits": ("settings", "sent", "received"),
     "consumer": ("nodes", "topic", "group", "name"),
     "filtered_consumer": ("nodes", "topic", "group", "name", "labels"),
+    "rebind": ("nodes", "topic", "labels"),
     "transactor": ("nodes", "name", "timeout_s"),
     "in_mode": ("mode",),
 }
@@ -60,6 +61,6 @@ LATER_NAMES: Final = (
     "step_down", "why_unsupported", "features", "finalize", "coordinates", "begin_checkpoint",
     "promote", "leads", "version", "read_settings", "stored", "consumer", "publish", "delete_topics", "topics", "guide",
     "habits", "transactor", "in_mode", "aging_signs", "pending", "topic_changes", "alter_topic", "topic_value",
-    "extent", "filtered_consumer", "send_labelled",
+    "extent", "filtered_consumer", "send_labelled", "rebind",
 )  # fmt: skip
 """A file for an earlier release may use these names for something else. They count only with the right arguments."""

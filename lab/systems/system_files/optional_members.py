@@ -96,6 +96,11 @@ class OptionalMethods(Protocol):
         `send_labelled`, and `create` finds the labels of a topic in `Settings.labels`."""
         ...
 
+    def rebind(self, nodes: Sequence[Node], topic: str, labels: Sequence[str]) -> None:
+        """With `Promise.sharing` "bound": bind a topic to these labels, and then unbind it from all others. Each member
+        that starts after a change of its group's filter calls this before it joins."""
+        ...
+
     def transactor(self, nodes: Sequence[Node], name: str, timeout_s: float) -> Transactor:
         """Return a `Transactor` whose single requests time out after so many seconds. This enables the workloads
         ``transactions`` and ``pipeline``."""

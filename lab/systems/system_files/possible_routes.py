@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from lab.plans.plan import Plan
 from lab.systems.system_files.system_file import SystemFile
-from lab.workload_catalogue.declaration import OVERLAPPING, SHARINGS, UNSHARED
+from lab.workload_catalogue.declaration import BOUND, OVERLAPPING, SHARINGS, UNSHARED
+from nemesis.command_lever import Removal
 
 _METHODS_THAT_KNOW_LABELS: Final = ("create", "declare", "client", "consumer")
 
@@ -22,7 +23,17 @@ def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
     possible_sharing = promise.sharing or (UNSHARED if promise.consuming_removes else OVERLAPPING)
     sharing = max(plan.load.sharing, possible_sharing, key=SHARINGS.index)
     filters = plan.load.filters and _can_filter(file) and not promise.limits
+    if BOUND in (sharing, possible_sharing) and not (sharing == possible_sharing and filters and _can_bind(file, plan)):
+        sharing = UNSHARED
     return replace(plan, load=replace(plan.load, filters=filters, sharing=sharing))
+
+
+def _can_bind(file: SystemFile, plan: Plan) -> bool:
+    """Return whether the checks can judge copies of a message in several queues. Those of positions, partitions and
+    removing commands expect each message in one queue."""
+    is_plain_queue = not file.has_positions and plan.load.queues == 1
+    has_removals = any(step.may_remove not in (None, Removal.NOTHING) for step in plan.fault)
+    return file.has("rebind") and is_plain_queue and not has_removals
 
 
 def _can_filter(file: SystemFile) -> bool:

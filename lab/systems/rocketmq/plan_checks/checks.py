@@ -12,6 +12,7 @@ from lab.systems.rocketmq.plan_checks.grpc_load import grpc_load_mistakes
 from lab.systems.rocketmq.plan_checks.message_kinds import message_kind_mistakes
 from lab.systems.rocketmq.plan_checks.proxies import proxy_mistakes
 from lab.systems.rocketmq.producer_settings import producer_mistakes
+from lab.workload_catalogue.declaration import BOUND
 
 
 def system_file_keys(plan: Plan) -> Iterator[Mistake]:
@@ -24,6 +25,8 @@ def system_file_keys(plan: Plan) -> Iterator[Mistake]:
     }
     for place in (place for place, value in given.items() if value):
         yield Mistake(f"{'.'.join(place)} is for systems with a system file; leave it out", place, (SYSTEM,))
+    if plan.load.sharing == BOUND:
+        yield Mistake(f'load.sharing = "{BOUND}" needs an exchange, as RabbitMQ has', ("load", "sharing"), (SYSTEM,))
 
 
 CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {

@@ -4,6 +4,8 @@ import pytest
 
 from lab.errors import PlanError
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
+from lab.plan_checks.deployments import why_impossible
+from lab.plans.planfile import build_plan
 from lab.workers.running_member import RunningMember
 from tests.simulated import SMALL, simulate
 
@@ -49,10 +51,34 @@ def test_members_with_different_tags_skip_messages(tmp_path):
         ("deploy:remove", {"consume": "push", "consumers": 1}, "must keep one consumer"),
         ("deploy:roll,filter=paid", {}, "no labels"),
         ("deploy:roll,filter=lost", ROUTING, "has no label lost"),
-        ("deploy:roll,filter=paid", {**ROUTING, "sharing": "disjoint"}, "single group"),
+        ("deploy:roll,filter=paid", {**ROUTING, "sharing": "none"}, "single group"),
+        ("deploy:roll", {**ROUTING, "sharing": "bound"}, "needs an exchange"),
         ("deploy:remove,filter=paid", ROUTING, "only roll and add"),
     ],
 )
 def test_a_step_that_cannot_work_is_refused(step, load, reason):
     with pytest.raises(PlanError, match=reason):
         check_tables({"load": load, "fault": [{"kind": step, "at": "3s"}]}, NOWHERE)
+
+
+WORK_QUEUE = {"retention": "workqueue"}
+
+
+@pytest.mark.parametrize(
+    ("system", "topic", "step", "reason"),
+    [
+        ("rabbitmq", {}, "roll,filter=paid+packed", ""),
+        ("rabbitmq", {}, "roll,filter=packed+returned", "no group would keep the label paid"),
+        ("rabbitmq", {}, "roll,group=readers-audit,filter=paid", "must keep returned"),
+        ("rabbitmq", {}, "add,filter=paid", "write deploy:roll"),
+        ("nats", WORK_QUEUE, "roll,filter=returned", ""),
+        ("nats", WORK_QUEUE, "roll,filter=paid+packed", "readers-shipping has the label packed"),
+        ("nats", WORK_QUEUE, "roll,group=readers-audit,filter=paid", "does not read lab"),
+        ("kafka", {}, "roll,filter=paid", "no labels"),
+    ],
+)
+def test_a_new_filter_must_fit_the_way_in_which_the_groups_share_the_topic(system, topic, step, reason):
+    plan = build_plan({"cluster": {"system": system}, "topic": topic, "load": ROUTING}, "the plan")
+    refusal = why_impossible(f"deploy:{step}", plan)
+    assert reason in refusal
+    assert bool(refusal) == bool(reason)
