@@ -1,7 +1,7 @@
 """Does what an operator does when a node of RabbitMQ returns without its data.
 
 Before the node starts, the others must forget it, or they refuse it. After its start it gets its replicas of quorum
-queues back, and the load's queue is declared again if it was gone with the disk, as an application would declare it.
+queues back, and each of the load's queues that was gone with the disk is declared and bound again, as at the start.
 The node's shell runs this module as a program for both steps, and only after it has found the store empty.
 """
 
@@ -54,7 +54,8 @@ def commands(
         program = python_command(__name__, step, json.dumps([node.address, cookie, *details]))
         return ["sh", "-c", script, *files, *program]
 
-    after_start = command(AFTER_START, "restore", node.settings.topic, arguments, set_policies)
+    queues = {node.settings.topic: (), **node.settings.labels}
+    after_start = command(AFTER_START, "restore", queues, arguments, set_policies)
     return command(BEFORE_START, "forget", others, joins_sides), after_start
 
 
@@ -77,13 +78,28 @@ def forget(address: str, cookie: str, others: Sequence[str], joins_sides: bool =
     _repeat(ask_one, FORGET_S)
 
 
-def restore(address: str, cookie: str, topic: str, arguments: dict[str, Any], set_policies: str) -> None:
-    """Wait until the node runs; then declare the queue, and add the node to each quorum queue that lacks a member."""
+def restore(
+    address: str, cookie: str, queues: Mapping[str, Sequence[str]], arguments: dict[str, Any], set_policies: str
+) -> None:
+    """Wait until the node runs; then declare the missing ones of these queues with their labels as bindings, and add
+    the node to each quorum queue that lacks a member."""
     import aio_pika  # only here: it takes longer to load than all that comes before the node's start
+
+    from lab.systems.rabbitmq.clients import LABEL_EXCHANGE
+
+    missing: set[str] = set()  # the others keep their bindings, which a roll may have changed
 
     async def declare() -> None:
         async with await aio_pika.connect(f"amqp://guest:guest@{address}/", timeout=3) as connection:
-            await (await connection.channel()).declare_queue(topic, durable=True, arguments=arguments, timeout=15)
+            for name, labels in queues.items():
+                try:
+                    await (await connection.channel()).declare_queue(name, passive=True, timeout=15)
+                except aio_pika.exceptions.ChannelNotFoundEntity:
+                    missing.add(name)
+                channel = await connection.channel()
+                queue = await channel.declare_queue(name, durable=True, arguments=arguments, timeout=15)
+                for label in labels if name in missing else ():
+                    await queue.bind(LABEL_EXCHANGE, label, timeout=15)
 
     def declare_and_grow() -> None:
         _evaluate(address, cookie, "true = rabbit:is_running()")
