@@ -155,13 +155,16 @@ class QueueReader:
         if result.status is PullStatus.OFFSET_ILLEGAL:
             # Other messages may have these offsets now, so no offset of the unfinished messages may be committed.
             self._client.log.event("offset-reset", queue=str(queue), asked=offset, next=result.next_offset)
+            next_offset = result.next_offset
+            if next_offset < offset:  # the unfinished messages that the shorter queue still has are pulled again
+                next_offset = min(next_offset, assigned.process.commit_offset)
             assigned.process.dropped = True
-            assigned.process = ProcessQueue(result.next_offset)
+            assigned.process = ProcessQueue(next_offset)
             assigned.ready.set()
-            self._offsets.pending.update(queue, result.next_offset, increase_only=False)
-            self._hooks.on_offset_reset(queue, result.next_offset, result)
+            self._offsets.pending.update(queue, next_offset, increase_only=False)
+            self._hooks.on_offset_reset(queue, next_offset, result)
             await self._offsets.persist([queue])
-            return result.next_offset, FLOW_CONTROL_PAUSE_S
+            return next_offset, FLOW_CONTROL_PAUSE_S
         process = assigned.process
         new_messages = process.add(result.messages)
         process.skip_to(result.next_offset)

@@ -9,7 +9,7 @@ from nodes.client.client import Client
 from nodes.client.messages import Message
 from nodes.client.producer import Producer
 from nodes.client.queues import INNER_PRODUCER_GROUP, retry_topic
-from nodes.client.results import CommandFailed, Outcome, SendFailed
+from nodes.client.results import CommandFailed, Outcome, SendFailed, SendStatus
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import request
 from nodes.remoting.message import MAX_RECONSUME_TIMES, ORIGIN_MESSAGE_ID, RECONSUME_TIME, RETRY_TOPIC
@@ -67,7 +67,7 @@ class RetrySender:
         properties[MAX_RECONSUME_TIMES] = str(self._limit)
         properties.setdefault(ORIGIN_MESSAGE_ID, message.offset_message_id)
         try:
-            await self._producer.send(
+            result = await self._producer.send(
                 retry_topic(self._group),
                 message.body,
                 properties=properties,
@@ -77,7 +77,7 @@ class RetrySender:
         except SendFailed as error:
             self._client.log.event("retry-send-failed", group=self._group, id=message.message_id, reason=str(error))
             return Outcome.FAIL if error.certain else Outcome.INFO
-        return Outcome.OK
+        return Outcome.OK if result.status is SendStatus.SEND_OK else Outcome.INFO  # a failover may lose the copy
 
 
 _PROPERTIES_NOT_COPIED = frozenset(

@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import Sequence
+from unittest import mock
+
+import pytest
 
 from nodes.client.admin import AdminClient
 from nodes.client.consumer_config import ConsumeResult, ConsumerHooks, MessageModel, PushConfig, StartFrom
@@ -12,7 +16,8 @@ from nodes.client.producer import Producer
 from nodes.client.pull_consumer import PullConsumer
 from nodes.client.push_consumer import PushConsumer
 from nodes.client.queues import MessageQueue, dlq_topic
-from nodes.client.results import Outcome, PullResult
+from nodes.client.results import Outcome, PullResult, SendStatus
+from nodes.client.retry_sender import RetrySender
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import request
 from tests.unit.nodes.client_own_nodes import QUICK, Cluster, Recorder, send_all, with_cluster
@@ -107,6 +112,16 @@ async def test_a_reset_holds_against_a_commit_that_was_on_its_way(cluster: Clust
     await until(lambda: len(listener.received) == 7)
     assert listener.bodies[4:] == listener.bodies[1:4]
     await consumer.close()
+
+
+@pytest.mark.parametrize("status", SendStatus)
+def test_only_send_ok_confirms_a_copy_in_the_retry_topic(status: SendStatus) -> None:
+    without_master = mock.Mock(**{"routes.master.return_value": None})
+    message = mock.Mock(properties={}, reconsume_times=0)
+    with mock.patch("nodes.client.retry_sender.Producer") as producer:
+        producer().send = mock.AsyncMock(return_value=mock.Mock(status=status))
+        outcome = asyncio.run(RetrySender(without_master, "G", 16).send_back(message, 0))
+    assert (outcome is Outcome.OK) == (status is SendStatus.SEND_OK)
 
 
 @with_cluster()
