@@ -14,6 +14,7 @@ _FINDINGS: Final = {
     ExcuseKind.NODE_EXIT: ("supervised-exit", "exit-of-a-hurt-node"),
     ExcuseKind.RETRY: ("retry-duplicate",),
     ExcuseKind.NO_PROMISE: (
+        "forgotten-acknowledgement",
         "inconsistent-offsets",
         "lost-weak",
         "lowered-to-end",

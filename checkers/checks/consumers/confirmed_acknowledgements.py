@@ -12,14 +12,13 @@ from typing import Final
 
 import numpy as np
 
+from checkers.checks.consumers.progress_excuses import ProgressExcuses, Redelivery
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import HARMS_STORE, TAKES_COPIES, Effect
-from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.text import seconds_text
 from checkers.history.columns import OK, POLL, History
 from checkers.history.rare_operations import Operation, operations_of
-from checkers.verdict import Anomaly, Findings, Severity
+from checkers.verdict import Anomaly, Findings
 
 FORGOTTEN: Final = "forgotten-acknowledgement"
 LATE_NS: Final = 60_000_000_000
@@ -41,22 +40,26 @@ def judge_acknowledgements(facts: Facts, findings: Findings) -> None:
         by_place.setdefault((ack.field("group"), ack.field("queue")), []).append(ack)
     findings.counts["acknowledgements"] = sum(map(len, by_place.values()))
     for (group, queue), acks in by_place.items():
-        for ack, delivery in _forgotten(history, group, queue, acks):
-            acknowledged_at = history.time_of(ack.ops[-1])
-            delivered_at = history.time_of(delivery)
-            faults = [w for w in facts.cluster_windows if w.inject_begin <= delivered_at]
-            reason = _why_no_promise(facts, faults, acknowledged_at)
+        excuses = ProgressExcuses(facts, queue)
+        for ack, made_after, delivery in _forgotten(history, group, queue, acks):
+            again = Redelivery(
+                asked=ack.invoked.time,
+                confirmed=history.time_of(ack.ops[-1]),
+                made_after=history.time_of(made_after),
+                received=history.time_of(delivery),
+            )
+            severity, reason = excuses.judge(again)
             text = (
-                f"group {group} got {ack.argument} again at {seconds_text(delivered_at)}; the server had confirmed its "
-                f"acknowledgement at {seconds_text(acknowledged_at)}{reason}"
+                f"group {group} got {ack.argument} again at {seconds_text(again.received)}; the server had confirmed "
+                f"its acknowledgement at {seconds_text(again.confirmed)}{reason}"
             )
             ops = (*ack.ops, delivery)
-            severity = Severity.NOTE if reason else Severity.VIOLATION
             findings.found(Anomaly(FORGOTTEN, severity, text, queue, values=(ack.argument,), ops=ops, core=ops))
 
 
-def _forgotten(history: History, group: str, queue: str, acks: list[Operation]) -> Iterator[tuple[Operation, int]]:
-    """Yield each confirmed acknowledgement in one queue with the event of a delivery that the server made after it."""
+def _forgotten(history: History, group: str, queue: str, acks: list[Operation]) -> Iterator[tuple[Operation, int, int]]:
+    """Yield each confirmed acknowledgement in one queue with two later events, between which the server delivered its
+    message again."""
     deliveries = list(_deliveries(history, group, queue))
     positions: dict[str, set[int]] = {}
     for value, position, _, _ in deliveries:
@@ -72,7 +75,7 @@ def _forgotten(history: History, group: str, queue: str, acks: list[Operation]) 
         del confirmed[value]
         may_move_back = (lowest < position) & (ends >= ack.invoked.time) & (begins <= history.time_of(event))
         if not may_move_back.any():
-            yield ack, event
+            yield ack, made_after, event
 
 
 def _deliveries(history: History, group: str, queue: str) -> Iterator[tuple[str, int, int, int]]:
@@ -92,15 +95,3 @@ def _deliveries(history: History, group: str, queue: str) -> Iterator[tuple[str,
         value = int(entries.value[entry])
         yield str(history.values[value]), int(entries.offset[entry]), int(reads.returned[read]), made_after[process]
         made_after[process] = max(made_after[process], sent.get(value, -1))
-
-
-def _why_no_promise(facts: Facts, faults: list[Window], acknowledged_at: int) -> str:
-    """Return a clause about what may rightly have brought the message back; empty if nothing has."""
-    for fault in faults:
-        takes_progress = fault.has(*TAKES_COPIES, *HARMS_STORE, Effect.RUNS_COMMAND)
-        leaves_old_leader = fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, Effect.DEGRADES_NETWORK)
-        if takes_progress or (leaves_old_leader and acknowledged_at <= fault.heal_end + LATE_NS):
-            return f", but that promises nothing after {fault.title} ({fault.id})"
-    if len(facts.lost.lost) + len(facts.lost.vanished):
-        return ", but the log itself has lost messages, after which a group may start again"
-    return ""

@@ -449,8 +449,10 @@ CHECKER: Final = Checker(
     applies=_applies,
     findings={
         "rollback": "A fetch returned less than an earlier commit; a note if a fault may roll commits back.",
-        FORGOTTEN: "A message came again after the server had confirmed its acknowledgement. It is a note after a "
-        "command or a fault of a store, and near a partition or a pause, when a deposed leader may still deliver.",
+        FORGOTTEN: "A message came again after the server had confirmed its acknowledgement. It is a note if the "
+        "promised copies or unsynced data were lost in between, the log lost messages, or a deposed leader still "
+        "served. It is undecided if another fault of a store or a command came in between, or if the confirmation "
+        "came during a partition or a pause that may have deposed a leader.",
         "vanished": "A fetch returned no offset, or 0, after a commit.",
         "from-nowhere": "A fetch returned an offset that nobody committed.",
         "lowered-to-end": "Note: a commit lay beyond the end of a queue that lost its tail, and was lowered.",

@@ -5,16 +5,20 @@ import pytest
 from checkers.checks.consumers.confirmed_acknowledgements import judge_acknowledgements
 from checkers.facts.facts import gather
 from checkers.verdict import Findings, Severity
-from tests.unit.checkers.story import MS, QUEUE, Story
+from tests.unit.checkers.story import GROUP, MS, QUEUE, Story
 
 THREADS = 10
 
 
-def violations(steps):
-    """Each step has a process, an operation, a message and its position. `lost-ack` gets no answer."""
-    story = Story()
+def anomalies(steps, **claims):
+    """Each step has a process, an operation, a message and its position. `lost-ack` gets no answer. Other steps
+    inject or heal a fault with an effect on some nodes, let a node lead in a term, or wait."""
+    story = Story(claims={"replicas": 3, "copies": 2, "abilities": {"reports_terms": True}, **claims})
     story.events[0].value["threads"] = THREADS
     for step in steps.split(", "):
+        if not step[0].isdigit():
+            add_lab_step(story, *step.split())
+            continue
         process, name, value, position = step.split()
         f = name.removeprefix("lost-")
         extras = {"group": "g", "queue": QUEUE}
@@ -25,7 +29,24 @@ def violations(steps):
         story.add(int(process), "ok" if f == name else "info", f, result, **extras)
     findings = Findings("C11", "")
     judge_acknowledgements(gather(story.history()), findings)
-    return [one.values[0] for one in findings.record().anomalies if one.severity is Severity.VIOLATION]
+    return findings.record().anomalies
+
+
+def add_lab_step(story, action, subject, *more):
+    story.now += MS
+    if action == "wait":
+        story.now += int(subject) * 1000 * MS
+    elif action == "leads":
+        status = {"node": subject, "group": GROUP, "role": "leader", "term": int(more[0])}
+        story.add("lab", "info", "status", status)
+    else:
+        story.fault(subject, subject, action, targets=more)
+        for event in story.events[-2:]:
+            event.value["effects"] = [subject]
+
+
+def violations(steps):
+    return [one.values[0] for one in anomalies(steps) if one.severity is Severity.VIOLATION]
 
 
 @pytest.mark.parametrize(
@@ -43,3 +64,39 @@ def violations(steps):
 )
 def test_only_a_delivery_that_the_server_made_after_its_confirmation_counts(steps, forgotten):
     assert violations(steps) == forgotten
+
+
+ACK = "1 poll b 1, 1 ack b 1"
+AGAIN = "2 poll b 1"
+
+
+def fault(effect, nodes="x"):
+    return f"inject {effect} {nodes}, heal {effect} {nodes}"
+
+
+@pytest.mark.parametrize(
+    ("steps", "claims", "severity"),
+    [
+        ([ACK, fault("loses-unsynced"), AGAIN], {}, Severity.NOTE),
+        ([ACK, fault("loses-unsynced"), AGAIN], {"synced": True}, Severity.UNDECIDED),
+        ([fault("loses-unsynced"), ACK, AGAIN], {}, Severity.VIOLATION),
+        ([ACK, AGAIN, fault("loses-unsynced")], {}, Severity.VIOLATION),
+        ([ACK, fault("loses-store", "x y"), AGAIN], {}, Severity.NOTE),
+        ([ACK, fault("loses-store"), AGAIN], {}, Severity.UNDECIDED),
+        ([fault("loses-store", "x y"), ACK, AGAIN], {}, Severity.VIOLATION),
+        ([fault("corrupts-store"), "wait 90", ACK, AGAIN], {}, Severity.UNDECIDED),
+        ([ACK, fault("fails-disk"), AGAIN], {}, Severity.UNDECIDED),
+        ([ACK, fault("slows-disk"), AGAIN], {}, Severity.VIOLATION),
+        ([ACK, fault("runs-command"), AGAIN], {}, Severity.UNDECIDED),
+        ([fault("runs-command"), "wait 20", ACK, AGAIN], {}, Severity.VIOLATION),
+        ([ACK, fault("cuts-network"), AGAIN], {}, Severity.VIOLATION),
+        ([ACK, fault("freezes-process"), AGAIN], {}, Severity.VIOLATION),
+        ([fault("freezes-process"), ACK, AGAIN], {}, Severity.UNDECIDED),
+        ([fault("freezes-process"), ACK, AGAIN], {"replicas": 1, "copies": 1}, Severity.VIOLATION),
+        ([fault("freezes-process"), ACK, "wait 50", AGAIN], {}, Severity.VIOLATION),
+        (["leads x 1, inject cuts-network x, leads y 2", ACK, AGAIN, "leads x 1"], {}, Severity.NOTE),
+        (["leads x 1, inject cuts-network x, leads y 2", ACK, AGAIN, "leads y 2"], {}, Severity.UNDECIDED),
+    ],
+)
+def test_a_step_excuses_only_what_it_is_shown_to_have_caused(steps, claims, severity):
+    assert [one.severity for one in anomalies(", ".join(steps), **claims)] == [severity]

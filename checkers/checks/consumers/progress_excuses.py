@@ -1,0 +1,113 @@
+"""What may rightly bring back a message whose acknowledgement the server had confirmed? A part of C11.
+
+The history does not tell which nodes hold a group's progress, nor which node has made a delivery. A step that only may
+have been the cause therefore leaves the finding undecided.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Final
+
+from checkers.facts.command_effects import command_effects
+from checkers.facts.commands import ONSET_NS
+from checkers.facts.drain import split_queue
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import DEGRADES, TAKES_STORE, Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.leaderships import leaderships
+from checkers.facts.rivals import end_of
+from checkers.verdict import Severity
+
+_DESTROYS_COPY: Final = (*TAKES_STORE, Effect.CORRUPTS_STORE)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Redelivery:
+    """The times of an acknowledgement, and those between which the server delivered its message again."""
+
+    asked: int
+    confirmed: int
+    made_after: int
+    received: int
+
+
+class ProgressExcuses:
+    """Judges the redeliveries of one queue."""
+
+    def __init__(self, facts: Facts, queue: str) -> None:
+        self._faults = facts.cluster_windows
+        self._meta = facts.history.meta
+        self._leaders = leaderships(facts, split_queue(queue)[1])
+        self._deletions = [effect.command for effect in command_effects(facts) if effect.is_deletion]
+        lost_rows = [*facts.lost.lost, *facts.lost.vanished]
+        self._has_lost_messages = facts.history.queue_numbers.get(queue) in facts.send_queue[lost_rows]
+
+    def judge(self, again: Redelivery) -> tuple[Severity, str]:
+        """Return the severity of a redelivery, and a clause that says why it is no violation."""
+        if reason := next(self._proven_causes(again), ""):
+            return Severity.NOTE, f", but {reason}"
+        if reason := next(self._possible_causes(again), ""):
+            return Severity.UNDECIDED, f", but {reason}"
+        return Severity.VIOLATION, ""
+
+    def _proven_causes(self, again: Redelivery) -> Iterator[str]:
+        claims = self._meta.claims
+        without_copy: set[str] = set()
+        for fault in self._faults:
+            if not fault.injected.holds or not _strikes_between(fault, again):
+                continue
+            if fault.has(*_DESTROYS_COPY):
+                without_copy.update(fault.targets)
+                if len(without_copy) >= claims.copies:
+                    yield f"no copy of that need be left after {_name(fault)}"
+            elif fault.has(Effect.LOSES_UNSYNCED) and not claims.synced:
+                yield f"it need not have synced that before {_name(fault)}"
+        for command in self._deletions:
+            if _strikes_between(command, again):
+                yield f"{command.title} has deleted the topic"
+        if any(self._may_depose(fault, again) for fault in self._faults) and (node := self._deposed_leader(again)):
+            yield f"{node} had been replaced by then, and still acted as the leader"
+        if self._has_lost_messages:
+            yield "the log itself has lost messages, after which a group may start again"
+
+    def _possible_causes(self, again: Redelivery) -> Iterator[str]:
+        for fault in self._faults:
+            if _may_take_progress(fault, again):
+                yield f"it is not known whether the group's progress had to survive {_name(fault)}"
+            elif self._may_depose(fault, again):
+                yield f"the delivery may have come from a leader that {_name(fault)} had deposed"
+
+    def _may_depose(self, fault: Window, again: Redelivery) -> bool:
+        """Return whether a fault can have kept a former leader unaware from the confirmation until the delivery."""
+        isolates = fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, *DEGRADES)
+        if not isolates or self._meta.claims.replicas == 1:
+            return False
+        noticed_by = end_of(fault) + max(ONSET_NS, self._meta.recovery_ns)
+        return fault.disturbs_from <= again.confirmed and again.made_after <= noticed_by
+
+    def _deposed_leader(self, again: Redelivery) -> str:
+        """Return a node that had a successor at the confirmation, and called itself the leader until the delivery."""
+        begun = [leader for leader in self._leaders if leader.first <= again.confirmed]
+        return next((leader.node for leader in begun[:-1] if leader.last >= again.received), "")
+
+
+def _strikes_between(fault: Window, again: Redelivery) -> bool:
+    return again.asked <= fault.inject_end and fault.inject_begin <= again.received
+
+
+def _may_take_progress(fault: Window, again: Redelivery) -> bool:
+    if fault.inject_begin > again.received:
+        return False
+    if fault.has(Effect.CORRUPTS_STORE):  # a later restart may discard all that follows the damage
+        return True
+    if fault.is_command:
+        return again.asked <= fault.inject_end + ONSET_NS
+    if fault.has(Effect.FAILS_DISK):
+        return again.asked <= end_of(fault)
+    return fault.has(Effect.LOSES_UNSYNCED, *TAKES_STORE) and _strikes_between(fault, again)
+
+
+def _name(fault: Window) -> str:
+    return fault.title if fault.is_command else f"{fault.title} ({fault.id})"
