@@ -29,7 +29,7 @@ from checkers.facts.idle_time import IdleTime
 from checkers.facts.outages import HOLD_NS, WAIT_NS, FaultPeriod, Outage, Scope, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED
 from checkers.facts.subscriptions import is_nearly_idle, member_threads, subscribed_sends
-from checkers.history.columns import HANDLE, NEVER, Int, Mask
+from checkers.history.columns import FAIL, HANDLE, NEVER, Int, Mask
 
 DELIVERY: Final = "delivery"
 
@@ -218,7 +218,8 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
     for group, served in progress.items():
         queues = delivering_queues(history, facts.send_queue, group)
         parts = {DELIVERY: owed} if is_grpc else _parts(facts, queues, owed & subscribed_sends(history, group))
-        done = served.first_times(history)[sends.value]
+        rejected = occurrences(history, group, HANDLE, FAIL)  # the wait for a retry is no stall
+        done = np.minimum(served.first_times(history), rejected.first_times(history))[sends.value]
         exists = (done < NEVER) | facts.logs.drained[sends.value]
         is_expired = ~exists & facts.retention.too_late[sends.value]
         for name, rows in parts.items():
