@@ -16,7 +16,8 @@ class DrainRule:
     ALL_RUNNING: Final = "D3"
     """All nodes run, except those that the plan destroyed."""
     READY: Final = "D4"
-    """Each group has one leader and equal replicas for some seconds."""
+    """Each group has one leader and equal replicas for some seconds. A message is lost even without that if the
+    final read has another one at its position."""
     END_MARKER: Final = "D5"
     """Each queue acknowledges a last message, the end marker (`sentinel` in the history)."""
     READ_BACK: Final = "D6"

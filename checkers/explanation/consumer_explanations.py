@@ -19,7 +19,9 @@ from checkers.checks.consumers.unhandled_messages import (
     NOT_RECEIVED,
     RECEIVED,
     REFUSED,
+    Unhandled,
 )
+from checkers.drain_rules import DrainRule
 from checkers.explanation.limit_explanations import larger_limits
 from checkers.explanation.message_causes import MessageCause
 from checkers.explanation.responsible_settings import missing_settings
@@ -45,6 +47,7 @@ EXPLAINED_FINDINGS: Final = ("skipped", "unfinished")
 ON_THE_WAY: Final = "on-the-way"
 SKIPPED: Final = "skipped"
 POSITION_REUSED: Final = "position-reused"
+NOT_IN_FINAL_READ: Final = "not-in-final-read"
 DIFFERING_FILTERS: Final = "differing-filters"
 _NAMES: Final = {KILLED: "consumer-killed", NOT_RECEIVED: SKIPPED, EXPIRED_OR_SKIPPED: "expired-or-skipped"}
 """The names of causes in the verdict, where they differ from those of the check."""
@@ -79,6 +82,9 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
             change = early_change if message.cause in (KILLED, RECEIVED) else {}
             if message.cause == EXPIRED:
                 change = limit_changes[facts.retention.limit[history.sends.value[message.row]]]
+            elif message.cause != EXPIRED_OR_SKIPPED and _is_missing_on_leader(facts, message):
+                name = NOT_IN_FINAL_READ
+                change = {}
             elif message.cause in (NOT_RECEIVED, RECEIVED) and message.row in disputed:
                 name = DIFFERING_FILTERS
                 change = {}
@@ -98,6 +104,16 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
         # What a killed consumer held was not acknowledged, so only the group's new position has passed it.
         return [replace(one, settings=progress_change) if one.name == _NAMES[KILLED] else one for one in causes]
     return causes
+
+
+def _is_missing_on_leader(facts: Facts, message: Unhandled) -> bool:
+    """Return whether a complete final read lacks a message that does not count as lost, since the replicas differ."""
+    claims = facts.history.meta.claims
+    if claims.consuming_removes and (message.cause != NOT_RECEIVED or claims.to_acknowledge_late):
+        return False
+    if facts.logs.drained[facts.history.sends.value[message.row]]:
+        return False
+    return facts.drain.broken_rules(int(facts.send_queue[message.row])) == {DrainRule.READY}
 
 
 def _rejected_by_some_member(facts: Facts, group: str, rows: Int) -> set[int]:
@@ -208,6 +224,8 @@ def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
         return f"A consumer received {messages} and did not handle {them}, and none got {them} again."
     if name == REFUSED:
         return f"A handler refused {messages}, and no consumer got {them} again."
+    if name == NOT_IN_FINAL_READ:
+        return f"The final read from the leader lacks {messages}. The replicas differed, so another may have {them}."
     if name == DIFFERING_FILTERS:
         return (
             f"The consumer group skipped {messages} to which only some of its members had subscribed. A group has one "

@@ -79,6 +79,20 @@ def _beyond_cleanup(history: History, drain: Drain, queue: Int) -> Mask:
     return is_newer
 
 
+def _overwritten(history: History, drain: Drain, queue: Int) -> Mask:
+    """In queues whose only doubt is that the replicas differ (rule D4), mark the sends at whose positions the drain has
+    read other messages. The leader has gone on without them, whatever another replica still holds."""
+    sends = history.sends
+    is_overwritten = np.zeros(len(sends), dtype=bool)
+    for number in drain.doubts:
+        if drain.broken_rules(number) != {DrainRule.READY}:
+            continue
+        read = drain.entries[number]
+        is_taken = (queue == number) & (sends.offset >= 0) & np.isin(sends.offset, history.entries.offset[read])
+        is_overwritten |= is_taken & ~np.isin(sends.value, history.entries.value[read])
+    return is_overwritten
+
+
 def _losses(
     history: History,
     drain: Drain,
@@ -103,7 +117,9 @@ def _losses(
     load = sends.sentinel == 0
     sentinel_sent = np.where(known, drain.asked[queue] if len(drain.asked) else -1, -1)
     late = load & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
-    decided = (decided.astype(bool) | _beyond_cleanup(history, drain, queue)) & ~late
+    decided = (
+        decided.astype(bool) | _beyond_cleanup(history, drain, queue) | _overwritten(history, drain, queue)
+    ) & ~late
     gone = ~kept & decided
     for number, held in by_replicas.items():
         dump_index = min(dump.index for dump in replicas.final[split_queue(history.queues[number])[1]])
