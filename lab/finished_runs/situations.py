@@ -43,6 +43,7 @@ def timelines(history: History, load: Load) -> list[Timeline]:
             acknowledged=_sends(history, is_of_group & is_promised),
             unanswered=_sends(history, is_of_group & ~is_promised & (history.sends.type != FAIL)),
             held=_held_messages(history, queues) if load.handling_s else (),
+            rejected=_rejected_messages(history, is_of_group & is_promised) if load.reconsume_share else (),
             clients=frozenset(history.meta.clients),
             message_bytes=load.message_bytes if load.sends_messages else 0,
             waiting_ns=_waiting_ns(load),
@@ -105,3 +106,22 @@ def _held_messages(history: History, queues: list[int]) -> list[Span]:
         for value in history.entries.value[reads.start[row] : reads.stop[row]].tolist():
             times.setdefault((int(reads.group[row]), value), history.time_of(int(reads.returned[row])))
     return [Span(time, handled.get(message, int(NEVER))) for message, time in delivered.items()]
+
+
+def _rejected_messages(history: History, is_wanted: Mask) -> list[Span]:
+    """Return the time from each failed handling of one of these sends until the same group got the message again."""
+    reads = history.reads
+    wanted = set(history.sends.value[is_wanted].tolist())
+    rows = np.flatnonzero((reads.group >= 0) & (reads.returned >= 0))
+    rejected_at: dict[tuple[int, int], int] = {}
+    waits = []
+    for row in rows[np.argsort(reads.returned[rows])]:
+        time = history.time_of(int(reads.returned[row]))
+        for value in wanted.intersection(history.entries.value[reads.start[row] : reads.stop[row]].tolist()):
+            message = (int(reads.group[row]), value)
+            if message in rejected_at:
+                waits.append(Span(rejected_at.pop(message), time))
+            if reads.kind[row] == HANDLE and reads.type[row] == FAIL:
+                rejected_at[message] = time
+    waits += [Span(time, int(NEVER)) for time in rejected_at.values()]
+    return sorted(waits, key=lambda wait: wait.begin)

@@ -31,15 +31,16 @@ def episode_mistakes(plan: Plan) -> Iterator[Mistake]:
 def refused_situations(plan: Plan, envelope: Envelope) -> Iterator[Mistake]:
     """Yield a mistake for each situation that the system's claims or the load do not allow."""
     for number, name in enumerate(plan.nemesis.situations):
-        if reason := BY_ID[name].refusal(envelope) or _why_load_unfit(BY_ID[name], plan):
+        if reason := BY_ID[name].refusal(envelope) or _why_load_unfit(BY_ID[name], plan, envelope):
             yield Mistake(f"the situation {name} cannot be tested: {reason}", ("nemesis", "situations", number))
 
 
-def _why_load_unfit(situation: Situation, plan: Plan) -> str:
+def _why_load_unfit(situation: Situation, plan: Plan, envelope: Envelope) -> str:
     traits = plan.load.traits
     is_met = {
         LoadNeed.CONSUMERS: plan.load.consumes,
         LoadNeed.WAITING_MESSAGES: traits.is_delayed or traits.in_transactions,
+        LoadNeed.REJECTIONS: envelope.claims.consumers_can_reject and plan.load.reconsume_share > 0,
     }
     return next((f"it needs {need.value}" for need in is_met if need in situation.needs and not is_met[need]), "")
 

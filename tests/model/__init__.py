@@ -7,6 +7,7 @@
 | `record` | what happened to each message, when and why; the model and its record import nothing from `checkers` |
 | `system` | the model behind the contract of system files |
 | `transactions`, `transaction_*` | what seeds with transactions add to the model, its file and the comparison |
+| `kinds_system`, `rejecting_system` | the model with delayed, ordered or rejected messages, for single tests |
 | `operations` | commands, changes of the topic, and the last step of an upgrade |
 | `infrastructure`, `virtual_run` | the lab's own load, faults and drain against the model, in virtual time |
 | `answer`, `truth` | what the lab says about such a run, and what the record allows it to say |

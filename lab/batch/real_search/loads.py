@@ -33,6 +33,9 @@ Tables = Mapping[str, Any]
 HANDLING: Final = {"handling": "1ms"}
 HOLDING: Final = {"consumer_lag": "500ms"}
 """Such consumers hold messages at any time, and still catch up at once after a fault."""
+REJECTING: Final = {"reconsume_share": 0.3}
+PUSHED: Final = {"consume": "push", "handling": "1s"}
+"""Such consumers work on many messages at once, and so hold them like those of `HOLDING`."""
 BACKLOG_DRAIN: Final = {"consume_within": "120s"}
 
 
@@ -51,14 +54,20 @@ class SearchLoad:
         """The name or the file of its workload."""
         return self.base.load.workload
 
+    @property
+    def has_rejections(self) -> bool:
+        """Whether its consumers reject messages, which the system must then deliver again."""
+        return self.envelope.claims.consumers_can_reject and self.base.load.reconsume_share > 0
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Loads:
-    """All loads of a search. The first three have the plan's workload, and may be equal."""
+    """All loads of a search. The first four have the plan's workload, and may be equal."""
 
     plain: SearchLoad  # as the user has described it
     with_consumers: SearchLoad
     with_retries: SearchLoad  # and with consumers
+    with_rejections: SearchLoad  # by consumers
     others: tuple[SearchLoad, ...]  # one for each further workload
     left_out: Mapping[str, str]  # the remaining workloads, each with the reason
     why_no_consumers: str
@@ -98,6 +107,7 @@ class LoadMaker:
         retrying = consuming
         if checked.plan.load.sends_messages:
             retrying = self._with_settings(consuming, consuming.claims.to_retry_safely.settings)
+        rejecting = self._with_rejections(plain) or consuming
         others = []
         left_out = {}
         names = dict.fromkeys(
@@ -114,6 +124,7 @@ class LoadMaker:
             plain=self._load(plain),
             with_consumers=self._load(consuming),
             with_retries=self._load(retrying),
+            with_rejections=self._load(rejecting),
             others=tuple(others),
             left_out=left_out,
             why_no_consumers=why_no_consumers,
@@ -172,6 +183,16 @@ class LoadMaker:
         with contextlib.suppress(PlanError):  # only consumers that pull can lag
             draft = self._with_held_messages(draft)
         return draft, ""
+
+    def _with_rejections(self, plain: _Draft) -> _Draft | None:
+        """Return the load with consumers that reject some messages; None if they cannot. In some client libraries only
+        push consumers can."""
+        for keys in (REJECTING, {**REJECTING, **PUSHED}):
+            with contextlib.suppress(PlanError):
+                draft, why_no_consumers = self._with_consumers(self._with_keys(plain, "load", keys))
+                if draft.claims.consumers_can_reject and not why_no_consumers:
+                    return draft
+        return None
 
     def _with_held_messages(self, draft: _Draft) -> _Draft:
         """Slow the consumers down. Where they remove messages they leave a backlog, or no fault could lose any."""

@@ -89,7 +89,7 @@ class RunChooser:
         """Return why the search does not aim at a situation; empty if it does."""
         loads = self._loads
         named = loads.plain.base.nemesis
-        if not any(_fits(situation, load) for load in (loads.with_retries, *loads.others)):
+        if not any(_fits(situation, load) for load in (loads.with_retries, loads.with_rejections, *loads.others)):
             return situation.refusal(loads.with_retries.envelope) or _lack(situation, loads.with_retries)
         if named.situations:
             return "" if situation.id in named.situations else "the plan names other situations"
@@ -132,6 +132,8 @@ class RunChooser:
     ) -> tuple[SearchLoad, Choice]:
         loads = self._loads
         load = loads.with_retries
+        if LoadNeed.REJECTIONS in wanted[0].needs and _fits(wanted[0], loads.with_rejections):
+            load = loads.with_rejections
         if not _fits(wanted[0], load):
             load = _least_used([other for other in loads.others if _fits(wanted[0], other)], progress)
         chosen = next_situations([situation for situation in wanted if _fits(situation, load)])
@@ -190,6 +192,8 @@ def _lack(situation: Situation, load: SearchLoad) -> str:
         return "the load has no retries whose duplicates the system drops"
     if LoadNeed.LARGE_MESSAGES in needs and not load.base.load.sends_messages:
         return "the workload sends no messages"
+    if LoadNeed.REJECTIONS in needs and not load.has_rejections:
+        return "the load has no consumers that can reject a message and get it again"
     if LoadNeed.WAITING_MESSAGES in needs and not (traits.is_delayed or traits.in_transactions):
         return "no workload has delayed messages or transactions"
     return ""
@@ -203,12 +207,16 @@ def _tries(choices: Sequence[Choice]) -> Counter[str]:
 
 
 def _missing(situations: Sequence[Situation], progress: _Progress) -> list[Situation]:
-    """Return the situations that no run has aimed at, or that have not occurred and deserve another try now."""
+    """Return the situations that no run has aimed at, or that have not occurred and deserve another try now.
+
+    Rejections come last, since their run tests only one situation.
+    """
     occurred = situation_counts(progress.finished)
     running = _tries(progress.running)
     tries = _tries(progress.choices)
     idle = [situation for situation in situations if not running[situation.id]]
-    return [one for one in idle if tries[one.id] < (1 if occurred[one.id] else URGENT_TRIES)]
+    missing = [one for one in idle if tries[one.id] < (1 if occurred[one.id] else URGENT_TRIES)]
+    return sorted(missing, key=lambda situation: LoadNeed.REJECTIONS in situation.needs)
 
 
 def _uses_of(load: SearchLoad, progress: _Progress) -> int:

@@ -194,6 +194,16 @@ SITUATIONS: Final = (
         needs=frozenset({LoadNeed.WAITING_MESSAGES}),
         ends_run=True,
     ),
+    Situation(
+        id="rejected-at-failover",
+        title="a message that a consumer has rejected awaits its redelivery at a failover after a lag",
+        exposes="retries that only the leader knows of",
+        conditions=(_replaces_leader, _redelivers),
+        steps=steps.rejected_at_failover,
+        has_occurred=evidence.rejected_at_failover,
+        needs=frozenset({LoadNeed.REJECTIONS}),
+        ends_run=True,
+    ),
 )
 """In the order in which a run plays them."""
 BY_ID: Final = {situation.id: situation for situation in SITUATIONS}

@@ -24,6 +24,7 @@ class LoadNeed(Enum):
     CONSUMERS = "a consumer group"
     RETRIES = "producers that retry"
     WAITING_MESSAGES = "delayed messages or transactions"
+    REJECTIONS = "consumers that can reject messages, and load.reconsume_share"
     LARGE_MESSAGES = "large messages"
     SMALL_MESSAGES = "small messages"
 

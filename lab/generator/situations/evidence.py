@@ -4,6 +4,7 @@ The tests read proven faults, the nodes' answers and the clients' operations, an
 that went wrong does not count, and random faults that brought a situation about do.
 """
 
+from itertools import product
 from typing import Final
 
 from checkers.facts.fault_effects import SILENCES, Effect
@@ -139,6 +140,14 @@ def pending_at_failover(timeline: Timeline) -> bool:
     a failover."""
     lags = [lag for lag in _lags_before_failover(timeline) if lag.end - lag.begin >= timeline.periodic_copy_ns]
     return any(timeline.acknowledged_in(lag.begin - timeline.waiting_ns, lag.begin) for lag in lags)
+
+
+def rejected_at_failover(timeline: Timeline) -> bool:
+    """A rejected message had not come again when the leader crashed or was replaced during a lag."""
+    failovers = [lag.end for lag in _lags_before_failover(timeline)]
+    for cut, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
+        failovers += [one.time for one in timeline.takeovers_in(cut.active, cut.end) if one.node != leader]
+    return any(wait.begin < time < wait.end for wait, time in product(timeline.rejected, failovers))
 
 
 def _failovers(timeline: Timeline, effect: Effect) -> list[tuple[ProvenFault, str]]:

@@ -22,7 +22,7 @@ RETRYING_TIMEOUT: Final = Duration.seconds(8)
 REJOINING_TIMEOUT: Final = Duration.seconds(8)
 """After a restart of all nodes, a fixed leader takes sends before its follower is back, and answers them late."""
 BUSY_SHARE: Final = 0.95  # of a consumer's time
-_SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES})
+_SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES, LoadNeed.REJECTIONS})
 
 
 def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:

@@ -185,6 +185,11 @@ def pending_at_failover(outset: Outset) -> list[FaultStep]:
     return _failover_after(outset, f"block:brokers,port={claims.periodic_copy.log_port}", lag_s)
 
 
+def rejected_at_failover(outset: Outset) -> list[FaultStep]:
+    """Stop the replication while consumers reject messages, and fail over before the leader has redelivered those."""
+    return _failover_after(outset, _cut_between(outset.leader, outset.followers), LAG_S)
+
+
 def sends_until_compaction(load: Load) -> int:
     """Return how many sends fill `COMPACTED_BYTES`, or as many as the load makes in `LONGEST_FILLING_S`."""
     return min(math.ceil(COMPACTED_BYTES / load.message_bytes), LONGEST_FILLING_S * load.rate)

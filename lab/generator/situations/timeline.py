@@ -49,6 +49,7 @@ class Timeline:
     acknowledged: Sequence[Span]  # sends
     unanswered: Sequence[Span] = ()  # sends with an unknown outcome
     held: Sequence[Span] = ()  # for each message, from its first delivery to a group until it was handled
+    rejected: Sequence[Span] = ()  # from each rejection of an acknowledged message until its group got it again
     clients: frozenset[str] = frozenset()
     message_bytes: int = 0
     waiting_ns: int = 0  # for so long after its send a delayed or transactional message may wait in the broker

@@ -9,7 +9,7 @@ from lab.batch.real_search.file_coverage import CrashSeeds
 from lab.batch.real_search.known_defects import dropped_faults
 from lab.batch.real_search.loads import LoadMaker
 from lab.batch.real_search.run_choice import RunChooser
-from lab.batch.real_search.search_runs import Choice, SearchRun
+from lab.batch.real_search.search_runs import Choice, Purpose, SearchRun
 from lab.plan_checks.checked_plan import NOWHERE, check_plan, check_tables
 from lab.systems import envelope_of
 from lab.systems.system_files.templates import first_system_file
@@ -87,6 +87,22 @@ def test_the_first_runs_share_out_all_situations(chooser):
         aimed += run.plan.nemesis.situations
     assert "consumers-hold-messages" in aimed
     assert sorted(aimed) == sorted(name for name, left_out in chooser.scope.situations.items() if not left_out)
+
+
+def test_rejections_get_a_run_of_their_own_after_the_other_situations(chooser):
+    by_chance = finished(situations=("leader-cut-off",))
+    drawn = side_by_side(chooser, 10, [by_chance])
+    *others, last = [run for run in drawn if run.choice.purpose is Purpose.MISSING_SITUATIONS]
+    assert last.choice.situations == ("rejected-at-failover",)
+    assert last.plan.load.pushes
+    assert last.plan.load.reconsume_share
+    assert not any(run.plan.load.reconsume_share for run in others)
+
+
+@pytest.mark.parametrize("load", [{"consume": "pull"}, {"reconsume_share": 0.0}, {"consumers": 0}])
+def test_the_user_can_rule_rejections_out(load):
+    loads = loads_of({**RAFT, "load": {"workload": "queue", **load}})
+    assert RunChooser(loads, CrashSeeds.SOME, first=1).scope.situations["rejected-at-failover"]
 
 
 def test_a_situation_that_did_not_occur_is_tried_again_but_does_not_block_the_search(chooser):

@@ -26,6 +26,7 @@ RAFT = Claims(replicas=3, copies=2, successor="majority", election_s=10, **SYNCE
 IN_SYNC = Claims(replicas=3, copies=2, successor="in-sync", all_in_sync=True, written=True, election_s=30)
 PAIR = Claims(replicas=2, copies=2, successor="by-hand", **SYNCED)
 OF_CLIENTS = {"retry-across-leaders", "consumers-hold-messages"}
+OF_WAITING = {"pending-at-failover", "rejected-at-failover"}
 
 
 def envelope_of(claims):
@@ -55,7 +56,7 @@ def recorded_plan(situations, claims):
         (RAFT, set(BY_ID) - {"all-killed", "promotion-during-lag"}),
         (IN_SYNC, set(BY_ID) - {"all-lose-power", "followers-lose-power", "voters-restart", "promotion-during-lag"}),
         (replace(IN_SYNC, successor="any"), set()),
-        (PAIR, {"all-lose-power", "promotion-during-lag", "pending-at-failover", *OF_CLIENTS}),
+        (PAIR, {"all-lose-power", "promotion-during-lag", *OF_WAITING, *OF_CLIENTS}),
         (replace(PAIR, copies=1), {"all-lose-power", *OF_CLIENTS}),
         (Claims(written=True), {"all-killed", *OF_CLIENTS}),
         (Claims(), set()),
@@ -66,7 +67,7 @@ def test_a_system_gets_only_the_situations_that_it_promises_to_survive(claims, e
 
 
 def test_four_runs_play_all_situations_of_a_raft_group_with_plain_messages():
-    wanted = [situation for situation in called_for(RAFT) if situation.id != "pending-at-failover"]
+    wanted = [situation for situation in called_for(RAFT) if situation.id not in OF_WAITING]
     for _ in range(4):
         chosen = next_situations(wanted)
         assert wanted[0] in chosen
@@ -106,6 +107,7 @@ def test_shrinking_keeps_the_waits_of_an_episode():
         ({"nemesis": {"adaptive": True, "situations": ["leader-loses-disk", "leader-paused"]}}, "must be the last"),
         ({"nemesis": {"adaptive": True, "situations": ["promotion-during-lag"]}}, "no operator"),
         ({"nemesis": {"adaptive": True, "situations": ["pending-at-failover"]}}, "delayed messages"),
+        ({"nemesis": {"adaptive": True, "situations": ["rejected-at-failover"]}}, "can reject"),
         ({"fault": [{"kind": "kill", "at": "1s", "outlasts": ["f2"]}]}, "has that id"),
         ({"fault": [{"kind": "kill", "at": "1s", "outlasts": ["f2"]}, {"kind": "kill", "after": "f1"}]}, "each other"),
         ({"fault": [{"kind": "kill", "at": "1s", "sends": 5}]}, "needs until"),
@@ -140,6 +142,7 @@ FAILOVER_AT_15_S = Timeline(
     takeovers=(Takeover("a", 0), Takeover("b", 15 * S)),
     acknowledged=[*(Span(at_s * S, at_s * S + 1) for at_s in (2, 5, 8, 17)), Span(9 * S, 16 * S)],
     held=[Span(9 * S, 16 * S)],
+    rejected=[Span(9 * S, 11 * S)],
     clients=frozenset("x"),
     message_bytes=5_000_000,
     waiting_ns=2 * S,
@@ -161,6 +164,7 @@ EVIDENCE = {  # the faults that stay the same, the one that completes the situat
     "retry-across-leaders": ([kill("a", 10, 20)], cut("a", 8, 12, "x"), cut("c", 8, 12, "x")),
     "promotion-during-lag": ([kill("a", 10, 20), fault(Effect.PROMOTES, "b", 14, 30)], cut("a", 7, 15), cut("a", 7, 9)),
     "pending-at-failover": ([kill("a", 10, 20)], cut("a", 3, 15), cut("a", 6, 15)),
+    "rejected-at-failover": ([cut("a", 8, 15)], kill("a", 10, 20), kill("a", 12, 20)),
 }
 
 
