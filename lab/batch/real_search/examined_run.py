@@ -15,10 +15,11 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from checkers.check_names import name_of
+from checkers.check_names import CheckCode, name_of
 from checkers.drain_rules import EARLY_END
 from checkers.explanation.counted_losses import LOST_MESSAGES
 from checkers.explanation.loss_consequences import FOLLOWS
+from checkers.facts.restarts import FAILED_START
 from checkers.history.builder import load_history
 from checkers.node_logs.reading import STORE
 from checkers.reasons import Reason, ReasonKind, SentenceKind, check_sentence
@@ -42,6 +43,7 @@ from nemesis.world import Arises
 LOSSES: Final = ("lost", "vanished")
 SHOWN_EVIDENCE: Final = 8
 WHOLE_TOPIC: Final = "whole-topic"
+NOT_STARTED: Final = "a node did not start again"
 UNFINISHED_OPERATION: Final = "the run failed after an operation that the lab could not finish"
 CONFIGURATION_SUFFIXES: Final = (".conf", ".config", ".properties")
 CONFIGURATION_BYTES: Final = 4000
@@ -100,7 +102,7 @@ class ExaminedRun(Outcome):
     configuration: dict[str, str] = field(default_factory=dict)  # the files of one node, by their paths
     proven: dict[str, int] = field(default_factory=dict)  # faults by kind
     skipped: int = 0
-    doubts: dict[str, str] = field(default_factory=dict)  # of an unknown run: each reason with an example
+    doubts: dict[str, str] = field(default_factory=dict)  # of an unknown run: its main reason with an example
     log_lines: dict[str, str] = field(default_factory=dict)  # each kind with an example
     file_operations: dict[str, OperationCount] = field(default_factory=dict)  # by kind, if the nodes were watched
     has_posix_state: bool = False  # of an invalid run: a power cut left a state that only POSIX allows
@@ -184,7 +186,7 @@ def examine(outcome: Outcome) -> Outcome:
     if outcome.verdict != "invalid":
         for store in folder.nodes.glob(f"*/{STORE}"):
             shutil.rmtree(store, ignore_errors=True)
-        return ExaminedRun(**known, doubts=_doubts(outcome, verdict))
+        return ExaminedRun(**known, doubts=_main_doubt(outcome, verdict))
     failed = [record for record in verdict.records if record.valid is False]
     symptom, evidence = _symptom(failed, outcome, folder)
     if unexplained := [record for record in failed if name_of(record.checker) in outcome.unexplained_checks]:
@@ -298,16 +300,20 @@ def _shows_loss_under_load(failed: Sequence[_Record], outcome: Outcome, folder: 
     return suspects_loss and bool(load_history(folder.history).lab(EARLY_END))
 
 
-def _doubts(outcome: Outcome, verdict: _Verdict) -> dict[str, str]:
-    """Return why a run is unknown: the undecided anomalies of its required checks, each with an example."""
-    doubts = {
-        f"{name_of(record.checker)}: {anomaly.type}": clipped(anomaly.text)
-        for record in verdict.records
-        if record.checker in verdict.required
-        for anomaly in reversed(record.anomalies_of("undecided"))
-    }
+def _main_doubt(outcome: Outcome, verdict: _Verdict) -> dict[str, str]:
+    """Return the main reason why a run is unknown, with an example. One cause leaves many checks undecided, so causes
+    are preferred to what follows from them."""
+    undecided: list[tuple[str, _Anomaly]] = []
+    for record in verdict.records:
+        if record.checker in verdict.required:
+            undecided += [(record.checker, anomaly) for anomaly in record.anomalies_of("undecided")]
+    if failed_starts := [anomaly for _, anomaly in undecided if anomaly.type == FAILED_START]:
+        return {NOT_STARTED: clipped(failed_starts[0].text)}
     if unready := outcome.sentences_of(SentenceKind.NOT_RECOVERED):
-        doubts = {"the cluster had not recovered at the end, which may be a defect": clipped(unready[0].text)} | doubts
+        return {"the cluster had not recovered at the end, which may be a defect": clipped(unready[0].text)}
     if outcome.undecided:
-        doubts = {"acknowledged messages are missing, without proof of a loss": outcome.reason} | doubts
-    return doubts or {"undecided": clipped(" ".join(outcome.why))}
+        return {"acknowledged messages are missing, without proof of a loss": clipped(" ".join(outcome.why))}
+    if not undecided:
+        return {"undecided": clipped(" ".join(outcome.why))}
+    check, anomaly = min(undecided, key=lambda found: found[0] != CheckCode.FAULTS_PROVEN)
+    return {f"{name_of(check)}: {anomaly.type}": clipped(anomaly.text)}

@@ -360,14 +360,14 @@ def test_a_run_is_examined_and_only_a_failed_one_keeps_its_folder(tmp_path, flus
 
 
 @pytest.mark.slow
-def test_a_cluster_that_does_not_recover_is_named_among_the_reasons_of_an_unknown_run(tmp_path):
+def test_a_cluster_that_does_not_recover_is_the_only_reason_of_an_unknown_run(tmp_path):
     faults = [{"kind": "destroy:master", "at": "3s"}]
     tables = {**SMALL, "cluster": {"replicas": 1}, "fault": faults}
     run = examine(outcome_of(simulate(tables, tmp_path).folder))
     assert run.verdict == "unknown"
-    assert [
-        example for reason, example in run.doubts.items() if "had not recovered" in reason and "broker-a" in example
-    ]
+    ((reason, example),) = run.doubts.items()
+    assert "had not recovered" in reason
+    assert "broker-a" in example
 
 
 def test_only_the_folders_of_kept_runs_stay(tmp_path):
