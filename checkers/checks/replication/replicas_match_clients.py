@@ -9,6 +9,7 @@ O(entries read + records) time.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -21,6 +22,7 @@ from checkers.facts.queue_logs import rerouted
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import value_text
 from checkers.history.columns import NEVER, Int, Mask
+from checkers.history.event import DAMAGED
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 _PLACES: Final = 2**40  # of one queue
@@ -144,6 +146,7 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
             known = np.flatnonzero(dump.value >= 0)
             held |= np.isin(in_queue, _place(dump.queue[known], dump.value[known]))
         bad = read[(groups[logs.queue[read]] == group) & ~held]
+        bad = bad[~_is_stored_damaged(facts, bad, dumps)]
         bad = bad[facts.retention.due[logs.value[bad]] > min(dump.time for dump in dumps)]
         if bool(logs.promised[logs.value[bad]].any()):
             nowhere = facts.replicas.holders(group, len(history.values)) == 0
@@ -160,6 +163,15 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
                 Anomaly("index-mismatch", Severity.VIOLATION, text, group, (value,), (int(logs.offset[row]),), ops, ops)
             )
         findings.more("index-mismatch", Severity.VIOLATION, len(bad) - KEPT_PER_TYPE)
+
+
+def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
+    """Mark the rows of the log table that were read with a damaged body, and at whose position a replica has a record
+    without a value. A dump names no value for such a body."""
+    logs = facts.logs
+    is_damaged = np.array([facts.history.values[value].endswith(DAMAGED) for value in logs.value[rows]], dtype=bool)
+    unnamed = np.concatenate([_place(dump.queue, dump.queue_offset)[dump.value < 0] for dump in dumps])
+    return is_damaged & np.isin(_place(logs.queue[rows], logs.offset[rows]), unnamed)
 
 
 def report_early_answers(facts: Facts, findings: Findings) -> None:
