@@ -33,7 +33,7 @@ from lab.systems.interface.contract import TopicUnreadError
 from lab.workloads.recorded_calls import key_suffix
 from nemesis.effects import Effect
 from nemesis.vocabulary import kinds_with
-from nemesis.world import LeverError
+from nemesis.world import LeverError, NodeState
 
 PIECE: Final = 4 << 20
 SET_ASIDE: Final = ".brokerlab-set-aside"
@@ -84,6 +84,15 @@ async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe |
         """Return the nodes whose folder has one of the patterns; with None, any data."""
         return [node for node, folder in folders.items() if patterns != [] and holds(folder, patterns or (), without)]
 
+    # A node that did not start cannot be probed, so its store counts only if something is found there.
+    dead = [node for node in cluster.topology.nodes if cluster.supervisor.state(node) is NodeState.DEAD]
+    dead_brokers = [node for node in dead if cluster.topology.group_of(node) is not None]
+    dead_with_data: list[str] = []
+    dead_with_messages: list[str] = []
+    with contextlib.suppress(OSError):  # its disk may still fail
+        dead_with_data = await asyncio.to_thread(holders, {node: store_of(node) for node in dead}, None)
+        dead_with_messages = await asyncio.to_thread(holders, {node: store_of(node) for node in dead_brokers}, needles)
+
     with_data = await asyncio.to_thread(holders, {node: store_of(node) for node in running}, None)
     with_messages = await asyncio.to_thread(holders, {node: store_of(node) for node in brokers}, needles)
     how = f"the {noun} were looked for in the files of each store"
@@ -115,7 +124,12 @@ async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe |
             how = f"they may be compressed in {binary_files[0]}"
         else:
             with_messages, how = candidates, "they could not be read after all stores were emptied"
-    return {"with_messages": with_messages, "with_data": with_data, "asked": running, "how": how}
+    return {
+        "with_messages": [*with_messages, *dead_with_messages],
+        "with_data": [*with_data, *dead_with_data],
+        "asked": running,
+        "how": how,
+    }
 
 
 def spellings(text: bytes) -> list[bytes]:

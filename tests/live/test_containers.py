@@ -324,7 +324,7 @@ def test_messages_count_as_stored_only_if_they_are_on_the_disk(
         tested = SimpleNamespace(
             supervisor=cluster.supervisor,
             running_nodes=cluster.supervisor.running_pids,
-            topology=SimpleNamespace(group_of=lambda node: "group"),
+            topology=SimpleNamespace(nodes=[NODE], group_of=lambda node: "group"),
             system=SimpleNamespace(
                 abilities=SimpleNamespace(calls=None),
                 store_of=lambda node: cluster.parent_thread.view(cluster.supervisor.spec(node).store),

@@ -45,6 +45,7 @@ _WORDS: Final = {
     Proof.MISSING: "its end was never reported",
     Proof.UNSUPPORTED: "it cannot be proven on this machine",
 }
+_NO_EVIDENCE_OF_DATA: Final = "may have reached no data: the run does not show that it lay in node.store"
 
 
 def check_fault_proof(facts: Facts) -> Record:
@@ -262,9 +263,9 @@ def _missed_data(facts: Facts, findings: Findings, window: Window) -> None:
     elif evidence := history.lab("stores"):
         if not (missing := _missing_data_text(history.meta, window.targets, evidence[-1].value)):
             return
-        text = f"reached no data: {missing}, {only_stores}"
+        text = f"{missing}, {only_stores}"
     elif any(history.meta.group_of_node(node) or history.meta.stores_data(node) for node in window.targets):
-        text = f"may have reached no data: the run does not show that it lay in node.store, {only_stores}"
+        text = f"{_NO_EVIDENCE_OF_DATA}, {only_stores}"
     else:
         return
     ops = (*window.ops, *(event.index for event in evidence[-1:]))
@@ -273,10 +274,10 @@ def _missed_data(facts: Facts, findings: Findings, window: Window) -> None:
 
 
 def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
-    """Return what the event `stores` did not find on the targets of a fault; empty if it found it on one of them.
+    """Return why the event `stores` does not show that a fault has reached data; empty if one of its targets had some.
 
-    Brokers must hold messages, and nodes of other storing roles any data. A node that was destroyed for good could not
-    be asked, so the other nodes of its role answer for it.
+    Brokers must hold messages, and nodes of other storing roles any data. A node that did not run at the end could
+    not be asked, so the other nodes of its role answer for it.
     """
     stores = stores if isinstance(stores, dict) else {}
     roles_of_brokers = {meta.role_of(node) for group in meta.groups.values() for node in group.nodes}
@@ -290,11 +291,15 @@ def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
         role = meta.role_of(node)
         if node in holders or (node not in asked and any(brokers or meta.role_of(other) == role for other in holders)):
             return ""
+    if not nodes:
+        return ""
+    if set(map(meta.role_of, nodes)).isdisjoint(map(meta.role_of, asked)):
+        return _NO_EVIDENCE_OF_DATA
     if not brokers:
-        return f"node.store of {names_text(nodes)} is empty at the end" if nodes else ""
+        return f"reached no data: node.store of {names_text(nodes)} is empty at the end"
     how = f" ({stores['how']})" if stores.get("how") else ""
     stored = "messages" if meta.traits.model is None else "values"
-    return f"the {stored} are not in node.store of {names_text(nodes)}{how}"
+    return f"reached no data: the {stored} are not in node.store of {names_text(nodes)}{how}"
 
 
 def _contradiction(facts: Facts, window: Window) -> tuple[str, tuple[int, ...]] | None:

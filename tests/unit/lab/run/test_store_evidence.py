@@ -45,6 +45,17 @@ def test_other_data_in_a_store_does_not_count_for_the_messages(file, coding, nod
     assert how in found["how"]
 
 
+def test_the_store_of_a_node_that_does_not_run_is_searched_too(tmp_path):
+    async def story(cluster):
+        (cluster.system.store_of("server-2") / "log").write_bytes(body_of(f"{RUN}/0/0", 300))
+        for node in cluster.topology.brokers:
+            await cluster.supervisor.kill(node, "f1")
+        return await store_evidence(cluster, RUN)
+
+    found = with_cluster(tmp_path, story)
+    assert (found["with_messages"], len(found["with_data"])) == (["server-2"], 5)
+
+
 def test_messages_behind_a_link_are_not_in_the_store_although_they_vanish_with_it(tmp_path):
     async def story(cluster):
         store = cluster.system.store_of("server-1")
