@@ -39,6 +39,7 @@ class SentenceKind(StrEnum):
     TOPIC_GONE = "topic-gone"
     KNOWN_DEFECT = "known-defect"  # one that the evidence of a loss matches, with its versions and remedy
     NOT_RECOVERED = "not-recovered"  # a group did not serve again after all healings
+    REPAIR = "repair"  # the lab has run the vendor's repair for a node that refused to start
     NO_FAULT = "no-fault"
     NO_RISK = "no-risk"  # faults that put no message at risk
     ODD_SETTING = "odd-setting"  # a node runs with another value than the claims assume
@@ -64,8 +65,9 @@ class SentenceKind(StrEnum):
 class Sentence:
     """One sentence of a verdict.
 
-    The reason of a check has the name of that `check`, and its `finding` if it counts anomalies. `standalone` is the
-    wording for quoting it outside the verdict, if that differs from `text`.
+    The reason of a check has the name of that `check`, and its `finding` if it counts anomalies. A known defect may
+    have the `finding` all of whose anomalies it explains. `standalone` is the wording for quoting it outside the
+    verdict, if that differs from `text`.
     """
 
     kind: SentenceKind

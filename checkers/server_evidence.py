@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from checkers.explanation.crash_reports import crash_findings, crash_report
+from checkers.explanation.damage_traces import damage_traces, damaged_sends
 from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import loss_traces, trace_of_crash
@@ -19,14 +20,14 @@ from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import LogEntry, log_files, node_entries
-from checkers.node_logs.traces import LOST, LossTrace, Recognized, Recognizer
+from checkers.node_logs.traces import DAMAGED, LOST, LossTrace, Recognized, Recognizer
 from checkers.node_logs.unusual import unusual_lines
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.report.run_description import secrets_of_run, start_of
 from checkers.summary import Cause, LoggedKind
 from checkers.text.crashes import crash_text
 from checkers.text.escaping import clipped, printable
-from checkers.text.formatting import between
+from checkers.text.formatting import between, many
 from checkers.text.passwords import masked_text
 from checkers.verdict import Validity, Verdict
 
@@ -47,7 +48,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         traces = [*loss_traces(facts, verdict, read_logs), *of_crashes]
         traces += stall_traces(facts, verdict, read_logs)
         traces += redelivery_traces(facts, verdict, read_logs)
-        matches = [(trace, recognize(trace) if recognize else ()) for trace in traces]
+        matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *damage_traces(facts))]
         defects = [defect for _, matched in matches for defect in matched]
         lines = _quoted_lines(facts, folder, traces, defects)
         causes = _with_defects_as_causes(verdict.causes, facts, matches)
@@ -61,6 +62,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
     for times in _settled_doubts(matches):
         sentences = tuple(_without_doubt(sentence, times) for sentence in sentences)
     named = [Sentence(SentenceKind.KNOWN_DEFECT, text) for text in _naming_texts(matches)]
+    named += _damage_sentences(facts, matches)
     place = _end_of_loss_story(sentences)
     verdict = _with_sentences(verdict, (*sentences[:place], *named, *sentences[place:]))
     return replace(
@@ -125,6 +127,18 @@ def _naming_texts(matches: _Matches) -> Iterator[str]:
         first, *others = defect.sentences
         yield f"{first} It explains {explained:,} of the {total:,} messages." if 0 < explained < total else first
         yield from others
+
+
+def _damage_sentences(facts: Facts, matches: _Matches) -> Iterator[Sentence]:
+    """Yield how many damaged messages the defects explain. If that is all of them, the sentence has that finding."""
+    of_damage = [(trace, found) for trace, found in matches if found and trace.outcome == DAMAGED]
+    if not of_damage:
+        return
+    explained = sum(len(trace.rows) for trace, _ in of_damage)
+    total = len(damaged_sends(facts))
+    _, defects = of_damage[0]
+    text = f"{defects[0].id} explains {explained:,} of {many(total, 'message')} with a damaged body."
+    yield Sentence(SentenceKind.KNOWN_DEFECT, text, finding=DAMAGED if explained == total else "")
 
 
 def _hidden_messages_text(facts: Facts, matches: _Matches) -> str:

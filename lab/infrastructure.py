@@ -45,6 +45,8 @@ class Clock(Protocol):
 
 
 MACHINE_CLOCK: Final[Clock] = time
+REPAIR_OUTPUT = "repair-output"
+REPAIR_EXIT_CODE = "repair-exit-code"
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,6 +71,9 @@ class NodeSpec:
     container: Container | None = None  # runs in place of `argv`, and writes to `store` only
     drain_signal: Signals | None = None  # asks it to pass on its work and then to exit
     drain_s: float = 0.0  # how much longer than after SIGTERM that may take
+    repairs: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """By `Repair.sign`: an `argv` that repairs the store before it runs the node. It writes `REPAIR_OUTPUT`, and then
+    `REPAIR_EXIT_CODE`, into `folder`."""
     is_program: bool = False  # of a user or an operator: it is supervised like a node, and is no part of the cluster
     output_fd: int | None = None  # takes the output in place of ``folder/stderr``; the process then has no input
 

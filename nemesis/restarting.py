@@ -137,7 +137,7 @@ class Restarts(Protocol):
         ...
 
     def is_supervised(self, node: str) -> bool:
-        """Return whether the node is started again whenever it exits."""
+        """Return whether the node is started again after its exit, by a supervisor or with a repair."""
         ...
 
     def complaint(self, node: str) -> str:

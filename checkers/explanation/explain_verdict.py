@@ -34,6 +34,7 @@ from checkers.explanation.restart_explanations import (
     lost_leader_sentences,
     messages_text,
     operator_restart_text,
+    repair_sentences,
     roll_texts,
     vanished_texts,
 )
@@ -142,6 +143,7 @@ def explain(
         Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
         *way_texts(facts, ways),
         *loss_sentences,
+        *repair_sentences(facts),
         *unhandled.sentences,
         *restart_hazard_sentences(facts, combined(explanation.change for _, explanation in explained).settings),
         *lost_leader_sentences(facts),
@@ -195,6 +197,7 @@ def _explain_calls(
         *call_sentences(model, records, valid),
         *differences_of(facts.history),
         Sentence(SentenceKind.NO_FAULT, _no_fault_text(facts, valid)),
+        *repair_sentences(facts),
         *lost_leader_sentences(facts),
         Sentence(SentenceKind.NOT_RECOVERED, operator_restart_text(facts)),
         *roll_texts(facts, failures_found(facts, records)),

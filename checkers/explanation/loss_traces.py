@@ -14,7 +14,7 @@ from checkers.explanation.consumer_explanations import causes_of_unhandled
 from checkers.explanation.loss_evidence import node_of
 from checkers.explanation.loss_faults import explained_losses
 from checkers.facts.crash_outcomes import CrashOutcome
-from checkers.facts.crashes import recorded_crashes
+from checkers.facts.crashes import recorded_crashes, recorded_repairs
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
@@ -31,6 +31,7 @@ from checkers.node_logs.traces import (
     StoredCopy,
     TracedCrash,
     TracedFault,
+    TracedRepair,
 )
 from checkers.summary import CrashReport
 from checkers.verdict import Severity, Verdict
@@ -135,6 +136,11 @@ def _crashes(facts: Facts, nodes: Sequence[str]) -> tuple[TracedCrash, ...]:
     return tuple(TracedCrash(crash.node, crash.time, crash.operation, dict(crash.files)) for crash in of_nodes)
 
 
+def _repairs(facts: Facts, nodes: Sequence[str]) -> list[TracedRepair]:
+    succeeded = (run for run in recorded_repairs(facts.history) if run.node in nodes and run.exit_code == 0)
+    return [TracedRepair(run.node, run.time, run.output) for run in succeeded]
+
+
 def _lost(facts: Facts) -> Iterator[_Messages]:
     for loss, story in explained_losses(facts):
         yield _Messages(LOST, story.cause, loss.group, loss.rows, loss.holder, story.faults, bool(story.missing_topic))
@@ -179,6 +185,7 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         is_topic_gone=loss.is_topic_gone,
         faults=tuple(map(traced_fault, of_group)),
         crashes=_crashes(facts, members),
+        repairs=_repairs(facts, members),
         copies=copies,
         stored_in=_topics_of_records(facts, loss),
         logs={node: read_logs(node) for node in members},

@@ -10,7 +10,7 @@ import numpy as np
 from checkers.explanation.loss_faults import blames
 from checkers.facts.crash_outcomes import crash_outcomes
 from checkers.facts.crash_texts import excuse_text, vanished_text
-from checkers.facts.crashes import Missing
+from checkers.facts.crashes import Missing, recorded_repairs
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Proof
 from checkers.facts.lost_leaders import LOST_LEADER, LostLeader, Obstacle
@@ -70,6 +70,20 @@ def failure_texts(facts: Facts, failures: Sequence[FailedStart]) -> list[str]:
     elif window is not None:
         texts.append("The roll stopped there.")
     return [text for text in texts if text]
+
+
+def repair_sentences(facts: Facts) -> Iterator[Sentence]:
+    """Yield which nodes refused to start, and when the lab ran which repair for them."""
+    procedures = {repair.sign: repair.procedure for repair in facts.history.meta.claims.repairs}
+    times: dict[tuple[str, str, int], list[str]] = {}
+    for run in recorded_repairs(facts.history):
+        times.setdefault((run.node, procedures.get(run.sign, ""), run.exit_code), []).append(at(run.time))
+    for (node, procedure, exit_code), alike in times.items():
+        text = f"{node} refused to start, so the lab applied the vendor's repair at {joined(alike, 3)}"
+        text += f": {procedure}." if procedure else "."
+        if exit_code:
+            text += f" That failed with exit code {exit_code}."
+        yield Sentence(SentenceKind.REPAIR, text)
 
 
 def messages_text(facts: Facts) -> str:

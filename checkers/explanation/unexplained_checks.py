@@ -10,6 +10,7 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.consumers.redeliveries import EXCEEDED
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
+from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.loss_consequences import LostMessages
 from checkers.facts.facts import Facts
 from checkers.node_logs import traces
@@ -22,6 +23,7 @@ _OF_SERVICE: Final = (CheckCode.PROGRESS_WITH_QUORUM, CheckCode.RECOVERY_TIME, C
 _OF_REPLICAS: Final = (CheckCode.REPLICAS_AGREE, CheckCode.POSITIONS_GO_FORWARD)
 _CHECK_OF_OUTCOME: Final = {
     traces.LOST: CheckCode.ACKNOWLEDGED_SURVIVE,
+    traces.DAMAGED: CheckCode.ACKNOWLEDGED_SURVIVE,
     traces.NEVER_HANDLED: CheckCode.DELIVERY,
     traces.REDELIVERED: CheckCode.DELIVERY,
     traces.NOT_INDEXED: CheckCode.REPLICAS_AGREE,
@@ -47,9 +49,15 @@ def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tupl
         missing = sum(cause.messages for cause in verdict.causes if cause.outcome == outcome)
         if missing > sum(trace.messages for trace in recognized if trace.outcome == outcome):
             open_outcomes.add(outcome)
+    if set(damaged_sends(facts)) - _damaged_rows(recognized):
+        open_outcomes.add(traces.DAMAGED)
     consequences = _Consequences(facts, recognized, open_outcomes)
     failed = (record for record in verdict.records if record.valid is Validity.INVALID)
     return tuple(record.name for record in failed if not consequences.include(record))
+
+
+def _damaged_rows(recognized: Sequence[LossTrace]) -> set[int]:
+    return set[int]().union(*(trace.rows for trace in recognized if trace.outcome == traces.DAMAGED))
 
 
 class _Consequences:
@@ -59,6 +67,7 @@ class _Consequences:
     def __init__(self, facts: Facts, recognized: Sequence[LossTrace], open_outcomes: set[str]) -> None:
         outcomes = {trace.outcome for trace in recognized}
         self._lost = LostMessages(facts)
+        self._damaged = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
         self._open_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in open_outcomes}
         self._crashed = {trace.crash.node for trace in recognized if trace.crash is not None}
         self._findings: set[str] = set()
@@ -80,6 +89,8 @@ class _Consequences:
     def _follows(self, check: str, violation: Anomaly) -> bool:
         if violation.type in self._findings or self._lost.covers(violation):
             return True
+        if violation.values and self._damaged.issuperset(violation.values):
+            return True
         if check == CheckCode.PROCESSES_HEALTHY:
             return violation.scope in self._crashed
         return check in _OF_REPLICAS and violation.scope.partition("/")[0] in self._groups
@@ -92,7 +103,8 @@ def _groups_that_differ_only_there(facts: Facts, recognized: Sequence[LossTrace]
     """
     is_affected = np.zeros_like(facts.promised)
     for trace in recognized:
-        is_affected[list(trace.rows)] = True
+        if trace.outcome != traces.DAMAGED:
+            is_affected[list(trace.rows)] = True
     others = facts.history.sends.value[facts.promised & ~is_affected]
     groups = set()
     for group in {facts.group_of(queue) for queue in np.unique(facts.send_queue[is_affected]).tolist()}:

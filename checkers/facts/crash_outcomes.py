@@ -17,7 +17,15 @@ from typing import Final
 
 from checkers.claims import Repair
 from checkers.facts.commands import removing_commands
-from checkers.facts.crashes import Crash, Missing, Vanished, group_creations, recorded_crashes, recorded_vanishings
+from checkers.facts.crashes import (
+    Crash,
+    Missing,
+    Vanished,
+    group_creations,
+    recorded_crashes,
+    recorded_repairs,
+    recorded_vanishings,
+)
 from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
@@ -112,6 +120,14 @@ def _failed_start_outcome(facts: Facts, crashes: Sequence[Crash], failure: Faile
         repair=repair,
         earlier=tuple(unrecovered[:-1]),
     )
+
+
+def is_repaired(facts: Facts, failure: FailedStart) -> bool:
+    """Return whether the lab has repaired a node after a failed start, and the node has answered since."""
+    for run in recorded_repairs(facts.history):
+        if run.node == failure.node and run.index > failure.index:
+            return any(status.answered for status in facts.answers.statuses(run.node, run.time, facts.span.end))
+    return False
 
 
 def _has_damaged_store(facts: Facts, failure: FailedStart) -> bool:

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from checkers.history.columns import History
 
 CRASH: Final = "crash"
+REPAIR: Final = "repair"
 VANISHED: Final = "vanished"
 GROUP_CREATED: Final = "group-created"
 
@@ -25,6 +26,18 @@ class Crash(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     operation: str = ""  # the call at which the node was held, with its file; empty if the fault waited for none
     files: tuple[tuple[str, int], ...] = ()  # path in the store and size: near that file, or else the newest ones
     index: int = 0  # of the event; like its time, this is no part of the recorded value
+    time: int = 0
+
+
+class RepairRun(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The value of an event ``repair``: the lab has run the vendor's repair for a node that had refused to start."""
+
+    node: str
+    fault: str  # the one that had crashed it
+    sign: str  # of the `Repair` in the claims
+    exit_code: int
+    output: tuple[str, ...] = ()  # its last lines
+    index: int = 0
     time: int = 0
 
 
@@ -59,6 +72,11 @@ class GroupCreation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
 def recorded_crashes(history: History) -> list[Crash]:
     """Return the crashes after which a node was started, in the order of time. Earlier releases recorded none."""
     return recorded_values(history, CRASH, Crash)
+
+
+def recorded_repairs(history: History) -> list[RepairRun]:
+    """Return the repairs that have run to their end, in the order of time."""
+    return recorded_values(history, REPAIR, RepairRun)
 
 
 def recorded_vanishings(history: History) -> list[Vanished]:

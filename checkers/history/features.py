@@ -113,6 +113,8 @@ FEATURES: Final = (
     # The claims or the plan may excuse a failed start after a crash, up to the bound `repairs`.
     Feature(name="repairs", events=("failed-start",), after="crash"),
     Feature(name="repairs", events=("meta",), when=has_key("bounds", "repairs")),
+    # An excused failed start leaves nothing undecided once the lab has repaired the node.
+    Feature(name="repaired-starts", events=("repair",)),
     # The claim `cleanup` and the disks' usage decide whether a log that begins late has lost messages.
     Feature(name="cleanup", events=("drain-step",), when=_reports_late_beginning, claim="cleanup"),
     # An extent shows that messages were gone before a limit or a command allowed it.

@@ -27,6 +27,15 @@ the name servers."""
 REDELIVERED: Final = "redelivered"
 """Consumers got more messages again than the plan's bound allows. Such a trace has the times of the first and the last
 redelivery."""
+DAMAGED: Final = "damaged"
+"""Messages were delivered with another body than was sent. Such a trace has the times at which their sends began, and
+counts no `messages`: those that were acknowledged are in a trace of lost ones as well."""
+DIVERGED: Final = "diverged"
+"""One replica lacks messages that all others have. Such a trace is otherwise like one of damaged messages."""
+DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED)
+TORN_WRITE: Final = "torn-write"
+"""The cause of damage to a message that was not acknowledged yet when the power was cut."""
+FLIPPED_BIT: Final = "corrupted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +65,15 @@ class TracedCrash:
     time: int
     operation: str = ""  # the call at which it was held, with its file; empty if the fault waited for none
     file_sizes: Mapping[str, int] = field(default_factory=dict)  # of a few files: near that one, or else the newest
+
+
+@dataclass(frozen=True, slots=True)
+class TracedRepair:
+    """The last lines of a vendor's repair that succeeded; `time` is that of its end."""
+
+    node: str
+    time: int
+    output: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +122,7 @@ class LossTrace:
     stored_in: frozenset[str] = frozenset()  # the topics of their records in the final logs
     faults: tuple[TracedFault, ...] = ()  # of the whole run
     crashes: tuple[TracedCrash, ...] = ()  # likewise, in the order of time
+    repairs: Sequence[TracedRepair] = ()  # likewise
     copies: Mapping[str, Sequence[StoredCopy]] = field(default_factory=dict)  # by node; without nodes that have none
     logs: Mapping[str, Sequence[LogEntry]] = field(default_factory=dict)  # of each node of the group, for the whole run
     bounds: Mapping[str, Sequence[LogBounds]] = field(default_factory=dict)  # likewise, in the order of time

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from checkers.history.meta import Meta
-from checkers.node_logs.traces import LossTrace, Recognized, Recognizer
+from checkers.node_logs.traces import DAMAGE_OUTCOMES, LossTrace, Recognized, Recognizer
 from lab.plans.system_names import ENTRIES
 from lab.systems.downloads.users_servers import OWN_VERSION
 from lab.systems.interface.known_loss_texts import category_noun, naming_sentences
@@ -28,6 +28,7 @@ def recognizer_for(meta: Meta) -> Recognizer:
     def recognize(trace: LossTrace) -> Sequence[Recognized]:
         losses = () if meta.flaws else known_losses_of(name)
         possible = (loss for loss in losses if version in loss.affects and loss.fits_mode(meta.mode))
+        possible = (loss for loss in possible if loss.damages or trace.outcome not in DAMAGE_OUTCOMES)
         matches = ((loss, loss.evidence(trace)) for loss in possible if loss.evidence is not None)
         return [
             Recognized(loss.id, naming_sentences(loss), lines, loses_messages=loss.loses_messages)

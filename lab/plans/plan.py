@@ -282,6 +282,14 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
             without="call, or restart on Apache's brokers",
         ),
     ] = "call"
+    repair: Annotated[
+        bool,
+        key_doc(
+            "if a broker refuses to start after a crash, run the vendor's documented repair, where the system has a "
+            "command for it, and start the broker again",
+            True,
+        ),
+    ] = False
     resets_progress: Annotated[
         bool,
         key_doc(

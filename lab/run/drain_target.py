@@ -239,21 +239,24 @@ class DrainTarget:
         ``deadline`` on the monotonic clock."""
         cluster = self._cluster
         while cluster.restarts.is_recovering(node):
-            if cluster.supervisor.state(node) is NodeState.DEAD:
+            if cluster.supervisor.state(node) is NodeState.DEAD and not cluster.restarts.is_supervised(node):
                 return False
             if cluster.clock.monotonic() >= deadline or await cluster.roles.ask(node) is not None:
                 break
             await asyncio.sleep(ANSWER_POLL_S)
         return True
 
+    def _runs_or_will_run(self, node: str) -> bool:
+        state = self._cluster.supervisor.state(node)
+        return state is NodeState.RUNNING or (state is NodeState.DEAD and self._cluster.restarts.is_supervised(node))
+
     async def _answers(self, node: str) -> bool:
         """Return whether the node answers within its time limit. It is asked at least once, even if the lab itself was
         paused past the limit. A supervised node may exit once more after the healing."""
         supervisor = self._cluster.supervisor
-        awaited = (NodeState.RUNNING, NodeState.DEAD) if self._cluster.is_supervised(node) else (NodeState.RUNNING,)
         patience = self._cluster.system.declaration.patience
         deadline = self._cluster.clock.monotonic() + patience.start_s
-        while supervisor.state(node) in awaited:
+        while self._runs_or_will_run(node):
             if await supervisor.port(node, patience.ask_s) is PortState.ANSWERS:
                 return await self._survives_recovery(node, deadline)
             if self._cluster.clock.monotonic() >= deadline:

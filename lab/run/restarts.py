@@ -75,6 +75,7 @@ class NodeRestarts:
         self._given_up: set[str] = set()  # the drain has found that no supervisor can start them
         # The nodes that were started after a crash with the store that they had left.
         self._crashed: dict[str, _LastCrash] = {}
+        self.awaiting_repair: set[str] = set()  # they have exited, and `NodeRepairs` is about to start them
 
     @property
     def down_s(self) -> float:
@@ -273,7 +274,7 @@ class NodeRestarts:
 
     def is_supervised(self, node: str) -> bool:
         """See `Restarts`."""
-        return self._is_supervised(node)
+        return self._is_supervised(node) or node in self.awaiting_repair
 
     def note_exit(self, ended: NodeExit) -> None:
         """Take note of where the log of the node's next incarnation will begin."""
@@ -285,15 +286,23 @@ class NodeRestarts:
 
         Its start may still fail even if its port answers: Valkey, for example, opens that before it loads its store.
         """
+        return not self._is_supervised(node) and self._is_silent_since_crash(node)
+
+    def _is_silent_since_crash(self, node: str) -> bool:
         crash = self._crashed.get(node)
         answered = self._roles.answered_incarnation.get(node)
-        if crash is None or answered is None or self._is_supervised(node):
-            return False
-        return answered <= crash.incarnation
+        return crash is not None and answered is not None and answered <= crash.incarnation
+
+    def crash_before(self, ended: NodeExit) -> str:
+        """Return the id of the fault from whose crash a node was recovering when it exited with an error; empty for
+        any other exit."""
+        if not self._is_silent_since_crash(ended.node) or ended.expected or ended.code in CLEAN_EXITS:
+            return ""
+        return self._crashed[ended.node].fault_id
 
     def report_exit_during_recovery(self, ended: NodeExit) -> None:
         """Record a failed start if a node has exited with an error while it was recovering from a crash."""
-        if not self.is_recovering(ended.node) or ended.expected or ended.code in CLEAN_EXITS:
+        if self._is_supervised(ended.node) or not self.crash_before(ended):
             return
         crash = self._crashed[ended.node]
         is_started_by_healing = ended.incarnation == crash.incarnation + 1
@@ -302,11 +311,15 @@ class NodeRestarts:
     def complaint(self, node: str) -> str:
         """See `Restarts`."""
         sizes = self._log_sizes.get((node, self._cluster.supervisor.incarnation(node)), {})
-        _, change = self._untried.get(node, ("", Change()))
-        secrets = secrets_in([plan_tables(self._cluster.plan), change.settings])
         has_exited = self._cluster.supervisor.state(node) is NodeState.DEAD
         cause = cause_since(self._folder.node(node), self._log_files(), sizes, has_exited=has_exited)
-        return masked_line(masked_text(cause, secrets))
+        return self.masked(node, cause)
+
+    def masked(self, node: str, line: str) -> str:
+        """Return a line of a node's output without passwords."""
+        _, change = self._untried.get(node, ("", Change()))
+        secrets = secrets_in([plan_tables(self._cluster.plan), change.settings])
+        return masked_line(masked_text(line, secrets))
 
     def report_crash(self, node: str, fault_id: str, *, may_read_disk: bool, call: str = "", path: str = "") -> None:
         """See `Restarts`."""
@@ -358,7 +371,7 @@ class NodeRestarts:
     def has_failed(self, node: str) -> bool:
         """Return whether the node has ended after its last start, and nothing will start it again with success."""
         supervisor = self._cluster.supervisor
-        is_dead = supervisor.state(node) is NodeState.DEAD and not self._is_supervised(node)
+        is_dead = supervisor.state(node) is NodeState.DEAD and not self.is_supervised(node)
         return node in self._given_up or (is_dead and self._failed.get(node) == supervisor.incarnation(node))
 
     def _log_files(self) -> Sequence[str]:

@@ -32,6 +32,7 @@ from lab.run.members import Members
 from lab.run.node_watch import USUAL_LOG_FILES, NodeWatch
 from lab.run.operator_actions import Operator
 from lab.run.refusals import start_unless_refused
+from lab.run.repairs import NodeRepairs
 from lab.run.restarts import NodeRestarts
 from lab.run.roles import Roles
 from lab.run.start_logs import logged_lines
@@ -91,6 +92,7 @@ class TestCluster:
         self._membership = None if membership is None else Members(self, self.roles, self.guarantees, membership)
         self.operator = Operator(self, self.roles, self.guarantees, self._membership)
         self.restarts = NodeRestarts(self, self.roles, self._membership, folder, self.is_supervised)
+        self._repairs = NodeRepairs(self, self.restarts)
         topic_changes = self.system.abilities.topic_changes
         self._topics = None if topic_changes is None else TopicOperator(self, self.roles, topic_changes)
         self.commands: HostCommands | None = None  # None where no program can run on the hosts
@@ -294,8 +296,10 @@ class TestCluster:
             self.on_exit(ended)
         if not self._closed and not self._active_faults.later_faults("", ended.node):
             self.restarts.report_exit_during_recovery(ended)
-        if self.is_supervised(ended.node) and not ended.expected:
+        restart = self._repairs.begin(ended) if self._is_supervising else None
+        if restart is None and self.is_supervised(ended.node) and not ended.expected:
             restart = asyncio.get_running_loop().create_task(self._restart(ended.node))
+        if restart is not None:
             self._restarts.add(restart)
             restart.add_done_callback(self._restarts.discard)
 

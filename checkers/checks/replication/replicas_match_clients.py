@@ -171,7 +171,8 @@ def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
     logs = facts.logs
     is_damaged = np.array([facts.history.values[value].endswith(DAMAGED) for value in logs.value[rows]], dtype=bool)
     unnamed = np.concatenate([_place(dump.queue, dump.queue_offset)[dump.value < 0] for dump in dumps])
-    return is_damaged & np.isin(_place(logs.queue[rows], logs.offset[rows]), unnamed)
+    is_stored: Mask = is_damaged & np.isin(_place(logs.queue[rows], logs.offset[rows]), unnamed)
+    return is_stored
 
 
 def report_early_answers(facts: Facts, findings: Findings) -> None:

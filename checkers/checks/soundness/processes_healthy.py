@@ -10,7 +10,7 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.soundness.crash_excuses import crash_excuse
 from checkers.facts.commands import ONSET_NS
-from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes
+from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes, is_repaired
 from checkers.facts.crash_texts import excuse_text, vanished_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
@@ -114,10 +114,12 @@ def _vanished(facts: Facts, outcome: CrashOutcome) -> Anomaly:
 def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
     """Return the finding about a node that did not come back. One that still runs may only be slow, and one that a
     supervisor restarts may only have waited for another node. With an `excuse` it is undecided, too, since nobody can
-    read what the node has kept."""
+    read what the node has kept; after a repair it is only a note."""
     is_final = failure.is_final or failure.node not in facts.history.meta.supervised
     is_proven = bool(failure.ending) and is_final and not excuse
     severity, ops = Severity.VIOLATION if is_proven or failure.awaited else Severity.UNDECIDED, (failure.index,)
+    if excuse and severity is Severity.UNDECIDED and is_repaired(facts, failure):
+        severity = Severity.NOTE
     text = f"{failure.sentence} {failure.quotation} {excuse}".rstrip()
     return Anomaly(FAILED_START, severity, text, failure.node, ops=ops, core=ops, fault=failure.fault or None)
 
@@ -160,7 +162,7 @@ CHECKER: Final = Checker(
     runs="required",
     is_required=True,
     findings={
-        "failed-start": "A node that had run was started again, and exited or did not answer.",
+        "failed-start": "A node that had run was started again, and exited or did not answer; a note after its repair.",
         "vanished-topic": "After a crash, a node lacked the topic that it had had.",
         "vanished-group": "After a crash, a node or the cluster lacked the consumer group that it had had.",
         "unexpected-exit": "A node exited although no fault killed it.",

@@ -189,8 +189,8 @@ def examine(outcome: Outcome) -> Outcome:
         return ExaminedRun(**known, doubts=_main_doubt(outcome, verdict))
     failed = [record for record in verdict.records if record.valid is False]
     symptom, evidence = _symptom(failed, outcome, folder)
-    if unexplained := [record for record in failed if name_of(record.checker) in outcome.unexplained_checks]:
-        other_symptom, other_evidence = _symptom([*map(_beyond_losses, unexplained)], outcome, folder)
+    if unexplained := _unexplained(failed, outcome):
+        other_symptom, other_evidence = _symptom(unexplained, outcome, folder)
         known.update(other_symptom=replace(other_symptom, known_loss=""), other_evidence=other_evidence)
     if _may_follow_from_unfinished_operation(symptom, faults) and stored_plan(folder).nemesis.adaptive:
         known.update(verdict="unknown")
@@ -279,9 +279,16 @@ def _symptom(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> tup
     return Symptom(category, check, next(iter(anomalies), ""), known_loss), evidence
 
 
-def _beyond_losses(record: _Record) -> _Record:
-    """Return a record without the findings that a loss can cause, if it has other violations."""
-    others = set(record.violations).difference(FOLLOWS.get(record.checker, ()))
+def _unexplained(failed: Sequence[_Record], outcome: Outcome) -> list[_Record]:
+    """Return the records with failures beyond the run's known defects, without what those or a loss have caused."""
+    explained = {sentence.finding for sentence in outcome.sentences_of(SentenceKind.KNOWN_DEFECT)}
+    rest = [_without(record, explained) for record in failed if name_of(record.checker) in outcome.unexplained_checks]
+    return [_without(record, FOLLOWS.get(record.checker, ())) for record in rest]
+
+
+def _without(record: _Record, findings: Collection[str]) -> _Record:
+    """Return a record without these findings, if it has other violations."""
+    others = set(record.violations).difference(findings)
     if not others:
         return record
     anomalies = tuple(anomaly for anomaly in record.anomalies if anomaly.type in others)

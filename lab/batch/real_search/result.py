@@ -126,6 +126,7 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     why_no_consumers: str = ""
     refused_message_bytes: int | None = None  # the smallest drawn size of which no message was acknowledged
     dropped_faults: dict[str, str] = {}  # each with the known defect that it kept showing
+    repaired_seeds: tuple[int, ...] = ()  # of the runs in which the lab ran the vendor's repair for a node
 
 
 class RealSearchResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -313,6 +314,7 @@ def _tried(all_runs: Sequence[SearchRun], scope: Scope) -> Tried:
         skipped_faults=sum(run.outcome.skipped for run in runs),
         runs_by_kinds=dict(met.most_common()),
         doubts=_doubts(runs),
+        repaired_seeds=tuple(run.seed for run in runs if run.outcome.sentences_of(SentenceKind.REPAIR)),
         log_line_kinds=len(kinds),
         last_new_log_line=last_new,
         situations=situation_coverage(scope, runs),

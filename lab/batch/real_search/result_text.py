@@ -185,9 +185,16 @@ def tried_rows(tried: Tried) -> list[tuple[str, str]]:
         ("operations", ", ".join(operations) or "none"),
         *(("moments", line) for line in _coverage_lines(tried.file_operations)),
         ("skipped", f"{many(tried.skipped_faults, 'fault')} that found no target, or whose moment never came"),
+        *_repair_rows(tried.repaired_seeds),
         ("in one run", ", ".join([*combinations[:SHOWN_COMBINATIONS], *[f"{more} more"] * (more > 0)]) or "no fault"),
         ("log lines", f"{many(tried.log_line_kinds, 'kind')}{last_new}"),
     ]
+
+
+def _repair_rows(seeds: Sequence[int]) -> Iterator[tuple[str, str]]:
+    if seeds:
+        runs = f"{many(len(seeds), 'run')} ({render_seeds(seeds)})"
+        yield "repairs", f"a node refused to start, and the lab ran the vendor's repair, in {runs}"
 
 
 def _coverage_lines(coverage: FileCoverage) -> Iterator[str]:

@@ -83,6 +83,8 @@ class RunChooser:
         )
         if PROMOTE not in plan.nemesis.faults:  # only the former leader's return shows the cause of such a loss
             plan = replace(plan, drain=replace(plan.drain, stop_at_violation=True))
+        if load.envelope.claims.repairs:
+            plan = replace(plan, cluster=replace(plan.cluster, repair=True))
         return DrawnRun(replace(plan, seed=seed), choice)
 
     def _refusal(self, situation: Situation) -> str:

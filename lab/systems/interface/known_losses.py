@@ -140,6 +140,8 @@ class KnownLoss:
     """Whether `lab search` has found it from the system, release, mode and settings alone; None if it has not tried."""
     category: Category | None = None
     """By default REPRODUCED if it has `reports`, and else FOUND; see `effective_category`."""
+    damages: bool = False
+    """True if it may show as a damaged body or a differing replica. Only then does `evidence` get such traces."""
 
     def __post_init__(self) -> None:
         if not self.source:

@@ -8,7 +8,7 @@ from checkers.check_names import CheckCode
 from checkers.facts.crashes import Missing
 from checkers.facts.fault_effects import TAKES_STORE, Effect
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import UNREACHABLE, LossTrace
+from checkers.node_logs.traces import FLIPPED_BIT, UNREACHABLE, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, Category, KnownLoss, Promise, Versions
@@ -27,7 +27,7 @@ def _flip_on_one_node(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A flipped bit is the proven cause, and it hit only one of several copies."""
     flipped = {node for fault in trace.faults if Effect.CORRUPTS_STORE in fault.effects for node in fault.targets}
     is_one_copy = len(flipped) == 1 and trace.claims.copies > 1
-    return () if trace.cause == "corrupted" and is_one_copy and not trace.is_topic_gone else None
+    return () if trace.cause == FLIPPED_BIT and is_one_copy and not trace.is_topic_gone else None
 
 
 def _gap_while_catching_up(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -123,6 +123,7 @@ KNOWN_LOSSES: Final = (
         reports=("#7549",),
         breaks=Promise.COPIED,
         evidence=_flip_on_one_node,
+        damages=True,
         found_by_search=True,
         frequency=Frequency(1, 1),
     ),

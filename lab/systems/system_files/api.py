@@ -136,6 +136,9 @@ class Program:
     drain_signal: Signals | None = None
     """With this signal in place of SIGTERM, a patient roll asks the node to pass on its work and then to exit."""
     drain_s: float = 0.0  # how much longer than after SIGTERM it may then take
+    repairs: Mapping[str, Sequence[str | Path]] = field(default_factory=dict)
+    """The commands that carry out `Promise.repairs` on a broker without a container, each under its `Repair.sign`. They
+    run after `before`, and get no input."""
 
 
 @dataclass(frozen=True, slots=True)

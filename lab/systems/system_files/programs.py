@@ -11,7 +11,7 @@ from typing import Final
 
 from lab.cluster.processes.other_user import User, closed_folder, find_user
 from lab.errors import PlanError, SetupError
-from lab.infrastructure import NodeSpec
+from lab.infrastructure import REPAIR_EXIT_CODE, REPAIR_OUTPUT, NodeSpec
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
 from lab.plans.topology import topology_of
@@ -61,7 +61,7 @@ def program_of(file: SystemFile, node: Node) -> Program:
         user = _user(program)
     except SetupError as error:
         raise SetupError(f"{place}: {error}") from None
-    for command in (program.argv, *program.before, *program.beside):
+    for command in _commands(program):
         if not _are_words(command):
             raise PlanError(
                 f"{place} has the command {short(command)}; a list of strings and paths without NUL is expected"
@@ -91,6 +91,8 @@ def _check_fields(program: Program, place: str, *, is_broker: bool) -> None:
         raise PlanError(f"{place} says drain_signal={short(program.drain_signal)}; one like signal.SIGUSR2 is expected")
     if type(program.drain_s) not in (int, float) or not program.drain_s >= 0:
         raise PlanError(f"{place} says drain_s={short(program.drain_s)}; a number of seconds is expected")
+    if not isinstance(program.repairs, Mapping) or not all(isinstance(sign, str) and sign for sign in program.repairs):
+        raise PlanError(f"{place} says repairs={short(program.repairs)}; a command for each Repair.sign is expected")
 
 
 def node_spec(node: Node, program: Program, message_files: str) -> NodeSpec:
@@ -101,18 +103,30 @@ def node_spec(node: Node, program: Program, message_files: str) -> NodeSpec:
             node.name, node.name, (), program.port, node.folder, program.ping,
             ping_s=PING_S, store=node.store, message_files=message_files, container=program.container,
         )  # fmt: skip
-    steps = [f"{_line(command)} || exit" for command in (("mkdir", "-p", node.store), *program.before)]
-    if program.beside:  # the supervisor first moves the shell into the node's cgroup, where its children must be, too
-        steps += ["sleep 0.2", *(f"{_line(command)} &" for command in program.beside)]
-    argv = ("/bin/sh", "-c", "\n".join([*steps, f"exec {_line(program.argv)}"]))
     env = {name: str(value) for name, value in program.env.items()}
     if (user := _user(program)) is not None:
         env = {"HOME": str(node.folder), "USER": user.name, "LOGNAME": user.name} | env
     return NodeSpec(
-        node.name, node.name, argv, program.port, node.folder, program.ping,
+        node.name, node.name, _start_command(node, program), program.port, node.folder, program.ping,
         ping_s=PING_S, store=node.store, env=env, cwd=node.folder, message_files=message_files,
         uid=0 if user is None else user.uid, drain_signal=program.drain_signal, drain_s=program.drain_s,
+        repairs={sign: _start_command(node, program, repair) for sign, repair in program.repairs.items()},
     )  # fmt: skip
+
+
+def _start_command(node: Node, program: Program, repair: Sequence[str | Path] = ()) -> tuple[str, ...]:
+    """Return the shell command that runs a node in its folder. The node starts even if its repair fails, and then logs
+    what is still wrong."""
+    steps = [f"{_line(command)} || exit" for command in (("mkdir", "-p", node.store), *program.before)]
+    if repair:
+        steps += [f"{_line(repair)} </dev/null >{REPAIR_OUTPUT} 2>&1", f"echo $? >{REPAIR_EXIT_CODE}"]
+    if program.beside:  # the supervisor first moves the shell into the node's cgroup, where its children must be, too
+        steps += ["sleep 0.2", *(f"{_line(command)} &" for command in program.beside)]
+    return ("/bin/sh", "-c", "\n".join([*steps, f"exec {_line(program.argv)}"]))
+
+
+def _commands(program: Program) -> list[Sequence[str | Path]]:
+    return [program.argv, *program.before, *program.beside, *program.repairs.values()]
 
 
 def refused_faults(file: SystemFile, plan: Plan) -> Mapping[str, str]:
@@ -174,7 +188,7 @@ def program_words(file: SystemFile, plan: Plan) -> list[str]:
     """Return the texts that may name the files of the nodes' programs: the system file, commands and variables."""
     words = [str(file.path)]
     for node, program in _sample_programs(file, plan):
-        for command in filter(None, (program.argv, *program.before, *program.beside)):
+        for command in filter(None, _commands(program)):
             words += [os.path.realpath(_executable(command, program, node) or command[0]), *map(str, command[1:])]
         words += [str(value) for name, value in program.env.items() if name != "PATH"]
     return words

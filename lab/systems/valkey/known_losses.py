@@ -4,8 +4,9 @@ from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, Category, KnownLoss, Versions
+from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, Category, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
+from lab.systems.valkey.aof_damage import repair_cut_at_loaded_damage
 from lab.systems.valkey.modes import WITH_SENTINELS
 from lab.systems.valkey.reported_defects import REPORTED_DEFECTS
 
@@ -64,6 +65,20 @@ KNOWN_LOSSES: Final = (
         affects=BY_DESIGN,
         procedure="repair the file with `valkey-check-aof --fix`, which drops all that follows the damage",
         source="the server's log",
+    ),
+    KnownLoss(
+        "all messages between two power cuts, when `valkey-check-aof --fix` repairs the file after the second",
+        "valkey-lossy-repair",
+        seen_in=("9.1.0",),
+        affects=UNBOUNDED,
+        source="no public report known; valkey #3885 is related",
+        mechanism="A start does not check the line end after a value, so it loads one that ends in zeros, and appends "
+        "to the file. The repair does check it, and drops all that follows.",
+        mitigation="Run `valkey-check-aof` before the first start after each power cut.",
+        breaks=Promise.SYNCED,
+        evidence=repair_cut_at_loaded_damage,
+        is_only_named=True,
+        category=Category.PITFALL,
     ),
     KnownLoss(
         "what a killed consumer had read with `NOACK`",

@@ -8,10 +8,10 @@ from typing import Final
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
-from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import UNBOUNDED, Category, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
+from lab.systems.valkey.aof_damage import TRUNCATED, repair_cut_at_open_transaction, torn_message_loaded
 
-_TRUNCATED: Final = re.compile(r"Truncating the AOF (\S+) at offset (\d+)")
 _REVERTED: Final = re.compile(r"Revert incomplete MULTI/EXEC transaction")
 
 
@@ -20,12 +20,12 @@ def _transaction_left_open(trace: LossTrace) -> Sequence[LogEntry] | None:
     run does not show that.
 
     The sign is two starts that truncated the same file: one before the lost sends, and one after them that reverted a
-    transaction and cut at a lower offset.
+    transaction and cut at a lower offset. A repair may take the place of the second start.
     """
     if trace.outcome != LOST:
         return None
     for node in trace.logs:
-        truncations = list(trace.logged(node, _TRUNCATED))
+        truncations = list(trace.logged(node, TRUNCATED))
         reversals = [
             entry for time, _, entry in trace.logged(node, _REVERTED) if time >= trace.last_ack - RESOLUTION_NS
         ]
@@ -33,7 +33,7 @@ def _transaction_left_open(trace: LossTrace) -> Sequence[LogEntry] | None:
             is_around_sends = time < trace.last_ack <= later + RESOLUTION_NS
             if reversals and is_around_sends and first[1] == second[1] and int(second[2]) < int(first[2]):
                 return [entry, reversals[0], later_entry]
-    return None
+    return repair_cut_at_open_transaction(trace)
 
 
 REPORTED_DEFECTS: Final = (
@@ -46,12 +46,27 @@ REPORTED_DEFECTS: Final = (
         source="valkey #4342, a fix that the release notes of Valkey 8.1.10 and 9.0.6 list; 9.1.1 is older than it",
         reports=("valkey #4342",),
         mechanism="The first start removes only the torn command from the append-only file, and leaves its `MULTI`. "
-        "The second takes all later writes for a part of that unfinished transaction.",
+        "The second, or `valkey-check-aof --fix`, takes all later writes for a part of that unfinished "
+        "transaction.",
         breaks=Promise.SYNCED,
         evidence=_transaction_left_open,
         control=Control(ControlKind.PROCEDURE, run="valkey-rewrite-after-truncation"),
         frequency=Frequency(2, 2),
         is_only_named=True,
         found_by_search=False,
+    ),
+    KnownLoss(
+        "After a power cut, a message that was not acknowledged is delivered with zeros in its body.",
+        "valkey-torn-message",
+        seen_in=("9.1.0",),
+        affects=UNBOUNDED,
+        reports=("valkey #3885", "redis #3730"),
+        mechanism="The append-only file has no checksums, so a start loads a value of which pages are missing.",
+        mitigation="Put a checksum into each message, and have the consumers verify it.",
+        evidence=torn_message_loaded,
+        damages=True,
+        loses_messages=False,
+        found_by_search=True,
+        category=Category.PITFALL,
     ),
 )

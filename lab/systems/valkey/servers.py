@@ -4,6 +4,7 @@ import json
 import re
 import shutil
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from functools import cache
 from pathlib import Path
 from typing import Final
@@ -16,10 +17,12 @@ from lab.systems.system_files.api import (
     Program,
 )
 from lab.systems.valkey import node_values
+from lab.systems.valkey.before_redis_7 import REDIS_7
 from lab.systems.valkey.connections import PING, PORT, SENTINEL_PORT
 from lab.systems.valkey.download import recognize
 from lab.systems.valkey.manual_failover import ROLE_FILE, follower_command, write_role
 from lab.systems.valkey.options import OF_THE_LABS_CLIENTS, sentinel_options, server_options, similar, values_of
+from lab.systems.valkey.promise import REPAIRS
 from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, SENTINEL, has_sentinels
 
 REDIS: Final = "redis-"  # in front of a version, for Redis in place of Valkey
@@ -41,14 +44,28 @@ def node_program(node: Node) -> Program:
     # Without an append-only file the store may stay empty, and then nothing would show that it was destroyed.
     mark: list[str | Path] = ["sh", "-c", 'touch "$0" || true', node.store / "started"]
     before = [] if values.has("appendonly", "yes") else [mark]
+    repairs = dict.fromkeys((repair.sign for repair in REPAIRS), _repair_command(node, binary, values))
+    server = Program(argv, PORT, PING, before=before, repairs=repairs)
     if not has_sentinels(values):
         if not (node.folder / ROLE_FILE).exists():
             write_role(node.folder, node.address, PORT, [_first_master(node)])
-        return Program(argv, PORT, PING, before=before, beside=[follower_command(node.folder, node.address, PORT)])
+        return replace(server, beside=[follower_command(node.folder, node.address, PORT)])
     if node.roles[SENTINEL]:
-        return Program(argv, PORT, PING, before=before)
+        return server
     state = written(node.folder / "sentinel.conf", _sentinel_lines(node, values))
-    return Program(argv, PORT, PING, before=before, beside=[[binary, state, "--sentinel"]])
+    return replace(server, beside=[[binary, state, "--sentinel"]])
+
+
+def _repair_command(node: Node, binary: Path, values: Resolved) -> list[str | Path]:
+    """Return the command that runs `valkey-check-aof --fix`, and confirms its question. That tool is the server's
+    program under another name, so a build that comes without it has it, too."""
+    options = server_options(values)
+    file = options.get("appendfilename", "appendonly.aof").strip('"')
+    has_one_file = () < version_numbers(version_in_use(node.version)) < REDIS_7
+    folder = options.get("appenddirname", "appendonlydir").strip('"')
+    path = node.store / (file if has_one_file else f"{folder}/{file}.manifest")
+    tool = binary.name.replace("-server", "-check-aof")
+    return ["bash", "-c", 'echo y | (exec -a "$0" "$1" --fix "$2")', tool, binary, path]
 
 
 def tools(version: str) -> dict[str, list[str]]:

@@ -10,9 +10,10 @@ from checkers.facts.crash_outcomes import Excuse, crash_outcomes
 from checkers.facts.facts import gather
 from checkers.judgement import judge
 from checkers.node_logs.traces import AFTER_CRASH, Recognized
+from checkers.reasons import SentenceKind
 from checkers.report.terminal import render_text
 from checkers.summary import LeftFile
-from checkers.verdict import Severity
+from checkers.verdict import Severity, Validity
 from tests.unit.checkers.story import NODES, QUEUE, Story
 
 NODE, OTHER = NODES
@@ -52,6 +53,15 @@ def fault(story, kind, node=NODE, *, is_recorded=True):
 def fail_to_start(story, name, line="cannot read"):
     story.add("lab", "info", "node-exit", {"node": NODE, "pid": 5, "code": 1, "expected": False})
     story.add("lab", "info", "failed-start", {"node": NODE, "pid": 5, "fault": name, "ending": "code 1", "line": line})
+
+
+def repair(story, kind, repaired=NODE, answering=NODE):
+    """Have `NODE` refuse to start after a fault, repair a node, and have a node answer."""
+    name = fault(story, kind)
+    fail_to_start(story, name, REPAIR.sign)
+    story.add("lab", "info", "repair", {"node": repaired, "fault": name, "sign": REPAIR.sign, "exit_code": 0})
+    story.at(story.now / 1e9 + 1)
+    story.add("lab", "info", "status", {"node": answering, "answered": True, "role": "leader", "t_asked": story.now})
 
 
 def vanish(story, missing="vanished-topic"):
@@ -100,6 +110,31 @@ def test_only_changed_bytes_excuse_a_node_that_has_served_since(kind, excuse):
     story.add("lab", "info", "status", status)
     fail_to_start(story, fault(story, "kill"))
     assert excuses(story) == [excuse]
+
+
+@pytest.mark.parametrize(
+    ("kind", "repaired", "answering", "bounds", "severity"),
+    [
+        ("power", NODE, NODE, {}, Severity.NOTE),
+        ("power", NODE, OTHER, {}, Severity.UNDECIDED),
+        ("power", OTHER, NODE, {}, Severity.UNDECIDED),
+        ("power", NODE, NODE, {"repairs": 0}, Severity.VIOLATION),
+        ("kill", NODE, NODE, {}, Severity.VIOLATION),
+    ],
+)
+def test_a_repair_settles_an_excused_start_once_the_node_answers(kind, repaired, answering, bounds, severity):
+    story = story_with(DURABLE | {"repairs": [REPAIR]}, bounds=bounds)
+    repair(story, kind, repaired, answering)
+    assert findings(story) == {"failed-start": severity}
+
+
+@pytest.mark.parametrize(("left", "lost"), [("0:a", 0), ("", 1)])
+def test_a_repair_is_reported_and_excuses_no_loss(left, lost):
+    story = story_with(DURABLE | {"repairs": [REPAIR]}).tell("0>s(a) 0<s(a)@0")
+    repair(story, "power")
+    verdict = judge(story.drain(left).events)
+    assert (verdict.summary.lost, verdict.valid is Validity.INVALID) == (lost, bool(lost))
+    assert len(verdict.summary.sentences_of(SentenceKind.REPAIR)) == 1
 
 
 def test_the_damaged_disk_of_another_node_excuses_no_failed_start():

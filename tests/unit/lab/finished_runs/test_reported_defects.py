@@ -7,7 +7,7 @@ from msgspec import structs
 
 from checkers.facts.fault_effects import Effect
 from checkers.node_logs.reading import LogEntry, Start, node_entries
-from checkers.node_logs.traces import AFTER_CRASH, NEVER_HANDLED, TracedCrash
+from checkers.node_logs.traces import AFTER_CRASH, NEVER_HANDLED, TracedCrash, TracedRepair
 from checkers.summary import CrashReport
 from tests.unit.lab.finished_runs.test_known_defects import S, fault, logs, loss, named
 
@@ -100,6 +100,38 @@ def reverted(second):
 )
 def test_a_transaction_that_a_start_has_left_open(lines, is_named):
     assert named(loss(logs=logs(a=lines)), "valkey 9.1.0", "") == ["valkey-torn-transaction"] * is_named
+
+
+AOF = "appendonly.aof.1.incr.aof"
+
+
+def repaired(second, size, complaint="format error"):
+    output = (complaint, f"AOF analyzed: filename={AOF}, size=9999, ok_up_to={size}, ok_up_to_line=14, diff=56")
+    return TracedRepair("a", second * S, output)
+
+
+def zeros_at(offset):
+    return rf"0x {offset:15x}: Expected \r\n, got: 0000"
+
+
+@pytest.mark.parametrize(
+    ("repairs", "lines", "defects"),
+    [
+        ([repaired(25, 5000, zeros_at(5020))], [], ["valkey-lossy-repair"]),
+        ([repaired(25, 6000, zeros_at(6020))], [], []),  # the second cut has damaged what was acknowledged
+        ([repaired(25, 5000)], [], []),
+        ([repaired(19, 5000, zeros_at(5020))], [], []),
+        ([repaired(19, 5000), repaired(25, 5000, zeros_at(5020))], [], []),
+        ([repaired(25, 5000, zeros_at(5020))], [truncated(19, 5000)], []),
+        ([repaired(25, 5000)], [truncated(19, 5040)], ["valkey-torn-transaction"]),
+        ([repaired(25, 5040)], [truncated(19, 5040)], []),
+    ],
+)
+def test_a_repair_that_cuts_at_what_an_earlier_start_has_loaded(repairs, lines, defects):
+    cuts = (fault([Effect.ENDS_PROCESS], "a", 17, 18), fault([Effect.ENDS_PROCESS], "a", 23, 24))
+    crashes = (TracedCrash("a", 18 * S, "", {f"dir/{AOF}": 6000}), TracedCrash("a", 24 * S, "", {f"dir/{AOF}": 9999}))
+    trace = loss(logs=logs(a=lines), faults=cuts, crashes=crashes, repairs=repairs)
+    assert named(trace, "valkey 9.1.0", "") == defects
 
 
 NO_TOPIC_ID = (

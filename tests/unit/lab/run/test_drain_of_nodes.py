@@ -23,6 +23,7 @@ def cluster():
     """A cluster whose clock advances by a second whenever it is read."""
     processes = FakeProcesses()
     cluster = mock.Mock(supervisor=processes, is_supervised=lambda node: False)
+    cluster.restarts.is_supervised = lambda node: cluster.is_supervised(node)
     cluster.clock.monotonic = itertools.count(100).__next__
     cluster.system.declaration.patience = ProofTimeouts(start_s=5)
     cluster.topology = mock.Mock(helpers=(), nodes=SERVERS)

@@ -56,6 +56,7 @@ def target_of(processes, removed=()):
     system = SimpleNamespace(declaration=SimpleNamespace(patience=ProofTimeouts(start_s=0.0)))
     cluster = SimpleNamespace(supervisor=processes, system=system, clock=time, is_supervised=lambda node: False)
     cluster.restarts = SimpleNamespace(is_recovering=lambda node: False, has_failed=lambda node: False)
+    cluster.restarts.is_supervised = cluster.is_supervised
     cluster.roles = SimpleNamespace(left=removed)
     cluster.topology = SimpleNamespace(nodes=list(processes.states))
     cluster.operator = SimpleNamespace(unreplaced={})

@@ -1,0 +1,152 @@
+"""Collects the evidence of damage that need not lose a message: changed bodies, and replicas that differ.
+
+Only damage with a proven cause gets a trace, so no known defect can match any other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+import numpy as np
+
+from checkers.explanation.loss_traces import members_and_faults, traced_fault
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import TAKES_COPIES, Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.replica_dumps import Dump
+from checkers.history import event
+from checkers.history.columns import FAIL, OK, Int
+from checkers.node_logs.traces import DAMAGED, DIVERGED, FLIPPED_BIT, TORN_WRITE, LossTrace
+
+DAMAGED_MAX: Final = 100
+"""Further damaged messages stay unexplained, since each is compared with all reads."""
+
+
+def damage_traces(facts: Facts) -> Iterator[LossTrace]:
+    """Yield for each group the messages that a power cut has torn, and those that a flipped bit has changed or has
+    taken from one replica."""
+    damaged = damaged_sends(facts)[:DAMAGED_MAX]
+    for group in facts.history.meta.groups:
+        _, faults = members_and_faults(facts, group)
+        of_group = [row for row in damaged if facts.group_of(int(facts.send_queue[row])) == group]
+        if torn := [row for row in of_group if any(_is_torn_by(facts, row, fault) for fault in faults)]:
+            yield _trace(facts, DAMAGED, TORN_WRITE, torn, faults)
+        flips = [fault for fault in faults if fault.has(Effect.CORRUPTS_STORE)]
+        changed = [row for row in of_group if any(_is_changed_by(facts, row, flip, group) for flip in flips)]
+        if 0 < len(changed) <= len(flips):
+            yield _trace(facts, DAMAGED, FLIPPED_BIT, changed, faults)
+        if lacked := _taken_by_flips(facts, group, faults):
+            yield _trace(facts, DIVERGED, FLIPPED_BIT, lacked, faults)
+
+
+def damaged_sends(facts: Facts) -> list[int]:
+    """Return the rows of the sends whose message was delivered with another body."""
+    history = facts.history
+    never_sent = (history.values[int(value)] for value in np.flatnonzero(facts.logs.seen & ~facts.logs.attempted))
+    sent = [history.value_numbers.get(name.removesuffix(event.DAMAGED), -1) for name in never_sent]
+    return [int(row) for row in np.flatnonzero(np.isin(history.sends.value, sent))]
+
+
+def damaged_name(facts: Facts, row: int) -> str:
+    """Return what the history records if the message of a send is delivered with another body."""
+    return facts.history.values[int(facts.history.sends.value[row])] + event.DAMAGED
+
+
+def _trace(facts: Facts, outcome: str, cause: str, rows: list[int], faults: Sequence[Window]) -> LossTrace:
+    sent = _times_of_sends(facts)[rows]
+    return LossTrace(
+        outcome=outcome,
+        cause=cause,
+        first_sent=int(sent.min()),
+        last_ack=int(sent.max()),
+        rows=rows,
+        claims=facts.history.meta.claims,
+        faults=tuple(map(traced_fault, faults)),
+    )
+
+
+def _times_of_sends(facts: Facts) -> Int:
+    return facts.history.events.time[facts.history.sends.invoked]
+
+
+def _is_torn_by(facts: Facts, row: int, fault: Window) -> bool:
+    """Tell whether a fault is a power cut that came while a damaged message was being written.
+
+    The send has no answer, nobody has read the message whole or before the cut, and no later send to its queue was
+    acknowledged before the cut.
+    """
+    sends = facts.history.sends
+    time = facts.history.events.time
+    if not _met_unsynced_bytes(fault) or not _lies_between_send_and_damage(facts, row, fault):
+        return False
+    if sends.type[row] in (OK, FAIL) or facts.logs.seen[sends.value[row]]:
+        return False
+    is_later = facts.promised & (facts.send_queue == facts.send_queue[row]) & (sends.invoked > sends.returned[row])
+    return not (time[sends.returned[is_later]] <= fault.inject_begin).any()
+
+
+def _is_changed_by(facts: Facts, row: int, flip: Window, group: str) -> bool:
+    """Tell whether a flipped bit can have damaged a message, which all other replicas have whole."""
+    others = [dump for dump in facts.replicas.final.get(group, ()) if dump.node not in flip.targets]
+    is_whole_elsewhere = bool(others) and all(facts.history.sends.value[row] in dump.value for dump in others)
+    return is_whole_elsewhere and _lies_between_send_and_damage(facts, row, flip)
+
+
+def _lies_between_send_and_damage(facts: Facts, row: int, fault: Window) -> bool:
+    """Tell whether a fault came after a send had begun, and before its message was first read with a damaged body."""
+    history = facts.history
+    time = history.events.time
+    if time[history.sends.invoked[row]] > fault.inject_end:
+        return False
+    reads = history.entries.read[history.entries.value == history.value_numbers[damaged_name(facts, row)]]
+    return bool((time[history.reads.returned[reads]] > fault.inject_begin).all())
+
+
+def _met_unsynced_bytes(fault: Window) -> bool:
+    """Tell whether a power cut may have kept a part of unsynced writes. A plain one drops them, and counts none."""
+    evidence = fault.evidence.get("inject")
+    if not fault.has(Effect.LOSES_UNSYNCED) or not isinstance(evidence, Mapping):
+        return False
+    return any(isinstance(seen, Mapping) and seen.get("unsynced_bytes") for seen in evidence.values())
+
+
+def _taken_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[int]:
+    """Return the rows of the sends whose messages one replica lacks or has damaged, if its flipped bits explain that.
+
+    No other replica had a flip, and all others are equal. The replica has at most one gap for each flip, which begins
+    with a message from before it. No other fault can have taken what it had promised to keep.
+    """
+    flips = [fault for fault in faults if fault.has(Effect.CORRUPTS_STORE)]
+    dumps = facts.replicas.final.get(group, ())
+    flipped = [dump for dump in dumps if any(dump.node in flip.targets for flip in flips)]
+    intact = [dump for dump in dumps if dump not in flipped]
+    if len(flipped) != 1 or not intact or any(dump.problem is not None for dump in dumps):
+        return []
+    (replica,) = flipped
+    whole = intact[0]
+    if _may_have_lost_data(facts, replica.node, faults) or not _is_part_of(replica, whole):
+        return []
+    if not all(np.array_equal(dump.digest, whole.digest) for dump in intact):
+        return []
+    is_lacked = ~np.isin(whole.digest, replica.digest) & (whole.value >= 0)
+    begins_gap = np.diff(is_lacked.astype(int), prepend=0) > 0
+    values = facts.history.sends.value
+    gaps_sent = sorted(_times_of_sends(facts)[np.isin(values, whole.value[begins_gap])], reverse=True)
+    flipped_at = sorted((flip.inject_end for flip in flips), reverse=True)
+    if len(gaps_sent) > len(flips) or any(sent > at for sent, at in zip(gaps_sent, flipped_at, strict=False)):
+        return []
+    return [int(row) for row in np.flatnonzero(np.isin(values, whole.value[is_lacked]))]
+
+
+def _may_have_lost_data(facts: Facts, node: str, faults: Sequence[Window]) -> bool:
+    harms = {*TAKES_COPIES, Effect.FAILS_DISK}
+    if facts.history.meta.claims.synced:
+        harms.discard(Effect.LOSES_UNSYNCED)
+    return any(fault.has(*harms) and node in fault.targets for fault in faults)
+
+
+def _is_part_of(replica: Dump, whole: Dump) -> bool:
+    """Tell whether another replica has all undamaged messages of this one, in the same order."""
+    undamaged = replica.digest[replica.value >= 0]
+    return np.array_equal(undamaged, whole.digest[np.isin(whole.digest, undamaged)])

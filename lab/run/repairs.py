@@ -1,0 +1,82 @@
+"""Runs the vendor's documented repair for a broker that refuses to start after a crash, as an operator would."""
+
+import asyncio
+import contextlib
+from dataclasses import replace
+from typing import Final
+
+import msgspec
+
+from checkers.facts.crashes import REPAIR, RepairRun
+from checkers.text.escaping import clipped
+from lab.cluster.privileges.permissions import read_file
+from lab.infrastructure import REPAIR_EXIT_CODE, REPAIR_OUTPUT, NodeExit, NodeSpec
+from lab.run.restarts import NodeRestarts
+from lab.run.running_cluster import RunningCluster
+from nemesis.world import LeverError, NodeState
+
+POLL_S: Final = 0.02
+OUTPUT_LINES: Final = 8
+
+
+class NodeRepairs:
+    """Repairs a node at most once after each crash, if the plan asks for that."""
+
+    def __init__(self, cluster: RunningCluster, restarts: NodeRestarts) -> None:
+        self._cluster = cluster
+        self._restarts = restarts
+        self._repaired: set[tuple[str, str]] = set()  # nodes with the faults that had crashed them
+
+    def begin(self, ended: NodeExit) -> asyncio.Task[None] | None:
+        """If a node has exited with a line for which it has a repair, record the failed start, and return the task
+        that repairs and starts it. Otherwise return None."""
+        if not self._cluster.plan.cluster.repair or not (fault_id := self._restarts.crash_before(ended)):
+            return None
+        node = ended.node
+        complaint = self._restarts.complaint(node)
+        sign = next((sign for sign in self._cluster.supervisor.spec(node).repairs if sign in complaint), None)
+        if sign is None or (node, fault_id) in self._repaired:
+            return None
+        self._repaired.add((node, fault_id))
+        self._restarts.report_failed_start(node, fault_id)
+        self._restarts.awaiting_repair.add(node)
+        return asyncio.get_running_loop().create_task(self._repair(node, fault_id, sign))
+
+    async def _repair(self, node: str, fault_id: str, sign: str) -> None:
+        """The command is a part of the node's next start, since only the node's own processes see its store."""
+        supervisor = self._cluster.supervisor
+        spec = supervisor.spec(node)
+        repairing = replace(spec, argv=spec.repairs[sign])
+        try:
+            (spec.folder / REPAIR_EXIT_CODE).unlink(missing_ok=True)
+            supervisor.declare(repairing)
+            await supervisor.start(node)
+        except (LeverError, OSError):  # the failed start stays without a repair
+            return
+        finally:
+            self._restarts.awaiting_repair.discard(node)
+            if supervisor.spec(node) is repairing:
+                supervisor.declare(spec)
+        if (exit_code := await self._exit_code(spec)) is not None:
+            run = RepairRun(node=node, fault=fault_id, sign=sign, exit_code=exit_code, output=self._output(spec))
+            self._restarts.record(REPAIR, msgspec.to_builtins(run))
+
+    async def _exit_code(self, spec: NodeSpec) -> int | None:
+        """Wait for the end of the command; return None if a fault ends the node before that."""
+        supervisor = self._cluster.supervisor
+        incarnation = supervisor.incarnation(spec.name)
+        while True:
+            with contextlib.suppress(OSError, ValueError):  # it is not written yet
+                return int(read_file(spec.folder / REPAIR_EXIT_CODE))
+            is_alive = supervisor.state(spec.name) in (NodeState.RUNNING, NodeState.PAUSED)
+            if not is_alive or supervisor.incarnation(spec.name) != incarnation:
+                return None
+            await asyncio.sleep(POLL_S)
+
+    def _output(self, spec: NodeSpec) -> tuple[str, ...]:
+        """Return the last lines that the command has printed, without passwords."""
+        try:
+            lines = read_file(spec.folder / REPAIR_OUTPUT).splitlines()
+        except OSError:
+            return ()
+        return tuple(clipped(self._restarts.masked(spec.name, line)) for line in lines[-OUTPUT_LINES:])
