@@ -63,7 +63,8 @@ KNOWN_LOSSES: Final = (
         "valkey-damaged-tail",
         seen_in=("9.1.0",),
         affects=BY_DESIGN,
-        procedure="repair the file with `valkey-check-aof --fix`, which drops all that follows the damage",
+        procedure="repair the file with `valkey-check-aof --fix`, which drops all that follows the damage; in 9.1.0, "
+        "name the newest `.incr.aof` file, since the tool fails on the manifest (valkey #4739)",
         source="the server's log",
     ),
     KnownLoss(

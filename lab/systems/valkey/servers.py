@@ -57,15 +57,20 @@ def node_program(node: Node) -> Program:
 
 
 def _repair_command(node: Node, binary: Path, values: Resolved) -> list[str | Path]:
-    """Return the command that runs `valkey-check-aof --fix`, and confirms its question. That tool is the server's
-    program under another name, so a build that comes without it has it, too."""
+    """Return the command that runs `valkey-check-aof --fix` on the newest append-only file, and confirms its question.
+
+    That tool is the server's program under another name, so every build has it. It does not get the manifest, since
+    that of Valkey 9 then rejects an intact base file (valkey #4739). It would repair only the newest file anyway.
+    """
     options = server_options(values)
-    file = options.get("appendfilename", "appendonly.aof").strip('"')
-    has_one_file = () < version_numbers(version_in_use(node.version)) < REDIS_7
-    folder = options.get("appenddirname", "appendonlydir").strip('"')
-    path = node.store / (file if has_one_file else f"{folder}/{file}.manifest")
+    name = options.get("appendfilename", "appendonly.aof").strip('"')
+    folder = node.store / options.get("appenddirname", "appendonlydir").strip('"')
+    newest = """$(grep ' type i' "$3.manifest" | tail -n 1 | cut -d ' ' -f 2)"""
+    if () < version_numbers(version_in_use(node.version)) < REDIS_7:
+        folder = node.store
+        newest = "$3"
     tool = binary.name.replace("-server", "-check-aof")
-    return ["bash", "-c", 'echo y | (exec -a "$0" "$1" --fix "$2")', tool, binary, path]
+    return ["bash", "-c", f'cd "$2" && echo y | (exec -a "$0" "$1" --fix "{newest}")', tool, binary, folder, name]
 
 
 def tools(version: str) -> dict[str, list[str]]:
