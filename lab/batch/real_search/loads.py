@@ -34,8 +34,9 @@ HANDLING: Final = {"handling": "1ms"}
 HOLDING: Final = {"consumer_lag": "500ms"}
 """Such consumers hold messages at any time, and still catch up at once after a fault."""
 REJECTING: Final = {"reconsume_share": 0.3}
-PUSHED: Final = {"consume": "push", "handling": "1s"}
-"""Such consumers work on many messages at once, and so hold them like those of `HOLDING`."""
+PUSHED: Final = {"consume": "push"}
+SLOW_HANDLING: Final = {"handling": "1s"}
+"""Push consumers work on many messages at once, and so hold them like those of `HOLDING`."""
 BACKLOG_DRAIN: Final = {"consume_within": "120s"}
 
 
@@ -187,7 +188,7 @@ class LoadMaker:
     def _with_rejections(self, plain: _Draft) -> _Draft | None:
         """Return the load with consumers that reject some messages; None if they cannot. In some client libraries only
         push consumers can."""
-        for keys in (REJECTING, {**REJECTING, **PUSHED}):
+        for keys in (REJECTING, {**REJECTING, **PUSHED, **SLOW_HANDLING}, {**REJECTING, **PUSHED}):
             with contextlib.suppress(PlanError):
                 draft, why_no_consumers = self._with_consumers(self._with_keys(plain, "load", keys))
                 if draft.claims.consumers_can_reject and not why_no_consumers:

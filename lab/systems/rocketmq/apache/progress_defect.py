@@ -1,23 +1,26 @@
-"""The defect by which a slave takes over its master's progress of delays and transactions without the messages."""
+"""The defects by which a failover keeps the progress of delays, transactions or consumers without the messages."""
 
 import re
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import pairwise
 from typing import Final
 
+from checkers.checks.consumers.unhandled_messages import REFUSED
 from checkers.explanation.unreleased_messages import HELD_BACK
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import LOST, LogBounds, LossTrace
+from checkers.node_logs.traces import LOST, NEVER_HANDLED, LogBounds, LossTrace
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, KnownLoss, Promise
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 CopyLines = Mapping[str, re.Pattern[str] | None]
 """By internal topic: what a slave logs when it has copied the progress. That of timers is copied silently."""
 
+_DELAY_TOPIC: Final = "SCHEDULE_TOPIC_XXXX"
 _OF_DELAYS: Final[CopyLines] = {
-    "SCHEDULE_TOPIC_XXXX": re.compile("Update slave delay offset from master"),
+    _DELAY_TOPIC: re.compile("Update slave delay offset from master"),
     "rmq_sys_wheel_timer": None,
 }
 _OF_TRANSACTIONS: Final[CopyLines] = {
@@ -28,23 +31,49 @@ _OF_TRANSACTIONS: Final[CopyLines] = {
 def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return the log line that shows that a slave copied its master's progress after the lost messages were sent, and
     then took over with a shorter log; else None. The final logs must hold the messages in one internal topic only."""
-    if trace.outcome != LOST or trace.cause != HELD_BACK or len(trace.stored_in) != 1:
+    waiting_in = _internal_topics(trace)
+    if len(waiting_in) != 1 or not waiting_in <= copy_lines.keys():
         return None
-    (topic,) = trace.stored_in
-    if topic not in copy_lines:
+    (topic,) = waiting_in
+    for node, promoted in _promotions_during_lag(trace):
+        if (pattern := copy_lines[topic]) is None:
+            return ()
+        if trace.outcome == NEVER_HANDLED and _records_per_message(trace, node) != {2}:
+            continue
+        if lines := [line for time, _, line in trace.logged(node, pattern) if trace.first_sent <= time <= promoted]:
+            return lines[-1:]
+    return None
+
+
+def retries_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return no lines if a lagging slave took over with the rejected messages, and has no retry of any; else None."""
+    if trace.outcome != NEVER_HANDLED or trace.cause != REFUSED:
         return None
+    for node, promoted in _promotions_during_lag(trace):
+        if trace.last_ack <= promoted and _records_per_message(trace, node) == {1}:
+            return ()
+    return None
+
+
+def _internal_topics(trace: LossTrace) -> frozenset[str]:
+    """Return the topics in which the messages or their retries have remained. A retry waits for a delay level."""
+    if trace.outcome == NEVER_HANDLED and trace.cause == REFUSED:
+        return trace.stored_in & {_DELAY_TOPIC}
+    return trace.stored_in if trace.outcome == LOST and trace.cause == HELD_BACK else frozenset()
+
+
+def _records_per_message(trace: LossTrace, node: str) -> set[int]:
+    """Return how often a node's final log has the messages. A retry adds one record, and its release another."""
+    counts = Counter(copy.sent for copy in trace.copies.get(node, ()))
+    return set(counts.values()) if len(counts) == trace.messages else set()
+
+
+def _promotions_during_lag(trace: LossTrace) -> Iterator[tuple[str, int]]:
+    """Yield each slave that took over with a shorter log than its master's, and when it first answered as master."""
     for node, reports in trace.bounds.items():
         for as_slave, as_master in pairwise(reports):
-            if as_slave.leads or not as_master.leads or not _lags(trace, as_slave):
-                continue
-            if (pattern := copy_lines[topic]) is None:
-                return ()
-            lines = [
-                line for time, _, line in trace.logged(node, pattern) if trace.first_sent <= time <= as_master.time
-            ]
-            if lines:
-                return lines[-1:]
-    return None
+            if as_master.leads and not as_slave.leads and _lags(trace, as_slave):
+                yield node, as_master.time
 
 
 def _lags(trace: LossTrace, slave: LogBounds) -> bool:
@@ -82,5 +111,23 @@ PROGRESS_DEFECTS: Final = (
         same_as=_DELAYS.id,
         evidence=partial(progress_ahead_of_log, _OF_TRANSACTIONS),
         control=Control(ControlKind.PROCEDURE, "--workload transactions", run="rocketmq/failover-with-reset"),
+    ),
+    KnownLoss(
+        "After a failover, consumers never get the messages again that they rejected during a lag of the replication, "
+        "even with `SYNC_MASTER`.",
+        "rocketmq/retries-not-copied",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
+        procedure="after a failover, reset the offsets of each consumer group to before the oldest message that it "
+        "may have rejected during the lag",
+        least_replicas=2,
+        source=UNREPORTED,
+        mechanism="The master confirms a retry without waiting for a slave, and the consumer then goes past the "
+        "message.",
+        breaks=Promise.COPIED,
+        is_only_named=True,
+        evidence=retries_not_copied,
+        control=Control(ControlKind.NONE, reason="No release has a fix, and no plan carries out the procedure."),
+        frequency=Frequency(1, 1),
     ),
 )

@@ -5,7 +5,16 @@ from dataclasses import replace
 import pytest
 
 from checkers.facts.fault_effects import Effect
-from checkers.node_logs.traces import REDELIVERED, STALLED, UNREACHABLE, LogBounds, OffsetRollback, TracedRoute
+from checkers.node_logs.traces import (
+    NEVER_HANDLED,
+    REDELIVERED,
+    STALLED,
+    UNREACHABLE,
+    LogBounds,
+    OffsetRollback,
+    StoredCopy,
+    TracedRoute,
+)
 from tests.unit.lab.finished_runs.test_known_defects import KILL, S, after_crash, copy_at, fault, logs, loss, named
 
 UPDATED = "15 INFO updateBrokerConfig, new config: [{brokerId=0, brokerRole=ASYNC_MASTER}] client: /10.0.0.1:1"
@@ -131,6 +140,14 @@ def unreleased(topic="SCHEDULE_TOPIC_XXXX", copied_s=40, slave_end=500, cause="h
     return replace(loss(logs=logs(b=lines)), cause=cause, stored_in=frozenset([topic]), bounds=bounds)
 
 
+def rejected(*records, cause="refused", **keys):
+    """`records` says for each message how often the promoted slave has it."""
+    copies = []
+    for sent, count in enumerate(records):
+        copies += count * [StoredCopy(0, is_indexed=True, sent=sent)]
+    return replace(unreleased(cause=cause, **keys), outcome=NEVER_HANDLED, messages=len(records), copies={"b": copies})
+
+
 @pytest.mark.parametrize(
     ("trace", "defects"),
     [
@@ -142,6 +159,12 @@ def unreleased(topic="SCHEDULE_TOPIC_XXXX", copied_s=40, slave_end=500, cause="h
         (unreleased(copied_s=60), []),
         (unreleased(slave_end=900), []),
         (unreleased(cause="taken-over"), []),
+        (rejected(1, 1), ["retries-not-copied"]),
+        (rejected(1, 1, slave_end=900), []),
+        (rejected(1, 1, cause="skipped"), []),
+        (rejected(1, 3), []),
+        (rejected(2, 2), ["delays-after-lag"]),
+        (rejected(2, 2, copied_s=1), []),
     ],
 )
 def test_a_slave_whose_progress_is_ahead_of_its_log(trace, defects):
