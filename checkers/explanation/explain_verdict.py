@@ -40,7 +40,7 @@ from checkers.explanation.restart_explanations import (
 )
 from checkers.explanation.restart_hazards import restart_hazard_sentences
 from checkers.explanation.risk_explanations import riskless_fault_sentences
-from checkers.explanation.route_sentences import routes_sentence
+from checkers.explanation.route_sentences import routes_sentence, unclaimed_count
 from checkers.explanation.transaction_explanations import (
     advice_for_transactions,
     are_transactions_broken,
@@ -373,6 +373,17 @@ def _loss_texts(meta: Meta, losses: Sequence[tuple[Loss, LossExplanation]]) -> l
     return sentences
 
 
+def _valid_text(facts: Facts, promised: int) -> str:
+    """Return the first sentence about a valid run with so many acknowledged messages."""
+    have_left = facts.history.meta.claims.consuming_removes or len(facts.lost.removed)
+    state = "were handled" if have_left else "are there"
+    if have_left and (unclaimed := unclaimed_count(facts)):
+        state += f", except for {unclaimed:,} that a change of filters left stored without a consumer"
+    if excused := facts.excused_count:
+        return f"The {promised - excused:,} of {promised:,} acknowledged messages that had to stay {state}."
+    return f"All {promised:,} acknowledged messages {state}."
+
+
 def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhandled: int) -> str:
     """Return the first sentence of the explanation: what became of the acknowledged messages."""
     promised = int(np.count_nonzero(facts.promised))
@@ -390,11 +401,7 @@ def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhan
     if valid is Validity.INVALID and (stuck := sum(len(messages.rows) for messages in stuck_messages(facts))):
         return f"{stuck:,} of {promised:,} acknowledged messages {'is' if stuck == 1 else 'are'} stuck inside a broker."
     if valid is Validity.VALID:
-        have_left = facts.history.meta.claims.consuming_removes or len(facts.lost.removed)
-        state = "were handled" if have_left else "are there"
-        if excused := facts.excused_count:
-            return f"The {promised - excused:,} of {promised:,} acknowledged messages that had to stay {state}."
-        return f"All {promised:,} acknowledged messages {state}."
+        return _valid_text(facts, promised)
     missing = f"{undecided:,} of {promised:,} acknowledged messages"
     failing = [record.checker for record in records if record.valid is Validity.INVALID]
     if failing:

@@ -18,6 +18,7 @@ from checkers.facts.crashes import recorded_crashes, recorded_repairs
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
+from checkers.facts.subscriptions import are_between_filters
 from checkers.history.columns import Int
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import (
@@ -183,6 +184,7 @@ def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[Lo
         acknowledgers=frozenset(filter(None, (node_of(facts, number) for number in named))),
         claims=meta.claims,
         is_topic_gone=loss.is_topic_gone,
+        is_between_filters=are_between_filters(facts.history, loss.rows),
         faults=tuple(map(traced_fault, of_group)),
         crashes=_crashes(facts, members),
         repairs=_repairs(facts, members),

@@ -9,6 +9,8 @@ import numpy as np
 from checkers.checks.consumers.delivery_to_consumer_groups import never_handled
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.message_order import receipts
+from checkers.facts.subscriptions import subscribed_sends
 from checkers.text.formatting import joined, many
 
 
@@ -27,3 +29,16 @@ def routes_sentence(facts: Facts) -> str:
     harms = [f"{topic} lost {count:,}" for topic, count in lost.items()]
     harms += [f"the group {group} missed {len(missed):,}" for group, missed in never_handled(facts).items() if missed]
     return f"{text}; {joined(harms)}." if harms else f"{text}."
+
+
+def unclaimed_count(facts: Facts) -> int:
+    """Return how many acknowledged messages are still stored and reached no consumer, since no group kept their
+    label."""
+    history = facts.history
+    if history.meta.traits.routes is None:
+        return 0
+    is_left = facts.promised & facts.logs.drained[history.sends.value]
+    is_left[receipts(history)[0]] = False
+    for group in history.meta.consumer_groups:
+        is_left &= ~subscribed_sends(history, group)
+    return int(np.count_nonzero(is_left))

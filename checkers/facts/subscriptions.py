@@ -80,6 +80,20 @@ def subscribed_sends(history: History, group: str) -> Mask:
     return subscribed
 
 
+def are_between_filters(history: History, rows: Int) -> bool:
+    """Return whether no group had to get the messages of these sends, although one has their labels in the end: one
+    group has given a label up, and it was taken over only after they were sent."""
+    routes = history.meta.traits.routes
+    if routes is None or any(subscribed_sends(history, group)[rows].any() for group in routes.groups):
+        return False
+    topic = routes.topics[0]
+    labels = {topic.label_of(str(history.values[value])) for value in history.sends.value[rows].tolist()}
+    for subscription in routes.subscriptions:
+        if subscription.topic == topic.name:
+            labels -= filter_periods(history, subscription.group, subscription.labels)[-1].labels
+    return not labels
+
+
 def member_threads(meta: Meta, group: str, topics: set[str]) -> frozenset[int] | None:
     """Return the threads of a group's members that read one of these topics; None if every consumer does."""
     routes = meta.traits.routes

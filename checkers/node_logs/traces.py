@@ -132,6 +132,7 @@ class LossTrace:
     crash: CrashReport | None = None  # only with the outcome `AFTER_CRASH`
     routes: Sequence[TracedRoute] = field(default=(), repr=False)  # only with `STALLED`
     rollbacks: Sequence[OffsetRollback] = ()  # only with `REDELIVERED`
+    is_between_filters: bool = False  # all were sent before their label moved from one consumer group to another
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""

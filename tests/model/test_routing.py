@@ -183,6 +183,16 @@ def test_a_label_of_a_work_queue_moves_to_another_group_once_it_is_free(tmp_path
     assert router.filters["lab"] == {"readers": ("paid",), "readers-shipping": ("packed", "returned")}
 
 
+@pytest.mark.slow
+def test_the_verdict_counts_what_a_narrower_filter_leaves_in_a_work_queue(tmp_path):
+    scenario = replace(WORK_QUEUE, faults=(), steps=(Fault("deploy:roll,filter=paid", 4.0, 0.0),))
+    router = Router(sharing="disjoint")
+    answer, record = answer_and_record(tmp_path, scenario, router)
+    left = len(record.acknowledged) - len({entry for _, entry in router.lent_until_s})
+    assert answer.summary.verdict == "valid"
+    assert f"except for {left} " in str(answer.summary.why)
+
+
 EXCHANGE = replace(WORK_QUEUE, shape=replace(WORK_QUEUE.shape, partitions=5, has_positions=False))
 
 

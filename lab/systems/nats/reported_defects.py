@@ -11,7 +11,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, NEVER_HANDLED, UNREACHABLE, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
-from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
+from lab.systems.interface.known_losses import UNBOUNDED, Category, KnownLoss, Promise, Versions
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
 _WITH_ALL_FIXES: Final = Control(ControlKind.RELEASE, "--version 2.15.4")
@@ -99,6 +99,13 @@ def _removed_for_other_consumer(trace: LossTrace) -> Sequence[LogEntry] | None:
     return [entry for time, found, entry in elections if time >= since and consumers[found[1]] > 1] or None
 
 
+def _removed_below_widened_filter(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return no log lines if a work queue has lost just the backlog of a subject that a consumer took over; else None.
+    The server logs nothing about it."""
+    is_removed = trace.outcome == LOST and trace.claims.consuming_removes and not trace.is_topic_gone
+    return [] if is_removed and trace.is_between_filters else None
+
+
 def _may_lack_stream(trace: LossTrace) -> bool:
     """Return whether the run's failure fits a missing stream: it is gone, has vanished from a node, or cannot be
     read."""
@@ -173,5 +180,20 @@ REPORTED_DEFECTS: Final = (
         evidence=_removed_for_other_consumer,
         frequency=Frequency(1, 1),
         is_only_named=True,
+    ),
+    KnownLoss(
+        "the backlog of a subject in a work queue, after that subject is added to an existing consumer's filter",
+        "nats-widened-filter",
+        seen_in=("2.12.1", "2.15.4"),
+        affects=UNBOUNDED,
+        source="no public report known; #7268 says that skipping the backlog is intended",
+        mechanism="The consumer keeps its position. After a failover, the server takes all messages below it that "
+        "match the new filter for acknowledged, and removes them.",
+        mitigation="Read the backlog with a new consumer before you widen the filter.",
+        breaks=Promise.STORED,
+        evidence=_removed_below_widened_filter,
+        control=Control(ControlKind.PROCEDURE, run="nats-narrowed-filter"),
+        is_only_named=True,
+        category=Category.PITFALL,
     ),
 )

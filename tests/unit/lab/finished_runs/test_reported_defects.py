@@ -178,3 +178,10 @@ def test_a_backlog_that_the_leader_of_another_consumer_removed(elected, removes,
     trace = replace(loss(logs=logs(a=[ELECTED.format(1, "print"), elected])), faults=faults)
     trace = replace(trace, claims=structs.replace(trace.claims, consuming_removes=removes))
     assert ("nats-filtered-work-queue" in named(trace, "nats 2.10.17", "")) == is_named
+
+
+@pytest.mark.parametrize("is_between_filters", [True, False])
+def test_a_backlog_that_was_removed_below_a_widened_filter(is_between_filters):
+    trace = replace(loss(), is_between_filters=is_between_filters)
+    trace = replace(trace, claims=structs.replace(trace.claims, consuming_removes=True))
+    assert ("nats-widened-filter" in named(trace, "nats 2.15.4", "")) == is_between_filters
