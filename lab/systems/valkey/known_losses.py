@@ -78,6 +78,7 @@ KNOWN_LOSSES: Final = (
         mitigation="Run `valkey-check-aof` before the first start after each power cut.",
         breaks=Promise.SYNCED,
         evidence=repair_cut_at_loaded_damage,
+        frequency=Frequency(1, 1),
         is_only_named=True,
         category=Category.PITFALL,
     ),

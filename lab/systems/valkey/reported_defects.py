@@ -65,6 +65,7 @@ REPORTED_DEFECTS: Final = (
         mitigation="Put a checksum into each message, and have the consumers verify it.",
         evidence=torn_message_loaded,
         damages=True,
+        frequency=Frequency(2, 2),
         loses_messages=False,
         found_by_search=True,
         category=Category.PITFALL,
