@@ -17,6 +17,8 @@ from lab.systems.rocketmq.dump import Dump
 from lab.workloads.client_process import Sentinel
 
 POLL_S: Final = 0.05
+INDEXING_S: Final = 2.0
+"""For so long a broker may have stored or released a retry that the end of no queue shows yet."""
 LAST_COMMIT_S: Final = 2.0
 """For so long a commit may be on its way after the consumers were stopped."""
 
@@ -49,12 +51,18 @@ class ConsumerGroupState:
             return True, "POP consumers send nothing back"
         if self._plan.load.consume != "push":
             return True, "pull consumers send nothing back for another try"
+        needs_second_look = self._plan.load.reconsume_share > 0
+        was_settled = False
         while True:
             unsettled = [
                 reason for group in self._topology.groups for reason in await self._unsettled(cluster, group, goal)
             ]
-            if not unsettled:
+            if not unsettled and (was_settled or not needs_second_look):
                 return True, "everything that was sent back was handled again"
+            was_settled = not unsettled
+            if was_settled:
+                await asyncio.sleep(INDEXING_S)
+                continue
             if cluster.clock.monotonic_ns() >= deadline_ns:
                 return False, "; ".join(unsettled)
             await asyncio.sleep(self._plan.poll_pause_s(POLL_S))

@@ -38,7 +38,7 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
     for node, promoted in _promotions_during_lag(trace):
         if (pattern := copy_lines[topic]) is None:
             return ()
-        if trace.outcome == NEVER_HANDLED and _records_per_message(trace, node) != {2}:
+        if trace.outcome == NEVER_HANDLED and (promoted < trace.last_ack or _records_per_message(trace, node) != {2}):
             continue
         if lines := [line for time, _, line in trace.logged(node, pattern) if trace.first_sent <= time <= promoted]:
             return lines[-1:]
@@ -116,7 +116,7 @@ PROGRESS_DEFECTS: Final = (
         "After a failover, consumers never get the messages again that they rejected during a lag of the replication, "
         "even with `SYNC_MASTER`.",
         "rocketmq/retries-not-copied",
-        seen_in=("5.5.1",),
+        seen_in=("4.9.7", "5.5.1"),
         affects=UNBOUNDED,
         procedure="after a failover, reset the offsets of each consumer group to before the oldest message that it "
         "may have rejected during the lag",

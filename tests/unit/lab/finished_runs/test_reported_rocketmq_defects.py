@@ -165,6 +165,7 @@ def rejected(*records, cause="refused", **keys):
         (rejected(1, 3), []),
         (rejected(2, 2), ["delays-after-lag"]),
         (rejected(2, 2, copied_s=1), []),
+        (replace(rejected(2, 2), last_ack=60 * S), []),
     ],
 )
 def test_a_slave_whose_progress_is_ahead_of_its_log(trace, defects):

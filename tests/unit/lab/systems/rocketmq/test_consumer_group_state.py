@@ -52,8 +52,8 @@ class FakeSystem:
         return self.retry_done if topic == RETRY else self.consumed
 
 
-def settled(system: FakeSystem, *, patience_s: float = 0.0, consume: str = "push") -> tuple[bool, str]:
-    plan = build_plan({"load": {"queues": 1, "consume": consume}, "cluster": {"replicas": 1}}, "plan")
+def settled(system: FakeSystem, *, patience_s: float = 0.0, consume: str = "push", **load) -> tuple[bool, str]:
+    plan = build_plan({"load": {"queues": 1, "consume": consume, **load}, "cluster": {"replicas": 1}}, "plan")
     topology = topology_of(plan)
     cluster: Any = SimpleNamespace(members=lambda group: group.nodes, clock=time)
     goal = dict.fromkeys(topology.queues, 8)
@@ -106,6 +106,18 @@ def test_it_waits_for_what_is_on_its_way() -> None:
     system.delayed = [1, 1, 1, 0]
     assert settled(system, patience_s=60)[0]
     assert system.polls >= 4
+
+
+def test_a_released_retry_may_not_be_in_its_queue_yet(monkeypatch) -> None:
+    system = FakeSystem()
+
+    async def index_retry(_seconds):
+        system.retry_end = 1
+
+    monkeypatch.setattr(asyncio, "sleep", index_retry)
+    assert not settled(system, reconsume_share=0.1)[0]
+    system.retry_done = 1
+    assert settled(system, reconsume_share=0.1)[0]
 
 
 def test_pull_consumers_send_nothing_back() -> None:
