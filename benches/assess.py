@@ -35,7 +35,8 @@ Measurement = Mapping[str, Any]
 
 def _measure(system: str, session: Session) -> Iterator[Figure]:
     whole = _assessment(session, system, system)
-    wall_s, runs = whole["wall_s"], whole["runs"]
+    wall_s = whole["wall_s"]
+    runs = whole["runs"]
     yield Figure(f"{system}: assessment with tried advice", wall_s, "s", GOALS_S[system])
     if system == "nats" and (released_s := session.options["released_nats"]):
         yield Figure("nats: speed-up", released_s / wall_s, "times", SPEED_UP, True, f"{released_s:g} s in 0.3.0")
@@ -112,9 +113,11 @@ def _vendors_plan(system: str, path: Path) -> Path:
 def _timed(out: Path, *options: str) -> Measurement:
     """The CPU time is that of the whole machine, since disks and networks also work in the kernel's threads."""
     command = python_command("lab", "assess", *options, "--fresh", "--json", "--out", str(out))
-    began, before = time.time(), machine_load()
+    began = time.time()
+    before = machine_load()
     done = subprocess.run(command, stdout=subprocess.PIPE, check=False)
-    wall_s, cpu_s = time.time() - began, machine_load().budgets["machine"].used_s - before.budgets["machine"].used_s
+    wall_s = time.time() - began
+    cpu_s = machine_load().budgets["machine"].used_s - before.budgets["machine"].used_s
     has_table = done.returncode in (ExitCode.VALID, ExitCode.INVALID, ExitCode.UNKNOWN)
     if not has_table or (result := json.loads(done.stdout))["interrupted"] or not (runs := [*_runs(result, began)]):
         raise LabError(f"lab assess {' '.join(options)} ended with {done.returncode} and has no whole table")

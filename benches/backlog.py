@@ -29,7 +29,8 @@ FACTOR: Final = 10
 RATIO_MAX: Final = 12
 PROCESSOR_TICK_S: Final = 0.01
 MEMORY_MAX: Final = 1_000_000_000
-TOPIC, GROUP = "bench", "bench"
+TOPIC = "bench"
+GROUP = "bench"
 DAY_S: Final = 86_400
 NO_MATCH: Final = "price < 0"
 SETTINGS: Final = {"enablePropertyFilter": "true", "recallMessageEnable": "true", "transactionTimeOut": DAY_S * 1000}
@@ -123,7 +124,8 @@ async def _unacknowledged(broker: LoneBroker, count: int) -> AsyncIterator[str |
 async def _filtered(broker: LoneBroker, count: int) -> AsyncIterator[str | None]:
     await broker.call_all(_send(number, {"price": str(number)}) for number in range(count))
     yield None
-    queue, offset = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": "0"}, 0
+    queue = {"consumerGroup": GROUP, "topic": TOPIC, "queueId": "0"}
+    offset = 0
     pull = queue | {"maxMsgNums": "32", "sysFlag": "4", "expressionType": "SQL92", "subscription": NO_MATCH}
     while offset < count:
         answer = await broker.call(request(RequestCode.PULL_MESSAGE, pull | {"queueOffset": str(offset)}))

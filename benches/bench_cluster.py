@@ -85,7 +85,8 @@ class BenchCluster:
     def load(self, clients: int, seconds: float) -> dict[str, Any]:
         """Measure throughput and latency with `clients` clients in up to two processes, and the CPU use."""
         processes = min(2, clients)
-        usage, began = self._cpu(), time.monotonic()
+        usage = self._cpu()
+        began = time.monotonic()
         answers = self._run([[str(clients // processes), str(seconds)]] * processes)
         took = time.monotonic() - began
         return {
@@ -125,7 +126,8 @@ class BenchCluster:
 
     def java_load(self, load: JavaLoad, clients: Sequence[int], seconds: float) -> list[dict[str, Any]]:
         """Measure the same with the Java client, in one process for all numbers of clients."""
-        usage, began = self._cpu(), time.monotonic()
+        usage = self._cpu()
+        began = time.monotonic()
         (text,) = self._outputs([load.argv(self.name_server, TOPIC, clients, seconds, self._folder)])
         took = time.monotonic() - began
         shares = {name: (now - usage[name]) / took for name, now in self._cpu().items()}
@@ -187,7 +189,8 @@ class BenchCluster:
 
     async def _wait_until_serving(self, client: Client) -> None:
         """Wait until a send is answered with SEND_OK, for which a SYNC_MASTER needs its slave."""
-        admin, producer = AdminClient(client), Producer(client, "bench")
+        admin = AdminClient(client)
+        producer = Producer(client, "bench")
         deadline = time.monotonic() + self._system.ready_s
         while True:
             try:

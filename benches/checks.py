@@ -208,7 +208,9 @@ def synthetic_events(operations: int, run: _SimulatedRun | None = None) -> Itera
     next_offsets = [0] * QUEUES
     senders = list(range(QUEUES))
     readers = [1000 + number for number in range(QUEUES)]
-    next_process, generated, count = 2000, 0, 0
+    next_process = 2000
+    generated = 0
+    count = 0
     faults = [
         (operations * (step + 1) // (2 * run.kills + 1), f"f{step // 2 + 1}", "heal" if step % 2 else "inject")
         for step in range(2 * run.kills)
@@ -241,7 +243,8 @@ def synthetic_events(operations: int, run: _SimulatedRun | None = None) -> Itera
                 attempts=1,
             )  # fmt: skip
         yield Event(0, run.step(), readers[queue], "invoke", "poll", queue=name, mode="assign")
-        start, next_offsets[queue] = next_offsets[queue], len(run.queues[queue])
+        start = next_offsets[queue]
+        next_offsets[queue] = len(run.queues[queue])
         batch = [[offset, run.queues[queue][offset]] for offset in range(start, next_offsets[queue])]
         yield Event(
             0, run.step(), readers[queue], "ok", "poll", {name: batch}, queue=name, mode="assign",
@@ -252,7 +255,8 @@ def synthetic_events(operations: int, run: _SimulatedRun | None = None) -> Itera
     for rule in ("D1", "D2", "D3", "D4", "D5", "D6", "D7", "D9", "D10"):
         yield run.lab("drain-step", {"rule": rule, "scope": "*", "ok": True, "detail": ""})
     for queue, name in enumerate(run.names):
-        process, value = 1_000_000 + queue, f"bench/sentinel/{queue}"
+        process = 1_000_000 + queue
+        value = f"bench/sentinel/{queue}"
         yield Event(0, run.step(), process, "invoke", "send", value, queue=name, sentinel=True)
         end = run.append(queue, value)
         yield Event(
@@ -288,7 +292,8 @@ def write_run(folder: Path, operations: int, is_dledger: bool, kills: int = 2, s
 
 def _records(run: _SimulatedRun) -> Iterator[dict[str, Any]]:
     """Yield the records of a replica's log dump."""
-    starts, epoch = [start for _, _, start in run.terms], 0
+    starts = [start for _, _, start in run.terms]
+    epoch = 0
     for number, (queue, offset, value) in enumerate(run.log):
         position = number * SIZE
         while epoch + 1 < len(starts) and position >= starts[epoch + 1]:

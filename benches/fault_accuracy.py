@@ -51,7 +51,8 @@ async def _measure(cluster: TestCluster, parts: Iterable[Part]) -> list[Figure]:
 
 async def _measure_disks(world: World) -> list[Figure]:
     assert world.failing is not None
-    disks, figures = world.failing, []
+    disks = world.failing
+    figures = []
     for delay_s in DELAYS_S:
         await disks.trouble(NODE, FAULT, DiskFailure.SLOW, delay_s)
         took_ms = statistics.median([(await disks.look(NODE, 5.0)).took_ms for _ in range(TIMES)])
@@ -74,7 +75,8 @@ async def _measure_disks(world: World) -> list[Figure]:
 async def _measure_power_cuts(world: World) -> list[Figure]:
     """Measure a power cut, from the death of the node until its disk is mounted again."""
     assert world.disks is not None
-    disks, took = world.disks, []
+    disks = world.disks
+    took = []
     for _ in range(TIMES):
         await disks.arm(NODE)
         took.append(await _duration_ms(lambda: disks.lose_power(NODE, FAULT)))

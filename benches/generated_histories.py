@@ -24,11 +24,15 @@ class Run:
     def __init__(self, n: int, clients: int, unknown: float, seed: int) -> None:
         self.rng = rng = np.random.default_rng(seed)
         each = n // clients + 1
-        works, thinks = rng.exponential(1.0, (clients, each)), rng.exponential(1.0, (clients, each))
+        works = rng.exponential(1.0, (clients, each))
+        thinks = rng.exponential(1.0, (clients, each))
         begins = np.cumsum(works + thinks, axis=1) - works
-        call, ret = begins.ravel(), (begins + works).ravel()
+        call = begins.ravel()
+        ret = (begins + works).ravel()
         first = np.argsort(call)[:n]
-        self.n, self.call, self.ret = n, call[first], ret[first]
+        self.n = n
+        self.call = call[first]
+        self.ret = ret[first]
         self.unknown = rng.random(n) < unknown
         at = self.call + (self.ret - self.call) * rng.random(n)
         late = self.unknown & (rng.random(n) < 0.5)
@@ -40,12 +44,14 @@ class Run:
         """Return the start and end of all operations, as positions of events or, with `raw`, as 50-bit clock values."""
         if raw:
             scale = (1 << BITS) / (float(self.ret.max()) * 1.01)
-            call, ret = (self.call * scale).astype(np.int64), (self.ret * scale).astype(np.int64)
+            call = (self.call * scale).astype(np.int64)
+            ret = (self.ret * scale).astype(np.int64)
         else:
             order = np.argsort(np.concatenate([self.call, self.ret]))
             positions = np.empty(2 * self.n, dtype=np.int64)
             positions[order] = np.arange(2 * self.n)
-            call, ret = positions[: self.n], positions[self.n :]
+            call = positions[: self.n]
+            ret = positions[self.n :]
         return call, np.where(self.unknown, NEVER, ret)
 
     def columns(self, f: Any, a: Any, b: Any, selected: Any, *, raw: bool, shuffled: bool) -> Operations:
@@ -65,19 +71,23 @@ def queue(
     run = Run(n, clients, unknown, seed)
     puts = run.rng.random(n) < 0.5
     ids = run.rng.integers(1 << 60, size=n)
-    f, a = np.where(puts, Code.ENQUEUE, Code.DEQUEUE).tolist(), np.where(puts, ids, NULL).tolist()
+    f = np.where(puts, Code.ENQUEUE, Code.DEQUEUE).tolist()
+    a = np.where(puts, ids, NULL).tolist()
     inside: list[int] = []
     head = 0
     for i in run.order:
         if f[i] == Code.ENQUEUE:
             inside.append(a[i])
         elif head < len(inside):
-            a[i], head = inside[head], head + 1
+            a[i] = inside[head]
+            head = head + 1
         else:
             f[i] = Code.EMPTY
-    code, value = np.array(f, np.uint8), np.array(a)
+    code = np.array(f, np.uint8)
+    value = np.array(a)
     lost = run.unknown & ~puts
-    code[lost], value[lost] = Code.DEQUEUE, NULL
+    code[lost] = Code.DEQUEUE
+    value[lost] = NULL
     return run.columns(code, value, np.zeros(n), np.ones(n, dtype=bool), raw=raw, shuffled=shuffled)
 
 
@@ -90,7 +100,8 @@ def log(
     ids = run.rng.integers(1 << 60, size=n)
     back = run.rng.integers(0, 50, size=n).tolist()
     f = np.where(appends, Code.APPEND, Code.LOG_READ).tolist()
-    a, b = np.where(appends, ids, NULL).tolist(), [NULL] * n
+    a = np.where(appends, ids, NULL).tolist()
+    b = [NULL] * n
     entries: list[int] = []
     for i in run.order:
         if f[i] == Code.APPEND:
@@ -113,8 +124,10 @@ def register(n: int, clients: int, unknown: float, *, raw: bool = True, values: 
     run = Run(n, clients, unknown, seed)
     kind = run.rng.integers(0, 3, size=n)
     x, y = run.rng.integers(0, values, size=(2, n))
-    f, state = kind.tolist(), NULL
-    a, b = np.where(kind == Code.READ, NULL, x).tolist(), np.where(kind == Code.CAS, y, 0).tolist()
+    f = kind.tolist()
+    state = NULL
+    a = np.where(kind == Code.READ, NULL, x).tolist()
+    b = np.where(kind == Code.CAS, y, 0).tolist()
     for i in run.order:
         if f[i] == Code.READ:
             a[i] = state

@@ -46,7 +46,8 @@ def _rows(name: str, unit: str, sizes: Sequence[str], costs: Sequence[float]) ->
 
 async def _longest_turn_ms(work: Awaitable[object]) -> float:
     """Return the longest CPU time that the event loop's thread spent on `work` without a pause."""
-    task, longest_s = asyncio.ensure_future(work), 0.0
+    task = asyncio.ensure_future(work)
+    longest_s = 0.0
     while not task.done():
         began_s = time.thread_time()
         await asyncio.sleep(0.001)
@@ -57,7 +58,8 @@ async def _longest_turn_ms(work: Awaitable[object]) -> float:
 
 def _deletion_ms(folder: Path, files: int) -> float:
     """Fill a store, and return the longest turn of the event loop while so many of its files are deleted."""
-    disk, clock = RealDisk(), SystemClock()
+    disk = RealDisk()
+    clock = SystemClock()
     config = StoreConfig(str(folder), segment_size=FILE_BYTES, reserved_hours=0, delete_when=tuple(range(24)),
                          disk_warning_ratio=100)  # fmt: skip
     store = make_store(disk, config, clock, EventLog("bench"), frozenset())
@@ -81,9 +83,11 @@ def _deletion(session: Session) -> Iterator[Figure]:
 
 
 def _judging(session: Session) -> Iterator[Figure]:
-    sizes, costs = [], []
+    sizes = []
+    costs = []
     for factor in (1, *FACTORS):  # the first round imports the checks
-        operations, kills = 20_000 * factor, 10 * factor
+        operations = 20_000 * factor
+        kills = 10 * factor
         checks.write_run(session.folder, operations, is_dledger=True, kills=kills, step_ns=EVENT_GAP_NS)
         began_s = time.process_time()
         judged = checks.judge_run(session.folder, operations, everything=True)
@@ -97,7 +101,9 @@ async def _topic_costs_ms(cluster: BenchCluster, sizes: Sequence[int]) -> list[f
     client = Client(ClientConfig(name_servers=(cluster.name_server,), retries=0))
     await client.start()
     try:
-        admin, costs, began_s = AdminClient(client), [], cluster.processor_s()
+        admin = AdminClient(client)
+        costs = []
+        began_s = cluster.processor_s()
         master = (await admin.cluster_info()).brokers[GROUP][MASTER_ID]
         for number in range(1, sizes[-1] + 1):
             await admin.create_topic(master, f"topic-{number}")
@@ -118,7 +124,9 @@ def _topics(session: Session) -> Iterator[Figure]:
 
 def _runs(session: Session) -> Iterator[Figure]:
     """Run a DLedger group whose leader is paused once, with more and more clients and messages."""
-    sizes, room, warnings = [], [], 0
+    sizes = []
+    room = []
+    warnings = 0
     for factor in FACTORS:
         tables = {
             "name": "growth",

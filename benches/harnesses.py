@@ -38,7 +38,8 @@ def keyed(n: int, clients: int) -> tuple[Generated, list[int]]:
     """Generate a history of registers with five values under a hundred keys; also returns the key of each operation."""
     run = Run(n, clients, 0.0, 1)
     keys = run.rng.integers(0, 100, size=n).tolist()
-    writes, values = (run.rng.random(n) < 0.5).tolist(), run.rng.integers(0, 5, size=n).tolist()
+    writes = (run.rng.random(n) < 0.5).tolist()
+    values = run.rng.integers(0, 5, size=n).tolist()
     state: dict[int, int | None] = {}
     calls: list[Any] = [None] * n
     steps: list[Any] = [None] * n
@@ -55,14 +56,16 @@ def keyed(n: int, clients: int) -> tuple[Generated, list[int]]:
 def lists(n: int, clients: int) -> Generated:
     """Generate transactions of two steps on ten lists. A list that has become long is replaced by a new one."""
     run = Run(n, clients, 0.0, 2)
-    picks, writes = run.rng.integers(0, 10, size=(n, 2)).tolist(), (run.rng.random((n, 2)) < 0.5).tolist()
+    picks = run.rng.integers(0, 10, size=(n, 2)).tolist()
+    writes = (run.rng.random((n, 2)) < 0.5).tolist()
     state: dict[int, list[int]] = {}
     generation = dict.fromkeys(range(10), 0)
     hashes: dict[int, int] = {}
     calls: list[Any] = [None] * n
     steps: list[Any] = [None] * n
     for count, row in enumerate(run.order):
-        results, own_steps = [], []
+        results = []
+        own_steps = []
         for position in (0, 1):
             if len(state.get(picks[row][position] + 10 * generation[picks[row][position]], ())) >= 30:
                 generation[picks[row][position]] += 1
@@ -76,14 +79,16 @@ def lists(n: int, clients: int) -> Generated:
             else:
                 results.append(["r", key, list(state.get(key, ()))])
                 own_steps.append([COMPARE, key, hashes.get(key, 0)])
-        calls[row], steps[row] = ("txn", [[f, k, None if f == "r" else v] for f, k, v in results], results), own_steps
+        calls[row] = ("txn", [[f, k, None if f == "r" else v] for f, k, v in results], results)
+        steps[row] = own_steps
     return _operations(run, calls), steps
 
 
 def bank(n: int, clients: int) -> Generated:
     """Generate a history of transfers between eight accounts and reads of all balances, half of each."""
     run = Run(n, clients, 0.0, 3)
-    picks, moves = run.rng.integers(0, 8, size=(n, 2)).tolist(), (run.rng.random(n) < 0.5).tolist()
+    picks = run.rng.integers(0, 8, size=(n, 2)).tolist()
+    moves = (run.rng.random(n) < 0.5).tolist()
     balances = [100] * 8
     calls: list[Any] = [None] * n
     steps: list[Any] = [None] * n
@@ -156,7 +161,8 @@ def harnesses(porcupine: Porcupine | None, folder: Path, elle: Path | None, n: i
     comment = f"{2 * len(writes)} events from file to verdict: {edn * 1e3:.3g} ms, JSON lines {lines * 1e3:.3g} ms"
     yield Figure("EDN against JSON lines", edn / lines, "x", 2.0, False, comment)
     yield _compare_without_index(folder, 5 * n)
-    transactions, moved = lists(n, 5), bank(n, 5)
+    transactions = lists(n, 5)
+    moved = bank(n, 5)
     balances = {str(at): 100 for at in range(8)}
     for name, model, (operations, steps), key_texts, init in (
         ("keyed registers", "register", (registers, register_steps), [str(key) for key in keys], None),

@@ -24,7 +24,8 @@ _BLOCK: Final = 10_000
 def _values(ops: Operations) -> tuple[list[str], list[str]]:
     """Return the values at the invocation and at the completion of each row, as JSON."""
     assert ops.a is not None
-    invoked, completed = [], []
+    invoked = []
+    completed = []
     offsets = [NULL] * len(ops) if ops.b is None else ops.b.tolist()
     for code, value, offset in zip(ops.f.tolist(), ops.a.tolist(), offsets, strict=True):
         value_text = "null" if value == NULL else str(value)
@@ -49,7 +50,9 @@ def write_history(ops: Operations, model: str, path: Path) -> int:
     times = np.concatenate([ops.call, ops.ret])
     events = np.argsort(times, kind="stable")
     events = events[times[events] != NEVER]
-    n, free, process = len(ops), list[int](), [0] * len(ops)
+    n = len(ops)
+    free = list[int]()
+    process = [0] * len(ops)
     fresh = 0
     lines: list[str] = []
     with path.open("wb") as file, zstandard.ZstdCompressor(level=3).stream_writer(file) as packed:

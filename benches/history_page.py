@@ -68,7 +68,8 @@ def seconds_to_open(program: str, path: Path) -> float:
 def pages(count: int, session: Session) -> Iterator[Figure]:
     """Measure the pages of a valid and an invalid history of a queue with 10 clients and random 60-bit values."""
     valid = generated_histories.queue(count, 10, 0.001)
-    history, page = session.folder / "history.jsonl.zst", session.folder / "history.html"
+    history = session.folder / "history.jsonl.zst"
+    page = session.folder / "history.html"
     for verdict, operations in (("valid", valid), ("invalid", _with_duplicate(valid))):
         name = f"{count:,} operations, {verdict}"
         session.say(name)

@@ -122,10 +122,12 @@ def _send_figures(when: str, times_ms: list[float], goal_ms: float | None) -> It
 
 
 async def _measure(name_server: str, session: Session) -> list[Figure]:
-    size, seconds = session.options["size"], session.options["seconds"]
+    size = session.options["size"]
+    seconds = session.options["seconds"]
     client = Client(ClientConfig(name_servers=(name_server,), retries=0))
     await client.start()
-    admin, producer = AdminClient(client), Producer(client, "bench")
+    admin = AdminClient(client)
+    producer = Producer(client, "bench")
 
     async def leader() -> str:
         return (await admin.cluster_info()).brokers[GROUP][MASTER_ID]
@@ -141,7 +143,8 @@ async def _measure(name_server: str, session: Session) -> list[Figure]:
         first_term = await term()
         without = await _send_times_ms(producer, size, min(seconds, session.options["baseline"]))
         session.say(f"sending for {seconds:g} s with the monitor")
-        second_term, (port,) = await term(), free_ports(1)
+        second_term = await term()
+        (port,) = free_ports(1)
         command = python_command("lab", "monitor", "-n", name_server, "--listen", f"127.0.0.1:{port}")
         monitor = await asyncio.create_subprocess_exec(*command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         output = asyncio.create_task(monitor.communicate())
@@ -149,7 +152,8 @@ async def _measure(name_server: str, session: Session) -> list[Figure]:
             stolen_s = _stolen_s()
             watched = await _send_times_ms(producer, size, seconds)
             stolen_s = _stolen_s() - stolen_s
-            last_term, seen = await term(), await asyncio.to_thread(_first_backlogs_seen, port)
+            last_term = await term()
+            seen = await asyncio.to_thread(_first_backlogs_seen, port)
         finally:
             monitor.terminate()
         alerts = [line for line in (await output)[0].decode().splitlines() if " ALERT " in line]

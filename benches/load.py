@@ -44,7 +44,8 @@ async def measure(name_server: str, topic: str, clients: int, seconds: float) ->
     for phase in ("warm", "measured"):
         counts = {"acked": 0, "weak": 0, "failed": 0}
         waits: list[float] = []
-        cpu, began = time.process_time(), time.perf_counter()
+        cpu = time.process_time()
+        began = time.perf_counter()
         until = began + seconds * (WARM_SHARE if phase == "warm" else 1.0)
         await asyncio.gather(*(_one_client(producer, topic, until, counts, waits) for _ in range(clients)))
         took = time.perf_counter() - began

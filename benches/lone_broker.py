@@ -44,7 +44,8 @@ class LoneBroker:
 
     def _spawn(self) -> subprocess.Popen[bytes]:
         with self._output.open("wb") as output:
-            argv, env = self._program.argv, self._program.env
+            argv = self._program.argv
+            env = self._program.env
             process = subprocess.Popen(argv, env=env, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
         if self._memory_max is not None:
             resource.prlimit(process.pid, resource.RLIMIT_DATA, (self._memory_max, self._memory_max))

@@ -35,14 +35,16 @@ async def measure(address: str, seconds: float) -> tuple[float, float]:
     """Monitor a cluster with default settings. Returns the requests per minute and the used share of a core."""
     monitor = ClusterMonitor((address,), Settings(), ReadOnlyClient(Settings().timeout.s))
     await monitor.poll()
-    began_s, used = time.monotonic(), resource.getrusage(resource.RUSAGE_SELF)
+    began_s = time.monotonic()
+    used = resource.getrusage(resource.RUSAGE_SELF)
     before = monitor.client.asked
     try:
         async with asyncio.timeout(seconds):
             await monitor.poll_forever(lambda changed: None)
     except TimeoutError:
         pass
-    span_s, now = time.monotonic() - began_s, resource.getrusage(resource.RUSAGE_SELF)
+    span_s = time.monotonic() - began_s
+    now = resource.getrusage(resource.RUSAGE_SELF)
     await monitor.client.close()
     assert not monitor.alerts.firing, monitor.alerts.firing[0]
     cpu_s = now.ru_utime + now.ru_stime - used.ru_utime - used.ru_stime
@@ -51,7 +53,8 @@ async def measure(address: str, seconds: float) -> tuple[float, float]:
 
 def _measured(session: Session) -> Iterator[Figure]:
     """Measure the monitor. The cluster runs in another process, so that its CPU time does not count."""
-    brokers, seconds = session.options["brokers"], session.options["seconds"]
+    brokers = session.options["brokers"]
+    seconds = session.options["seconds"]
     pipe, cluster_pipe = multiprocessing.Pipe()
     process = multiprocessing.get_context("fork").Process(target=_cluster, args=(brokers, cluster_pipe))
     process.start()

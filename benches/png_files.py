@@ -42,7 +42,8 @@ def _with_palette(frames: Pixels) -> tuple[Pixels, Pixels]:
     values, counts = np.unique(packed, return_counts=True)
     colours = np.stack([values >> 16, values >> 8 & 255, values & 255], axis=1)
     frequent = np.argsort(-counts)[:FREQUENT_COLOURS]
-    errors, nearest = np.full(len(colours), np.inf), np.zeros(len(colours), dtype=np.uint8)
+    errors = np.full(len(colours), np.inf)
+    nearest = np.zeros(len(colours), dtype=np.uint8)
     palette = []
     for number in range(min(UNCHANGED, len(colours))):
         chosen = colours[frequent[number] if number < len(frequent) else np.argmax(errors * np.sqrt(counts))]
@@ -54,7 +55,8 @@ def _with_palette(frames: Pixels) -> tuple[Pixels, Pixels]:
 
 
 def _frame_control(sequence: int, width: int, height: int, delay_ms: int) -> bytes:
-    keep_previous, draw_over = 0, 1
+    keep_previous = 0
+    draw_over = 1
     fields = (sequence, width, height, 0, 0, delay_ms, 1000, keep_previous, draw_over)
     return _chunk(b"fcTL", struct.pack(">IIIIIHHBB", *fields))
 

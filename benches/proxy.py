@@ -83,7 +83,8 @@ def proxies(session: Session) -> Iterator[Figure]:
         release = resolve(session.options["version"], "proxy")
     except ReleaseMissing as missing:
         raise SetupError(str(missing)) from None
-    folder, seconds = session.folder, session.options["seconds"]
+    folder = session.folder
+    seconds = session.options["seconds"]
     with cluster(mode="master-slave", replicas=1, proxies=0, topics=["client-1", "client-2"], out=folder) as running:
         own_file = folder / "own.json"
         own_argv = python_command("nodes.commands.servers", "mqproxy", "-pc", str(own_file))

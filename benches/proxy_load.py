@@ -20,7 +20,9 @@ import grpc
 CALLS_AT_ONCE: Final = 32
 RECEIVERS: Final = 4
 BODY: Final = bytes(256)
-OK, NO_MESSAGE, SIMPLE_CONSUMER = 20000, 40401, 3
+OK = 20000
+NO_MESSAGE = 40401
+SIMPLE_CONSUMER = 3
 TIMEOUT_S: Final = 20
 
 
@@ -33,7 +35,8 @@ async def measure(label: str, workers: int, seconds: float, step: Callable[[], A
         nonlocal ended
         total = 0
         while time.monotonic() < began + seconds and (count := await step()):
-            total, ended = total + count, time.monotonic()
+            total = total + count
+            ended = time.monotonic()
         return total
 
     total = sum(await asyncio.gather(*(work() for _ in range(workers))))
@@ -47,7 +50,9 @@ async def main(endpoint: str, topic_name: str, seconds: float) -> None:
     stub = stubs.MessagingServiceStub(grpc.aio.insecure_channel(endpoint, [("grpc.enable_http_proxy", 0)]))
     metadata = [("x-mq-client-id", f"bench-{time.monotonic_ns()}"), ("x-mq-language", "PYTHON")]
     options = {"metadata": metadata, "timeout": TIMEOUT_S}
-    topic, group, numbers = {"name": topic_name}, {"name": f"{topic_name}-readers"}, itertools.count()
+    topic = {"name": topic_name}
+    group = {"name": f"{topic_name}-readers"}
+    numbers = itertools.count()
 
     async def send() -> int:
         message = {"topic": topic, "body": BODY, "system_properties": {"message_id": f"{next(numbers):034X}"}}

@@ -56,18 +56,22 @@ class Samples:
     def add(self, name: str, system: str, value: float, unit: str, *, more_is_better: bool = False) -> None:
         """Add a value of one run."""
         self.values.setdefault(name, {}).setdefault(system, []).append(value)
-        self.units[name], self.more_is_better[name] = unit, more_is_better
+        self.units[name] = unit
+        self.more_is_better[name] = more_is_better
 
 
 def figures(samples: Samples, our_name: str, their_name: str) -> list[Figure]:
     """Return the medians of our nodes as figures, with the median of the other system as the goal."""
     medians = []
     for name, sides in samples.values.items():
-        our_values, their_values = sides.get(our_name), sides.get(their_name)
+        our_values = sides.get(our_name)
+        their_values = sides.get(their_name)
         if not our_values:
             continue
-        value, more_is_better = statistics.median(our_values), samples.more_is_better[name]
-        goal, comment = None, f"{their_name}: not available"
+        value = statistics.median(our_values)
+        more_is_better = samples.more_is_better[name]
+        goal = None
+        comment = f"{their_name}: not available"
         if their_values:
             goal = median = statistics.median(their_values)
             ratio = (value / median if more_is_better else median / value) if min(value, median) > 0 else 0.0
@@ -106,7 +110,8 @@ def warm(window: Callable[[], float]) -> int:
 
     `window` applies the load once and returns the acknowledged sends per second.
     """
-    best, windows_without_growth = 0.0, 0
+    best = 0.0
+    windows_without_growth = 0
     for number in range(1, WARM_WINDOWS_MAX + 1):
         rate = window()
         windows_without_growth = windows_without_growth + 1 if rate <= best * WARM_GAIN else 0
@@ -151,7 +156,8 @@ def _add_cpu_time(samples: Samples, system: str, name: str, measurement: Mapping
 def _measured(session: Session) -> list[Figure]:
     options = session.options
     runs, seconds = (1, QUICK_SECONDS) if options["quick"] else (options["runs"], options["seconds"])
-    apache, python_nodes = RocketMQRelease(_release(options["version"])), PythonNodes()
+    apache = RocketMQRelease(_release(options["version"]))
+    python_nodes = PythonNodes()
     load = java_load(options["client_version"])
     configurations = [pair for pair in CONFIGURATIONS if not options["config"] or NAMES[pair[0]] in options["config"]]
     samples = Samples(notes=session.notes)
@@ -165,10 +171,13 @@ def _measured(session: Session) -> list[Figure]:
 def _recovery_times(session: Session) -> list[Figure]:
     """Measure the upper bound of the RTO after a kill and a blackhole of the leader, with each client."""
     options = session.options
-    runs, clients = 1 if options["quick"] else options["runs"], options["client"] or tuple(RTO_CLIENTS)
-    ours, apache = PythonNodes().name, RocketMQRelease(_release(options["version"])).name
+    runs = 1 if options["quick"] else options["runs"]
+    clients = options["client"] or tuple(RTO_CLIENTS)
+    ours = PythonNodes().name
+    apache = RocketMQRelease(_release(options["version"])).name
     systems = [(ours, None), (apache, options["version"])]
-    samples, cells = Samples(notes=session.notes), read_cells()
+    samples = Samples(notes=session.notes)
+    cells = read_cells()
     for client, fault, turn in product(clients[:1] if options["quick"] else clients, RTO_FAULTS, range(runs)):
         (cell,) = cells.matching((f"ours/dledger/{fault}/{RTO_CLIENTS[client]}",))
         figure = f"RTO, {fault} of the leader, client {client}"

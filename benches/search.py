@@ -47,7 +47,8 @@ class _Checkout:
 
     def search(self, plan: str, seeds: range, jobs: int, out: Path) -> None:
         """Search these seeds, and add their costs and verdicts to the totals. The program's start is included."""
-        processor_s, began_s = _processor_s_of_children(), time.monotonic()
+        processor_s = _processor_s_of_children()
+        began_s = time.monotonic()
         options = f"--first {seeds[0]} --seeds {len(seeds)} --jobs {jobs} --keep-going --no-shrink --no-real --fresh"
         result = json.loads(self.output_of("lab", "search", plan, *options.split(), "--json", "--out", str(out)))
         self.processor_s += _processor_s_of_children() - processor_s
@@ -69,7 +70,8 @@ def _pace(session: Session) -> Iterator[Figure]:
             session.say(f"seeds {seeds[0]} to {seeds[-1]} in {checkout.root}")
             checkout.search(plan, seeds, jobs, session.folder)
     for checkout in checkouts:
-        name, nodes = commit(checkout.root), checkout.output_of("python", "-c", DESCRIBE_NODES)
+        name = commit(checkout.root)
+        nodes = checkout.output_of("python", "-c", DESCRIBE_NODES)
         session.notes.append(f"{name}: {render_counts(checkout.verdicts)}; its nodes are {nodes}")
         yield Figure(f"{name}: CPU time of a seed", checkout.processor_s / count, "s")
         yield Figure(f"{name}: pace with {jobs} at a time", count * 3600 / checkout.wall_s, "seeds/h")

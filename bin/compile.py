@@ -53,7 +53,8 @@ def build(folder: Path) -> Path:
     arguments = ["--follow-imports=silent", *sources()]
     modules = mypycify(arguments, opt_level="2", debug_level="0", multi_file=True, target_dir=str(target))
     command: Any = build_ext(Distribution({"name": "brokerlab-nodes", "ext_modules": modules}))
-    command.build_lib, command.build_temp = str(folder / "lib"), str(folder / "objects")
+    command.build_lib = str(folder / "lib")
+    command.build_temp = str(folder / "objects")
     command.ensure_finalized()
     build_all = command.build_extensions
 

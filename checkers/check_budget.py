@@ -30,7 +30,8 @@ def record_within_budget(
     code: str, title: str, check: Callable[[Facts], Record], facts: Facts, budget: Budget
 ) -> Record:
     """Run `check` and return its record with its cost. `code` and `title` name the record of a check that crashed."""
-    start, memory = perf_counter_ns(), _peak_mb()
+    start = perf_counter_ns()
+    memory = _peak_mb()
     try:
         record = check(facts)
     except Exception as error:

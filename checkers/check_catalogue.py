@@ -28,7 +28,8 @@ def ordered_checkers(declared: Iterable[Checker], codes: Sequence[str]) -> tuple
     distinct = set(declared)  # a module may import the declaration of another one
     declared_codes = [checker.name for checker in distinct]
     for code in (*codes, *declared_codes):
-        listed, found = codes.count(code), declared_codes.count(code)
+        listed = codes.count(code)
+        found = declared_codes.count(code)
         if (listed, found) != (1, 1):
             raise LookupError(f"the check {code} needs one line in CheckCode and one Checker, not {listed} and {found}")
     return tuple(sorted(distinct, key=lambda checker: codes.index(checker.name)))

@@ -88,7 +88,8 @@ class AliasFinder(importlib.abc.MetaPathFinder):
 
     def new_path(self, name: str) -> str | None:
         """Return the new path of the module `name`, or None if that is no old path."""
-        head, tail = name, ""
+        head = name
+        tail = ""
         while head:
             if head in self.new_paths:
                 return self.new_paths[head] + tail

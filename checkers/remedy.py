@@ -132,7 +132,8 @@ class Remedy(msgspec.Struct, frozen=True, omit_defaults=True):
     def from_table(cls, table: Mapping[str, object]) -> Remedy:
         """Read the flat form, which system files use, too."""
         settings = {key: str(value) for key, value in table.items()}
-        version, client = settings.pop(VERSION_OPTION, ""), settings.pop(CLIENT_OPTION, "")
+        version = settings.pop(VERSION_OPTION, "")
+        client = settings.pop(CLIENT_OPTION, "")
         topology = {key[2:]: settings.pop(key) for key in table if is_of_topology(key)}
         return cls(settings, version=version, client=client, topology=topology)
 

@@ -205,7 +205,8 @@ def _survival(c1: Record | None, valid: Validity, words: Words) -> list[str]:
     if c1 is None:
         return []
     counts = c1.counts
-    promised, weak = counts.get("SEND_OK", 0), counts.get("weaker status", 0)
+    promised = counts.get("SEND_OK", 0)
+    weak = counts.get("weaker status", 0)
     lost = counts.get("lost", 0) + counts.get("vanished", 0)
     weak_lost = counts.get("lost-weak (note)", 0)
     messages = f"messages {words.acknowledged}" if words.acknowledgement else "acknowledged messages"

@@ -116,7 +116,8 @@ def _refuse_outside(descriptor: int, path: Path, folder: Path) -> None:
     """Raise OSError if an open file or folder is neither `folder` nor inside it."""
     root = os.open(folder, _LOOK | os.O_DIRECTORY)
     try:
-        location, top = _location(descriptor), _location(root)
+        location = _location(descriptor)
+        top = _location(root)
     finally:
         os.close(root)
     if not location.is_relative_to(top):

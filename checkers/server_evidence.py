@@ -80,7 +80,8 @@ def _crash_traces(
 ) -> list[LossTrace]:
     traces = []
     for outcome in crash_findings(facts, verdict):
-        log, shown = read_logs(outcome.crash.node), functools.partial(_shown_text, secrets=secrets_of_run(folder))
+        log = read_logs(outcome.crash.node)
+        shown = functools.partial(_shown_text, secrets=secrets_of_run(folder))
         traces.append(trace_of_crash(facts, outcome, crash_report(outcome, log, shown), log))
     return traces
 
@@ -146,7 +147,8 @@ def _hidden_messages_text(facts: Facts, matches: _Matches) -> str:
     of_messages = [(trace, found) for trace, found in matches if trace.messages]
     if not of_messages or not all(found and not any(one.loses_messages for one in found) for _, found in of_messages):
         return ""
-    hidden, promised = sum(trace.messages for trace, _ in of_messages), int(facts.promised.sum())
+    hidden = sum(trace.messages for trace, _ in of_messages)
+    promised = int(facts.promised.sum())
     if hidden != len(facts.lost.lost) + len(facts.lost.vanished):
         return ""
     return f"{hidden:,} of {promised:,} acknowledged messages cannot be read; a known defect hides them on the disk."

@@ -276,7 +276,8 @@ class Findings:
 
     def _counting_reason(self, finding: str, severity: Severity) -> Reason:
         """Return the reason that counts the anomalies of one type, with the first as an example."""
-        count, kept = self._found[finding, severity], self._kept[finding, severity]
+        count = self._found[finding, severity]
+        kept = self._kept[finding, severity]
         text = f"{count} × {finding}"
         if kept and kept[0].text:
             text += f": {kept[0].text}" if count == 1 else f"; for example: {kept[0].text}"

@@ -61,7 +61,8 @@ class Collected:
 
     def take_lines(self) -> list[str]:
         """Return the messages since the last call."""
-        lines, self._lines = self._lines, []
+        lines = self._lines
+        self._lines = []
         return lines
 
 
@@ -94,7 +95,9 @@ class Plain:
 
     def count_from(self, start: float, now: Callable[[], float] = time.monotonic) -> None:
         """Count the seconds from an instant of the clock `now`."""
-        self._start, self._now, self._last = start, now, 0.0
+        self._start = start
+        self._now = now
+        self._last = 0.0
 
 
 class Live:
@@ -133,7 +136,8 @@ class Live:
 
     def count_from(self, start: float, now: Callable[[], float] = time.monotonic) -> None:
         """Count the seconds from an instant of the clock `now`."""
-        self._start, self._now = start, now
+        self._start = start
+        self._now = now
 
 
 _live_lines: set[Live] = set()

@@ -51,7 +51,8 @@ class ActiveFaults:
 
     def note_wait(self) -> None:
         """Take note that a fault has begun to watch for its moment."""
-        futures, self._told_of_waits = self._told_of_waits, []
+        futures = self._told_of_waits
+        self._told_of_waits = []
         for future in futures:
             if not future.done():
                 future.set_result(None)

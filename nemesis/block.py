@@ -46,7 +46,8 @@ class Block:
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Block the port. Raises FaultError."""
-        ports, roles = _filter(world), await roles_for(self._word, world)
+        ports = _filter(world)
+        roles = await roles_for(self._word, world)
         hosts = self.hosts_among(world, roles, world.rng)
         self._fault_id, self._pairs = fault_id, frozenset(permutations(hosts, 2))
         begun_ns = world.now_ns()

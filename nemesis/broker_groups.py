@@ -65,7 +65,8 @@ class AddGroup(_GroupChange):
     async def inject(self, world: World, fault_id: str) -> Done:
         """Create the topic. Raises FaultError if the group has it already."""
         del fault_id
-        groups, begun_ns = self._groups(world), world.now_ns()
+        groups = self._groups(world)
+        begun_ns = world.now_ns()
         if groups.is_used(self.asked):
             raise FaultError(f"{self.asked} has the topic already")
         with noting_steps(*groups.nodes(self.asked)) as steps:
@@ -90,7 +91,8 @@ class RemoveGroup(_GroupChange):
     async def inject(self, world: World, fault_id: str) -> Done:
         """Close the group, wait until it is empty, and stop it. Raises FaultError if it is not in use, and LeverError
         if its messages are not consumed."""
-        groups, begun_ns = self._groups(world), world.now_ns()
+        groups = self._groups(world)
+        begun_ns = world.now_ns()
         if not groups.is_used(self.asked) or world.endings is None:
             raise FaultError(f"{self.asked} is not in use")
         nodes = groups.nodes(self.asked)

@@ -101,7 +101,8 @@ def parse(
     if effects_of(text).has(Need.WATCHED_FILES):
         _check_crash(text, options)
         asked = asked or THAT_NODE
-    inner, trigger = _parse_kind(Request(text, kind, asked, options)), _parse_trigger(text, when, after_s)
+    inner = _parse_kind(Request(text, kind, asked, options))
+    trigger = _parse_trigger(text, when, after_s)
     described = ",".join(filter(None, (inner.asked, option_text)))
     # Faults that change a group look for its leader, and a shape without a target is around the leader.
     changes_group = kind in ELECTED_KINDS or inner.effects.has(Effect.PROMOTES)
@@ -158,7 +159,8 @@ def _parse_trigger(text: str, when: Mapping[str, str], after_s: float) -> Trigge
 
 def _parse_kind(request: Request) -> FaultSpec:
     """Return the fault that a request means. Raises CatalogueError."""
-    kind, word = request.kind, request.word
+    kind = request.kind
+    word = request.word
     if declared_kind(kind).target and not declared_kind(kind).effects_by_word:
         names_in(request.text, word)  # a mistake in the target is reported before one in the options
         if kind not in _WAITING_KINDS and any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):

@@ -131,7 +131,8 @@ class DegradedLink:
 
     async def _check_still_degraded(self, world: World) -> None:
         now = asyncio.get_running_loop().time
-        until, looks = now() + min(LAST_S, world.patience.line_s), 0
+        until = now() + min(LAST_S, world.patience.line_s)
+        looks = 0
         while looks < LAST_LOOKS or now() < until:
             generation = world.ledger.generation
             # Traffic, a busy machine and the cuts of other faults make a link worse. Only a better one shows a lapse.
@@ -176,7 +177,8 @@ class DegradedLink:
 async def prove_deferred_links(world: World, proof: Proof) -> Proof:
     """Return the proof that a cut has ended, unless a link is still impaired whose fault was healed during the cut."""
     while proof.verified is Verified.TRUE:
-        deferred, cut = world.ledger.unmeasured_lines, world.ledger.intended()
+        deferred = world.ledger.unmeasured_lines
+        cut = world.ledger.intended()
         fault_id = next((fault_id for fault_id, (pairs, _) in deferred.items() if not cut.issuperset(pairs)), None)
         if fault_id is None:
             break
@@ -275,8 +277,11 @@ def _rate(text: str) -> float:
 
 
 def _parse_degraded_link(request: Request) -> FaultSpec:
-    text, word, options = request.text, request.word, request.options
-    to, way = options.get("to", ""), options.get("way", Direction.BOTH.value)
+    text = request.text
+    word = request.word
+    options = request.options
+    to = options.get("to", "")
+    way = options.get("way", Direction.BOTH.value)
     if way not in [known.value for known in Direction]:
         raise CatalogueError(f"{text}: way={way}{render_nearest(way, [known.value for known in Direction])}")
     try:

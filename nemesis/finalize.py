@@ -34,7 +34,8 @@ class Finalize:
         self._brokers = tuple(node for node, report in roles.items() if report.role in BROKER_ROLES and report.alive)
         if not self._brokers:
             raise MissedError("no broker answers")
-        before, begun_ns = await world.restarts.features(self._brokers[0]), world.now_ns()
+        before = await world.restarts.features(self._brokers[0])
+        begun_ns = world.now_ns()
         raised = await world.restarts.finalize(self._brokers[0])
         self._wanted = {name: level for name, level in raised.items() if before.get(name) != level}
         if not self._wanted:
@@ -44,7 +45,8 @@ class Finalize:
 
     async def prove_injected(self, world: World) -> Proof:
         """Every broker that answered before reports the new levels."""
-        restarts, seen = world.restarts, dict[str, object]()
+        restarts = world.restarts
+        seen = dict[str, object]()
         assert restarts is not None
 
         async def shows() -> bool:

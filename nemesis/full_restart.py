@@ -59,7 +59,8 @@ class FullRestart(Roll):
         Return why the order was given up, if it remains open whether a node has waited or was slow.
         """
         for number, step in enumerate(steps, 1):
-            healing, later = self._begin_healing(step, restarts, healings), steps[number:]
+            healing = self._begin_healing(step, restarts, healings)
+            later = steps[number:]
             if not later or await _opens_port(step):
                 continue
             others = [self._begin_healing(one, restarts, healings) for one in later]

@@ -66,7 +66,8 @@ def halves(hosts: Sequence[str], rng: random.Random) -> list[list[str]]:
 def bridge(hosts: Sequence[str], rng: random.Random) -> list[list[str]]:
     """Two halves that share exactly one host, which hears both. Needs three hosts."""
     shuffled = rng.sample(list(hosts), len(hosts))
-    between, rest = shuffled[0], shuffled[1:]
+    between = shuffled[0]
+    rest = shuffled[1:]
     middle = len(rest) // 2
     return [_in_order(hosts, [*rest[:middle], between]), _in_order(hosts, [*rest[middle:], between])]
 

@@ -63,7 +63,8 @@ class Hold:
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Open probe connections, and hold them with all others. Raises MissedError if none of them can be opened."""
-        holds, roles = _holds(world), await roles_for("+".join(filter(None, (self._word, self._to))), world)
+        holds = _holds(world)
+        roles = await roles_for("+".join(filter(None, (self._word, self._to))), world)
         targets, pairs = self.pairs_among(world.network.hosts(), roles, world.rng)
         probed = _uncut(world, pairs)[:PROBES_MAX]
         probes = await asyncio.gather(*(holds.probe(fault_id, pair) for pair in probed))
@@ -140,7 +141,8 @@ def _holds(world: World) -> HeldConnections:
 
 
 def _parse_hold(request: Request) -> FaultSpec:
-    word, to = request.word, request.options.get("to")
+    word = request.word
+    to = request.options.get("to")
     if to is not None and any(part.rpartition("/")[2] in MOMENT_WORDS for part in to.split("+")):
         raise CatalogueError(
             f"{request.text}: hold cannot wait for an election; add when=elected, and name {THAT_NODE}"

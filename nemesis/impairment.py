@@ -96,7 +96,9 @@ def render_deviations(
     delays = sorted(delay for result in results for delay in result.delays_ms)
     if not delays:
         return [] if at_least and line.rate_bps else [f"none of {sent} probes arrived"]
-    delay, jitter, unimpaired_delay = line.delay_s * 1000, line.jitter_s * 1000, other.delay_s * 1000
+    delay = line.delay_s * 1000
+    jitter = line.jitter_s * 1000
+    unimpaired_delay = other.delay_s * 1000
     late = delay + jitter + SLACK_MS + delay / 4
     medians = [median(result.delays_ms) for result in results if result.delays_ms]
     at_least = at_least or bool(line.rate_bps and max(medians) > late)

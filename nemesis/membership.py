@@ -295,7 +295,8 @@ TRANSFER: Final = Kind(
 
 
 def _parse_add(request: Request) -> FaultSpec:
-    back, group = request.switch("back"), request.asked
+    back = request.switch("back")
+    group = request.asked
     return request.spec(lambda _: Add(group, back=back), {}, (group,) if group else ())
 
 
@@ -316,7 +317,9 @@ ADD: Final = Kind(
 
 
 def _parse_remove(request: Request) -> FaultSpec:
-    back, stop, by = request.switch("back"), request.switch("stop", "yes"), request.options.get("by", "")
+    back = request.switch("back")
+    stop = request.switch("stop", "yes")
+    by = request.options.get("by", "")
     if by not in ("", Moment.ELECTED):
         raise CatalogueError(f"{request.text}: by={by}{render_nearest(by, [Moment.ELECTED.value])}")
     return request.spec(lambda asked: Remove(asked, word=request.word, back=back, stop=stop, by_elected=bool(by)))

@@ -64,7 +64,8 @@ class AtMoment:
             await asyncio.sleep(self._trigger.after_s)
             if not self._needs_roles:
                 world = dataclasses.replace(world, roles=_EarlierRoles(world, await earlier_roles))
-            self.inner, self._has_come = self._make(node), True
+            self.inner = self._make(node)
+            self._has_come = True
             if self._held is not None and isinstance(self.inner, Terminate):  # a node must run to shut down
                 self._held[0].release()
             begun_ns = world.now_ns()
@@ -100,7 +101,8 @@ class AtMoment:
         self, world: World, roles: Awaitable[Mapping[str, RoleReport]], at_end: contextlib.ExitStack
     ) -> tuple[str, dict[str, object]]:
         """Wait; return the node that the moment is about, and the evidence. ``at_end`` lets a held node go on."""
-        state, within_s = self._trigger.state, self._trigger.within_s
+        state = self._trigger.state
+        within_s = self._trigger.within_s
         nodes = await self._watched_nodes(world, roles)
         if isinstance(state, Moment):
             election = await moment_of(world, state, nodes=nodes, within_s=within_s)
@@ -117,9 +119,13 @@ class AtMoment:
         if world.watch is None:
             raise UnsupportedError("when: the nodes of this cluster cannot be watched")
         if isinstance(state, LogPattern):
-            word, what, coming = LOG, f"logged a line with {state.text!r}", world.watch.logged(state, nodes)
+            word = LOG
+            what = f"logged a line with {state.text!r}"
+            coming = world.watch.logged(state, nodes)
         else:
-            word, what, coming = state.value, f"was {state.value.replace('-', ' ')}", world.watch.lagging(state, nodes)
+            word = state.value
+            what = f"was {state.value.replace('-', ' ')}"
+            coming = world.watch.lagging(state, nodes)
         sighting = await in_time(world, coming, what, nodes, within_s)
         return sighting.node, {"moment": {"word": word, "node": sighting.node, "saw": sighting.saw}}
 
@@ -153,7 +159,8 @@ class _EarlierRoles:
 
     async def roles(self) -> Mapping[str, RoleReport]:
         """The first call, by which a fault chooses its targets, is answered at once. Later ones ask the nodes."""
-        reports, self._reports = self._reports, None
+        reports = self._reports
+        self._reports = None
         return await self._present.roles() if reports is None else reports
 
     async def promote(self, node: str) -> str:

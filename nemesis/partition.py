@@ -77,7 +77,8 @@ class Partition:
         self._word, seen = await resolve_moments(self._word, world, self._after_s)
         cut = self.plan(world, roles)
         async with world.ledger.network_lock:
-            self._fault_id, self._pairs = fault_id, cut.pairs
+            self._fault_id = fault_id
+            self._pairs = cut.pairs
             # Recorded before the lever acts: a measurement of another fault that overlaps is then void.
             world.ledger.cut(fault_id, cut.pairs)
             begun_ns = world.now_ns()
@@ -256,7 +257,8 @@ async def prove_matrix(world: World) -> Proof:
 
     async def equal() -> bool:
         nonlocal looks
-        generation, intended = world.ledger.generation, world.ledger.intended()
+        generation = world.ledger.generation
+        intended = world.ledger.intended()
         matrix = await world.network.matrix(intended)
         if generation != world.ledger.generation:
             return False
@@ -305,7 +307,8 @@ def _parse_stand(text: str, key: str, value: str) -> Stand:
 
 
 def _parse_partition(request: Request) -> FaultSpec:
-    text, options = request.text, request.options
+    text = request.text
+    options = request.options
     shape, word, components = parse_shape(text, request.asked)
     default = Stand.FREE if shape in _FREE_BY_DEFAULT else Stand.MEMBER
     stands = {

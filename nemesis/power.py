@@ -106,7 +106,8 @@ class Power(Kill):
         On a busy machine it takes a while until the disks are shut down. A node that went on meanwhile would sync what
         a power cut takes.
         """
-        disks, armed = _disks(world), []
+        disks = _disks(world)
+        armed = []
         try:
             for target in targets:
                 await disks.arm(target.node, self._tail)

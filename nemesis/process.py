@@ -100,7 +100,8 @@ class ProcessFault(ABC):
 
     async def _hit(self, world: World, nodes: Sequence[str], seen: Mapping[str, object]) -> Done:
         """Pull the levers; ``seen`` is the evidence of what the fault has waited for."""
-        fault_id, known = self._fault_id, world.processes.nodes()
+        fault_id = self._fault_id
+        known = world.processes.nodes()
         targets = [_snapshot_target(world, node) for node in nodes if node in known]
         refused = {node: f"{node} is not a process of this lab" for node in nodes if node not in known}
         # Recorded before the levers act: the healing of another fault that begins meanwhile must not start these nodes.
@@ -264,7 +265,8 @@ class Kill(ProcessFault):
             return ports[0] is PortState.ANSWERS or bool(left_to()) or stays_dead()
 
         await poll(world, is_decided, world.patience.start_s)
-        pid, incarnation = world.processes.pid(target.node), world.processes.incarnation(target.node)
+        pid = world.processes.pid(target.node)
+        incarnation = world.processes.incarnation(target.node)
         evidence: dict[str, object] = {"pid": pid, "incarnation": incarnation, "port": ports[0].value}
         if ports[0] is not PortState.ANSWERS and (others := left_to()):
             return incarnation > target.incarnation, {**evidence, "ended_again": f"left to {', '.join(others)}"}
@@ -365,7 +367,8 @@ class Pause(ProcessFault):
         if world.processes.state(target.node) in _DEAD:
             return True, {"state": world.processes.state(target.node).value}
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.resume_s)
-        pid, incarnation = world.processes.pid(target.node), world.processes.incarnation(target.node)
+        pid = world.processes.pid(target.node)
+        incarnation = world.processes.incarnation(target.node)
         meant = pid == target.pid or incarnation > target.incarnation
         evidence: dict[str, object] = {"pid": pid, "incarnation": incarnation, "port": port.value}
         return meant and port is PortState.ANSWERS, evidence
@@ -415,7 +418,8 @@ async def on_all_targets(
 ) -> tuple[list[str], dict[str, str]]:
     """Act on all at the same time; return what was done, and the reason for each refused target."""
     outcomes = await asyncio.gather(*(act(target) for target in targets), return_exceptions=True)
-    descriptions, refused = [], {}
+    descriptions = []
+    refused = {}
     for target, outcome in zip(targets, outcomes, strict=True):
         if isinstance(outcome, str):
             descriptions.append(outcome)

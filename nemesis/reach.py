@@ -52,7 +52,8 @@ def check_reach(
 
     With `all_have_stores` name servers and proxies have a store, too, although they write nothing to it.
     """
-    word, effects = fault.asked.split(",")[0], effects_of(f"{fault.kind}:{fault.asked}")
+    word = fault.asked.split(",")[0]
+    effects = effects_of(f"{fault.kind}:{fault.asked}")
     fault = fault.inner if isinstance(fault, AtMoment) else fault
     if isinstance(fault, Partition):
         fault.cut_among(hosts, roles, rng)

@@ -38,14 +38,17 @@ class FaultSpec:
 
     def check_names(self, nodes: Iterable[str], groups: Iterable[str]) -> None:
         """Refuse names that the topology does not have. Raises CatalogueError."""
-        nodes, groups = list(nodes), list(groups)
+        nodes = list(nodes)
+        groups = list(groups)
         for name in self.watched:
             if name not in (*nodes, *groups):
                 raise self._unknown_name(name, [*nodes, *groups, *WORDS], groups)
         if self.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP):  # these name no node
-            known, words = [*groups], []
+            known = [*groups]
+            words = []
         else:
-            known, words = [*nodes, *groups], [*WORDS]
+            known = [*nodes, *groups]
+            words = [*WORDS]
         for name in self.names:
             if name not in known:
                 raise self._unknown_name(name, [*known, *words], groups)

@@ -63,7 +63,8 @@ class Restart:
         handover, request = await self._hand_over(world)
         self._pid, self._incarnation = world.processes.pid(self.node), world.processes.incarnation(self.node)
         world.ledger.add_nodes(fault_id, [self.node])
-        asked_ns, grace_s = world.now_ns(), world.patience.end_s if self._grace_s is None else self._grace_s
+        asked_ns = world.now_ns()
+        grace_s = world.patience.end_s if self._grace_s is None else self._grace_s
         ended = await self._drain(world)
         if not ended:
             ended = await _endings(world).terminate(self.node, grace_s, fault_id)
@@ -112,7 +113,8 @@ class Restart:
 
     async def heal(self, world: World) -> Done:
         """Make the change and start the node, unless another fault has started or destroyed it meanwhile."""
-        restarts, node = _restarts(world), self.node
+        restarts = _restarts(world)
+        node = self.node
         self.is_started = True
         try:
             if world.processes.state(node) is not NodeState.DEAD:
@@ -130,7 +132,8 @@ class Restart:
     async def prove_healed(self, world: World) -> Proof:
         """A later incarnation answers, and reports the change. Or it has not come back with the change, which is
         recorded, and answers without it."""
-        restarts, node = _restarts(world), self.node
+        restarts = _restarts(world)
+        node = self.node
         if world.processes.incarnation(node) <= self._incarnation:
             return Proof.of(False, reason="it was not started again")
         if self._change and not self._is_changed:
@@ -153,7 +156,9 @@ class Restart:
     async def _await_answer(self, world: World, change: Change) -> Reported | LeverError | None:
         """Wait until the node answers and reports on a change. Return None if it has ended for good or never answers,
         and the error if it answers only its port."""
-        restarts, node, now = _restarts(world), self.node, asyncio.get_running_loop().time
+        restarts = _restarts(world)
+        node = self.node
+        now = asyncio.get_running_loop().time
         deadline = now() + world.patience.start_s
         latest = deadline + HELD_MOST_S
         while True:

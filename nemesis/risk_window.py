@@ -163,7 +163,8 @@ class RiskWindow:
         That is also so if a message was under way while the fsyncs of several nodes were stopped. One node may have
         synced it, and another may take no further message until its own fsync returns.
         """
-        world, sends = self._world, self._world.sends
+        world = self._world
+        sends = self._world.sends
         look_with_opening = None if sends is None else sends.watch(self._groups)
         await self._open()
         begin_ns = world.now_ns()
@@ -171,7 +172,8 @@ class RiskWindow:
             await asyncio.sleep(self._request.longest_s)
             has_shown = True
         else:
-            seen, with_opening = await self._await_sends(sends.watch(self._groups)), look_with_opening()
+            seen = await self._await_sends(sends.watch(self._groups))
+            with_opening = look_with_opening()
             was_under_way = with_opening.acknowledged + with_opening.acknowledged_older > 0
             self._may_be_stuck = len(self._held) > 1 and was_under_way
             self._has_withheld_all = not seen.acknowledged
@@ -194,7 +196,8 @@ class RiskWindow:
         self._probing = asyncio.ensure_future(world.network.matrix(world.ledger.intended()))
 
     async def _hold_syncs(self) -> None:
-        disks, state = self._disks(), self._world.processes.state
+        disks = self._disks()
+        state = self._world.processes.state
         self._held = [node for node in self._nodes if state(node) in (NodeState.RUNNING, NodeState.PAUSED)]
         for outcome in await asyncio.gather(*map(disks.hold_syncs, self._held), return_exceptions=True):
             if outcome is not None:  # raised only now, so that no disk is held after `abandon`

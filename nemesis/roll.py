@@ -164,7 +164,8 @@ class Roll:
     def _new_step(
         self, world: World, restarts: Restarts, fault_id: str, node: str, successors: Sequence[str] | None
     ) -> Step:
-        kind, options = Replacement if restarts.is_ephemeral(node) else Restart, self.asked.partition(",")[2]
+        kind = Replacement if restarts.is_ephemeral(node) else Restart
+        options = self.asked.partition(",")[2]
         restart = kind(node, options, self._change, successors, self._is_start_hindered, self._pace.grace_s)
         self._steps.append(Step(restart, FaultRun(f"{fault_id}.{len(self._steps) + 1}", restart, world)))
         return self._steps[-1]
@@ -228,7 +229,8 @@ class Roll:
         """Wait until there has been no obstacle for ``steady_s``; return the last ones if the time runs out."""
         now = asyncio.get_running_loop().time
         deadline = now() + limit_s
-        latest, free_since = deadline + HELD_MOST_S, None
+        latest = deadline + HELD_MOST_S
+        free_since = None
         while not self.surroundings.is_stopped():
             if not (found := await obstacles()):
                 free_since = now() if free_since is None else free_since

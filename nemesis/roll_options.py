@@ -57,8 +57,10 @@ def _parse_pace(text: str, options: Mapping[str, str]) -> Pace:
 def _parse_roll(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``roll:brokers,version=9.1.0``: a rolling restart, or with ``stop=all`` a
     full one. Secrets among its settings are masked in its description."""
-    text, options = request.text, request.options
-    change, pace = _parse_change(text, options), _parse_pace(text, options)
+    text = request.text
+    options = request.options
+    change = _parse_change(text, options)
+    pace = _parse_pace(text, options)
     roll = FullRestart if options.get("stop") == "all" else Roll
     if (masked := request.mask(change.settings)) != change.settings:
         change = dataclasses.replace(change, masked=masked)

@@ -90,8 +90,10 @@ def _limits(world: World) -> Limits:
 
 def _parse_share(text: str, options: Mapping[str, str]) -> Share:
     """Return the CPU time and the memory that the options leave to a node."""
-    cpu, memory = options.get("cpu", "" if options else "10%"), options.get("memory", "")
-    share, size = PERCENT.fullmatch(cpu), _MEGABYTES.fullmatch(memory)
+    cpu = options.get("cpu", "" if options else "10%")
+    memory = options.get("memory", "")
+    share = PERCENT.fullmatch(cpu)
+    size = _MEGABYTES.fullmatch(memory)
     if cpu and (share is None or not 1 <= float(share[1]) <= 100):
         raise CatalogueError(f"{text}: cpu={cpu} is not a share of a CPU from 1% to 100%")
     if memory and (size is None or int(size[1]) == 0):

@@ -40,7 +40,8 @@ class TargetWord:
     share: Callable[[int], int] | None = None  # of so many brokers, how many
 
 
-PRODUCER, CONSUMER = "producer", "consumer"
+PRODUCER = "producer"
+CONSUMER = "consumer"
 BUSY_CONSUMER = "busy-consumer"
 THAT_NODE = "that-node"
 CLUSTER = "cluster"
@@ -207,7 +208,8 @@ def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random
         return [part]
     for inside in {one.group for report in roles.values() if report.role is Role.NAME_SERVER for one in report.parts}:
         part = re.sub(rf"^{inside}(?=s?$|/)", "namesrv", part)  # RocketMQ's controllers run in its name servers
-    reports, hosting = list(roles.values()), _in_hosted_role(roles.values())
+    reports = list(roles.values())
+    hosting = _in_hosted_role(roles.values())
     if any(part == report.group for report in hosting) and all(part != report.kind for report in reports):
         part += "/leader"  # the controller is the broker that is active in that role
     group, slash, word = part.rpartition("/")

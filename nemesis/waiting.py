@@ -82,7 +82,8 @@ async def in_time(
     """Return what a wait for a moment has seen. Raises MomentMissedError, which says that no node did ``what``, when
     the time is over or the load has ended."""
     within_s = world.patience.moment_s if within_s is None else within_s
-    waiting, ended = asyncio.ensure_future(coming), asyncio.ensure_future(world.ledger.waiting_ended.wait())
+    waiting = asyncio.ensure_future(coming)
+    ended = asyncio.ensure_future(world.ledger.waiting_ended.wait())
     world.ledger.note_wait()  # its listeners run after the first step of `waiting`, which marks the logs
     try:
         await asyncio.wait((waiting, ended), timeout=within_s, return_when=asyncio.FIRST_COMPLETED)

@@ -85,7 +85,8 @@ class Differences:
 
         On a strict node it is an ordinary event, which explains the node's answer, and no warning.
         """
-        logged, subject = self._logged[difference], subject[:_SUBJECT_LENGTH_MAX]
+        logged = self._logged[difference]
+        subject = subject[:_SUBJECT_LENGTH_MAX]
         if subject not in logged and len(logged) < _SUBJECTS_MAX:
             logged.add(subject)
             write = self._log.event if self.strict else self._log.warning

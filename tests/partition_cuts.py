@@ -27,8 +27,10 @@ FAILED_SENDS_MIN: Final = 5
 LAG_NS: Final = 1_500_000_000
 """A replica lags if its log stalls for this last part of the cut, while that of another grows."""
 LEADING_ROLES: Final = ("ASYNC_MASTER", "SYNC_MASTER", "leader")
-WIDTH, HEIGHT_FOR_EACH_HOST = 230, 24
-BOX_WIDTH, BOX_HEIGHT = 60, 17
+WIDTH = 230
+HEIGHT_FOR_EACH_HOST = 24
+BOX_WIDTH = 60
+BOX_HEIGHT = 17
 SUCCESSOR: Final = "★"
 LEGEND: Final = (
     "The dashed red links are those that the lab's probes found cut. An arrow gives the direction in which packets "
@@ -82,7 +84,8 @@ def _cut_in(events: Sequence[Event], wanted: Sequence[str]) -> Cut | None:
     if len(proven) != 2:
         return None
     begin_ns, end_ns = (half["t_done"] for half in proven)
-    hosts, rows = proven[0]["evidence"]["hosts"], proven[0]["evidence"]["new_flows"]
+    hosts = proven[0]["evidence"]["hosts"]
+    rows = proven[0]["evidence"]["new_flows"]
     lost = [
         (a, hosts[place]) for a, row in zip(hosts, rows, strict=True) for place, sign in enumerate(row) if sign == "0"
     ]
@@ -119,10 +122,12 @@ def render_cut(cut: Cut) -> Markup:
     """Draw the hosts on an ellipse, with the links that the cluster uses; those that are cut are red."""
     hosts = sorted(cut.labels, key=lambda host: (_kind(host), cut.labels[host] not in ("master", "leader")))
     first_angle = -math.pi / 2 - math.pi * (sum(_kind(host) == "broker" for host in hosts) - 1) / len(hosts)
-    height, places = HEIGHT_FOR_EACH_HOST * len(hosts), {}
+    height = HEIGHT_FOR_EACH_HOST * len(hosts)
+    places = {}
     for number, host in enumerate(hosts):
         angle = first_angle + 2 * math.pi * number / len(hosts)
-        x, y = math.cos(angle) * (WIDTH - BOX_WIDTH - 4), math.sin(angle) * (height - BOX_HEIGHT - 4)
+        x = math.cos(angle) * (WIDTH - BOX_WIDTH - 4)
+        y = math.sin(angle) * (height - BOX_HEIGHT - 4)
         places[host] = ((WIDTH + x) / 2, (height + y) / 2)
     links = [(a, b) for a, b in combinations(hosts, 2) if _kind(a) != _kind(b) or _kind(a) == "broker"]
     lost = {link: [pair for pair in (link, link[::-1]) if pair in cut.lost] for link in links}

@@ -68,17 +68,20 @@ class UnhandledExplanation:
 
 def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
     """Return the cause of each message that a consumer group is proven never to have handled."""
-    history, meta = facts.history, facts.history.meta
+    history = facts.history
+    meta = facts.history.meta
     early_change = missing_settings(meta, meta.claims.to_acknowledge_late.remedy)[1]
     progress_change = missing_settings(meta, meta.claims.to_keep_progress.remedy)[1]
-    causes, limit_changes = [], larger_limits(facts)
+    causes = []
+    limit_changes = larger_limits(facts)
     for group, messages in never_handled(facts).items():
         rows = np.array([message.row for message in messages], dtype=np.int64)
         catching = _catching_faults(facts, group, rows) if early_change else [None] * len(rows)
         discarded = _positions_of_discarded(facts, group)
         disputed = _rejected_by_some_member(facts, group, rows)
         for message, fault, may_reset in zip(messages, catching, _may_follow_reset(facts, group, rows), strict=True):
-            name, faults = _NAMES.get(message.cause, message.cause), [message.kill]
+            name = _NAMES.get(message.cause, message.cause)
+            faults = [message.kill]
             change = early_change if message.cause in (KILLED, RECEIVED) else {}
             if message.cause == EXPIRED:
                 change = limit_changes[facts.retention.limit[history.sends.value[message.row]]]
@@ -91,7 +94,9 @@ def causes_of_unhandled(facts: Facts) -> list[MessageCause]:
             elif message.cause == NOT_RECEIVED:
                 change = progress_change if may_reset else {}
                 if fault is not None:
-                    name, faults, change = ON_THE_WAY, [fault], change | early_change
+                    name = ON_THE_WAY
+                    faults = [fault]
+                    change = change | early_change
                 elif not change and (facts.send_queue[message.row], history.sends.offset[message.row]) in discarded:
                     name = POSITION_REUSED
             ids = tuple(window.id for window in faults if window is not None)
@@ -133,11 +138,13 @@ def _rejected_by_some_member(facts: Facts, group: str, rows: Int) -> set[int]:
 
 def _positions_of_discarded(facts: Facts, group: str) -> set[tuple[int, int]]:
     """Return the queue and the position of each message that a group has read and that the final read did not find."""
-    history, entries = facts.history, facts.history.entries
+    history = facts.history
+    entries = facts.history.entries
     if history.meta.claims.consuming_removes:
         return set()
     read = np.flatnonzero(reads_of(history, group)[entries.read] & (entries.value >= 0) & (entries.offset >= 0))
-    logs, rows = facts.logs, facts.logs.entry_row[read]
+    logs = facts.logs
+    rows = facts.logs.entry_row[read]
     is_rerouted = np.isin(entries.value[read], history.sends.value[rerouted(history)]) & (rows >= 0)
     is_kept = logs.drained[entries.value[read]]
     is_kept[is_rerouted] = logs.in_drain[rows[is_rerouted]]  # its copy in another queue keeps no position here
@@ -153,7 +160,8 @@ def _may_reach_consumers(facts: Facts, fault: Window) -> bool:
 def _catching_faults(facts: Facts, group: str, rows: Int) -> list[Window | None]:
     """Return for each send the first fault that may have caught its message on the way to a consumer: one of a
     consumer's host, of the network, or of a node that has its queue."""
-    meta, first = facts.history.meta, dict[int, Window]()
+    meta = facts.history.meta
+    first = dict[int, Window]()
     faults = [fault for fault in facts.windows if _may_reach_consumers(facts, fault) and not fault.has_only(*TOLERATED)]
     masks = under_way(facts.history, faults, facts.send_queue, rows, group)
     for fault, mask in zip(faults, masks, strict=True):
@@ -169,7 +177,8 @@ def _may_follow_reset(facts: Facts, group: str, rows: Int) -> list[bool]:
     """Tell for each send whether the group may have chosen a new position before it went past the message: at its
     beginning in that queue, or after a fault that hit a member or can have cost the cluster its position. It has not
     if it has received an older message of the queue that was sent after that fault."""
-    history, queue = facts.history, facts.send_queue
+    history = facts.history
+    queue = facts.send_queue
     passed = passed_by_consumers(history, queue, rows, group)
     received = receipts(history, group)[0]
     received = received[facts.promised[received]]
@@ -180,7 +189,8 @@ def _may_follow_reset(facts: Facts, group: str, rows: Int) -> list[bool]:
         if hits_consumer(history, fault)
         or (fault in facts.cluster_windows and (has_losses or fault.has(Effect.ENDS_PROCESS)))
     ]
-    sent, answered = history.events.time[history.sends.invoked], history.events.time[history.sends.returned]
+    sent = history.events.time[history.sends.invoked]
+    answered = history.events.time[history.sends.returned]
     may_follow = np.zeros(len(rows), dtype=bool)
     for begin, end in resets:
         later = received[sent[received] > end]
@@ -210,7 +220,9 @@ def explain_unhandled(facts: Facts, records: Sequence[Record]) -> UnhandledExpla
 
 def _unhandled_text(facts: Facts, alike: Sequence[MessageCause]) -> str:
     """Return the sentence about messages with the same cause and advice."""
-    name, messages, them = alike[0].name, many(len(alike), "message"), "it" if len(alike) == 1 else "them"
+    name = alike[0].name
+    messages = many(len(alike), "message")
+    them = "it" if len(alike) == 1 else "them"
     if name == _NAMES[KILLED]:
         faults = {fault for message in alike for fault in message.faults}
         kills = joined([_fault_text(facts, window.id) for window in facts.windows if window.id in faults], 3)

@@ -67,7 +67,8 @@ def unsynchronised_successor(facts: Facts, loss: Loss, group: GroupMeta) -> Loss
     meta = facts.history.meta
     if not meta.claims.followers_restart_empty:
         return None
-    ending, leaders = [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], leaderships(facts, loss.group)
+    ending = [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS]
+    leaders = leaderships(facts, loss.group)
     for former, leader in ((one, later) for one, later in pairwise(leaders) if one.node != later.node):
         restarts = [
             fault

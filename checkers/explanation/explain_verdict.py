@@ -113,16 +113,20 @@ def explain(
     other_reasons, folded_sentence = separate_consequences(facts, records)
     unhandled = explain_unhandled(facts, records)
     other_reasons = [pair for pair in other_reasons if not _has_own_explanation(*pair)]
-    failures, ways = failures_found(facts, records), ways_of(facts, records, valid)
-    result, about_starts = [_result_text(facts, records, valid, unhandled.count)], failure_texts(facts, failures)
+    failures = failures_found(facts, records)
+    ways = ways_of(facts, records, valid)
+    result = [_result_text(facts, records, valid, unhandled.count)]
+    about_starts = failure_texts(facts, failures)
     about_starts[2:2] = excuse_texts(facts, records)
     about_vanished = list(vanished_texts(facts, records))
     counted = counted_loss(facts, records, unhandled.count)
     has_missing_messages = bool(counted or unhandled.count or proven_lost_count(facts, records))
     if failures and not has_missing_messages:
-        result, about_starts = about_starts[:2], [*about_starts[2:], messages_text(facts)]
+        result = about_starts[:2]
+        about_starts = [*about_starts[2:], messages_text(facts)]
     elif about_vanished and not has_missing_messages:
-        result, about_vanished = about_vanished, [messages_text(facts)]
+        result = about_vanished
+        about_vanished = [messages_text(facts)]
     is_broken = are_transactions_broken(facts, records)
     of_transactions = [
         pair
@@ -387,7 +391,8 @@ def _valid_text(facts: Facts, promised: int) -> str:
 def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhandled: int) -> str:
     """Return the first sentence of the explanation: what became of the acknowledged messages."""
     promised = int(np.count_nonzero(facts.promised))
-    lost, undecided = len(facts.lost.lost) + len(facts.lost.vanished), len(facts.lost.undecided)
+    lost = len(facts.lost.lost) + len(facts.lost.vanished)
+    undecided = len(facts.lost.undecided)
     promised += sum(record.counts.get(ACKNOWLEDGED_KEYS, 0) for record in records)
     lost += sum(record.counts.get(LOST_KEYS, 0) for record in records)
     never_handled = f"{'was' if unhandled == 1 else 'were'} never handled"
@@ -467,7 +472,8 @@ def command_with(meta: Meta, change: Remedy, folder: Path | None) -> str | None:
     elif folder is not None and (folder / "unplanned.json").exists():  # its plan.toml lacks what its code has done
         return _application_command(typed_words, change)
     elif folder is not None and (folder / "plan.toml").is_file():
-        command, seed = ["lab", "run", *["--sudo"] * ("--sudo" in typed_words), str(folder.resolve() / "plan.toml")], []
+        command = ["lab", "run", *["--sudo"] * ("--sudo" in typed_words), str(folder.resolve() / "plan.toml")]
+        seed = []
     else:
         return None
     return shlex.join([*command, *change.arguments(), *seed])

@@ -18,7 +18,8 @@ from checkers.text.formatting import at
 
 def discarded_while_idle(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The messages were waiting while a fault kept all consumers away beyond the idle limit, and none hit a server."""
-    history, limit = facts.history, facts.history.meta.claims.idle_limit
+    history = facts.history
+    limit = facts.history.meta.claims.idle_limit
     if limit is None or limit.age_s is None or facts.cluster_windows:
         return None
     last_sent = history.time_of(int(history.sends.invoked[loss.rows].max()))

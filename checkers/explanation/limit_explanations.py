@@ -32,14 +32,16 @@ def last_eviction_ns(facts: Facts) -> int:
     for event in facts.history.lab("status") if facts.history.meta.claims.to_stop_eviction else ():
         if isinstance(event.value, dict) and (count := event.value.get("evictions")):
             node = str(event.value.get("node"))
-            last_ns, counts[node] = last_ns if counts.get(node) == count else event.time, count
+            last_ns = last_ns if counts.get(node) == count else event.time
+            counts[node] = count
     return last_ns
 
 
 def larger_limits(facts: Facts) -> list[dict[str, str]]:
     """Return for each limit of the claims its setting with a value that keeps all messages of such a run: the present
     one times a power of ten. It is empty if the limit is no setting of the run, or its value no positive amount."""
-    meta, changes = facts.history.meta, list[dict[str, str]]()
+    meta = facts.history.meta
+    changes = list[dict[str, str]]()
     for limit in meta.claims.limits:
         parts = re.fullmatch(r"(?P<key>[^=]+)=(?P<amount>\d+(\.\d+)?)(?P<unit>[A-Za-z]*)", limit.setting)
         allowed = limit.messages or limit.age_s
@@ -59,7 +61,8 @@ def removal_text(facts: Facts, unhandled: Sequence[int]) -> str:
     if not len(removed):
         return ""
     settings = joined(facts.retention.settings(facts.history, removed))
-    count, topic = many(len(removed), "old message"), facts.history.meta.words.topic
+    count = many(len(removed), "old message")
+    topic = facts.history.meta.words.topic
     if unhandled:
         return f"Apart from these, the {topic} has removed {count} because of {settings}."
     return f"The {topic} has removed {count} because of {settings}, which is no loss."

@@ -27,7 +27,8 @@ from checkers.text.formatting import at, capitalized
 
 def only_copy_destroyed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The followers had stopped copying before the messages were acknowledged, and have lost nothing since."""
-    fault, followers = fatal_fault(facts, loss), [node for node in group.nodes if node != loss.holder]
+    fault = fatal_fault(facts, loss)
+    followers = [node for node in group.nodes if node != loss.holder]
     if fault is None or first_leader_after(facts, loss.group, fault) or copies_in_logs(facts, loss):
         return None
     if proven_faults(facts, TAKES_COPIES, followers, loss.sent):
@@ -43,16 +44,19 @@ def only_copy_destroyed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpla
 def acknowledged_alone(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """A leader that waits for all in-sync replicas reached none of them from before the sends until it lost its disk
     or was deposed. No setting is advised, since a minimum of in-sync replicas does not stop the sends that wait."""
-    meta, followers = facts.history.meta, [node for node in group.nodes if node != loss.holder]
+    meta = facts.history.meta
+    followers = [node for node in group.nodes if node != loss.holder]
     if loss.is_anonymous or not followers or not meta.claims.all_in_sync or meta.claims.copies > 1:
         return None
     if copies_in_logs(facts, loss).keys() & followers:
         return None
     fault = fatal_fault(facts, loss)
     if fault is not None and destroys_disk(fault):
-        until, ending = fault.inject_end, f"The only copy went with its disk at {at(fault.inject_end)}."
+        until = fault.inject_end
+        ending = f"The only copy went with its disk at {at(fault.inject_end)}."
     elif (next_leader := successor(facts, loss)) is not None:
-        until, fault = min(next_leader.since, next_leader.reported), None
+        until = min(next_leader.since, next_leader.reported)
+        fault = None
         ending = f"{capitalized(takeover_text(next_leader))}, which never had {pronoun(loss)}."
     else:
         return None
@@ -88,7 +92,8 @@ def with_lone_leader(
 ) -> LossExplanation | None:
     """Add to the explanation of a destroyed leader that it had acknowledged alone, and which settings allowed that.
     None unless all followers had stopped copying by the time `copied_until`."""
-    meta, (fault,) = facts.history.meta, explanation.faults
+    meta = facts.history.meta
+    (fault,) = explanation.faults
     weakness = responsible_settings(meta, group).to_copy
     if not destroys_disk(fault) or loss.holder not in fault.targets or weakness is None or weakness.copies > 1:
         return None

@@ -74,7 +74,8 @@ class LostMessages:
     """Tells whether a finding is about messages that are lost."""
 
     def __init__(self, facts: Facts) -> None:
-        lost, sends = facts.lost, facts.history.sends
+        lost = facts.lost
+        sends = facts.history.sends
         rows = np.concatenate([lost.lost, lost.vanished, lost.weak])
         self._values = {facts.history.values[value] for value in sends.value[rows].tolist()}
         self._ops = {int(index) for column in (sends.invoked, sends.returned) for index in column[rows]}

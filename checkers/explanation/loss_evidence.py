@@ -163,7 +163,8 @@ def successor(facts: Facts, loss: Loss, after: int | None = None) -> Successor |
     leader had acknowledged. `after` is the time at which the former leader itself lost the messages; it may then be the
     next leader, too.
     """
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     answered_by_holder = _answered_by(facts, loss.holder)
     # An offset that was assigned twice does not show where a log ended.
     shared_offset = share_queue_offset(facts, loss.group)
@@ -313,7 +314,8 @@ def _kept_by(facts: Facts, node: str) -> Mask:
 def _only_on_other_replicas(facts: Facts, group: str, node: str) -> Mask:
     """Return a mask of the sends whose messages another replica has in the end, and this node's whole log lacks. They
     may have survived on a replica that diverged, so they do not tell where the log of this node ended."""
-    values, dumps = facts.history.sends.value, facts.replicas.final.get(group, ())
+    values = facts.history.sends.value
+    dumps = facts.replicas.final.get(group, ())
     own = next((dump for dump in dumps if dump.node == node and dump.problem is None), None)
     if own is None:
         return np.zeros(len(values), dtype=bool)
@@ -354,7 +356,8 @@ def proven_faults(facts: Facts, effects: Collection[Effect], nodes: Collection[s
 def _has_survivors(facts: Facts, group: str, fault: Window) -> bool:
     """Tell whether a message from before a fault has outlasted it. Where consuming removes messages, one that consumers
     last received before the node's return has not."""
-    history, time = facts.history, facts.history.events.time
+    history = facts.history
+    time = facts.history.events.time
     rows = _survivors(facts, group)
     rows = rows[time[history.sends.returned[rows]] < fault.inject_begin]
     if not history.meta.claims.consuming_removes:
@@ -443,7 +446,8 @@ class AbsenceReason:
 def absence_reason(facts: Facts, loss: Loss, node: str, until: int) -> AbsenceReason | None:
     """Return why a node did not have the lost messages at the time `until`, when their holder could no longer replicate
     them; None if the history shows no reason."""
-    down, apart = surely_down(facts, node), surely_disconnected(facts, loss.holder, node)
+    down = surely_down(facts, node)
+    apart = surely_disconnected(facts, loss.holder, node)
     for how, spans in (("down", down), ("apart", merge_spans([*down, *apart]))):
         for begin, end in spans:
             if begin - BEHIND_NS <= loss.first_ack and begin < until <= end:

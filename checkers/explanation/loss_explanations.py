@@ -140,7 +140,8 @@ def _with_missing_topic(facts: Facts, loss: Loss, explanation: LossExplanation) 
 def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """Another replica became leader without having the messages, and a setting allowed an acknowledgement before it had
     them."""
-    meta, fault = facts.history.meta, fatal_fault(facts, loss)
+    meta = facts.history.meta
+    fault = fatal_fault(facts, loss)
     next_leader = _next_leader(facts, loss, group, fault)
     is_promoted = any(
         window.has(Effect.PROMOTES) and loss.holder in window.targets and window.inject_begin <= loss.last_ack
@@ -153,7 +154,8 @@ def taken_over(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
         return None
     if may_have_lost_disk(facts, next_leader.node, next_leader.since, loss.sent):
         return None  # it may have had the messages, and have lost them with its disk
-    copies, change = weaknesses.to_copy.copies, weaknesses.to_copy.change
+    copies = weaknesses.to_copy.copies
+    change = weaknesses.to_copy.change
     copies_text = "one copy" if copies == 1 else f"{copies} of {len(group.nodes)} copies"
     reason = f"{meta.words.acknowledged} with {copies_text}{weaknesses.to_copy.because}"
     until = next_leader.since if fault is None else min(fault.inject_begin, next_leader.since)
@@ -264,14 +266,16 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     change = weaknesses.to_sync.change
     afterword: tuple[str, ...] = ()
     if not loss.is_anonymous:
-        cuts, whose = _cut_of_holder(facts, loss), ""
+        cuts = _cut_of_holder(facts, loss)
+        whose = ""
     else:
         cuts = _cuts_of_all_copies(facts, loss, group, weaknesses.to_copy)
         if cuts and change and weaknesses.to_copy is not None:  # or the next leader may lack them, although synced
             change = combined([weaknesses.to_copy.change, change])
         fault = fatal_fault(facts, loss, LOSES_DATA)
         if not cuts and fault is not None and not destroys_disk(fault) and led_again(facts, loss, fault):
-            cuts, afterword = [fault], (f"{loss.holder} led again without {pronoun(loss)}, before any other replica.",)
+            cuts = [fault]
+            afterword = (f"{loss.holder} led again without {pronoun(loss)}, before any other replica.",)
         nodes = [node for node in group.nodes if any(cut.touches([node]) for cut in cuts)]
         whose = f" of {'all nodes' if len(nodes) == len(group.nodes) > 1 else joined(nodes)}"
     copies = copies_in_logs(facts, loss)
@@ -311,7 +315,8 @@ def _cuts_of_all_copies(facts: Facts, loss: Loss, group: GroupMeta, to_copy: Wea
         if destroys_disk(cut):
             return []
         hit = set(cut.targets) & set(group.nodes)
-        cuts, nodes = [*(one for one in cuts if set(one.targets) & nodes - hit), cut], nodes | hit
+        cuts = [*(one for one in cuts if set(one.targets) & nodes - hit), cut]
+        nodes = nodes | hit
         # A change of the leader alone loses messages that have too few copies, and a leader that goes on loses none.
         is_enough = to_copy is None and group.copies - len(nodes) <= (len(group.nodes) - 1) // 2
         if len(nodes) == len(group.nodes) or (is_enough and (is_deposed or not loss.holder or loss.holder in nodes)):
@@ -348,7 +353,8 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     change = Remedy()
     sentences = []
     faults = []
-    weaknesses, answer = responsible_settings(meta, group), capitalized(meta.words.an_acknowledgement)
+    weaknesses = responsible_settings(meta, group)
+    answer = capitalized(meta.words.an_acknowledgement)
     takeover = next((window for window in later if window.has(Effect.LOSES_STORE, Effect.PROMOTES)), None)
     if (setting := weaknesses.to_copy) is not None and takeover is not None:
         change = combined([change, setting.change])
@@ -377,7 +383,8 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     found = emptying_restart(facts, loss, group.nodes)
     if found is None:
         return None
-    (fault, node), words = found, facts.history.meta.words
+    fault, node = found
+    words = facts.history.meta.words
     struck = f"the disk of {node} was destroyed" if destroys_disk(fault) else f"{node} {struck_text(fault)}"
     story = f"{sent_text(loss)}, and {struck} at {at(fault.inject_end)}."
     returned = f"{node} came back empty at {at(fault.heal_end)}"
@@ -396,7 +403,8 @@ def came_back_empty(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
             f"; its {words.follower}s copied it" if have_shrunk(facts, loss.group, spared, fault.heal_begin) else ""
         )
         outcome = f"{returned}, {led}{copied}."
-    meta, explanation = facts.history.meta, LossExplanation("came-back-empty", (story, outcome), faults=(fault,))
+    meta = facts.history.meta
+    explanation = LossExplanation("came-back-empty", (story, outcome), faults=(fault,))
     if group.elects == "in-sync" and destroys_disk(fault):  # only there does a lag keep followers from taking over
         return with_lone_leader(facts, loss, group, explanation, copied_until=loss.last_ack - BEHIND_NS) or explanation
     weakness = responsible_settings(meta, group).to_write
@@ -467,7 +475,8 @@ def _is_down(facts: Facts, node: str, time: int) -> bool:
 
 def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """A bit was flipped in the store of a replica, and no other fault took data that was promised to be on a disk."""
-    flips, takers = _flips(facts, loss, group), proven_faults(facts, TAKES_COPIES, group.nodes, loss.gap_begin)
+    flips = _flips(facts, loss, group)
+    takers = proven_faults(facts, TAKES_COPIES, group.nodes, loss.gap_begin)
     cuts = [fault for fault in takers if fault.has(Effect.LOSES_UNSYNCED) and _promises_sync(facts, group)]
     if not flips or len(takers) > len(cuts):
         return None
@@ -487,7 +496,8 @@ def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | N
 def gap_after_power_cut(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The promised number of replicas still hold the messages. Each of the others has lost its power since, and no
     other fault has damaged its store."""
-    holders, dumps = _replicas_with_all(facts, loss), facts.replicas.final.get(loss.group, ())
+    holders = _replicas_with_all(facts, loss)
+    dumps = facts.replicas.final.get(loss.group, ())
     if any(dump.problem is not None for dump in dumps):
         return None
     lacking = [dump.node for dump in dumps if dump.node not in holders]
@@ -498,7 +508,8 @@ def gap_after_power_cut(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpla
     are_all_cut = bool(lacking) and all(any(cut.touches([node]) for cut in cuts) for node in lacking)
     if len(holders) < group.copies or not is_only_cause or not are_all_cut:
         return None
-    times, them = joined([at(cut.inject_end) for cut in cuts]), pronoun(loss)
+    times = joined([at(cut.inject_end) for cut in cuts])
+    them = pronoun(loss)
     return LossExplanation(
         "gap-after-power-cut",
         (

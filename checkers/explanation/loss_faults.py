@@ -96,7 +96,8 @@ def _by_time(facts: Facts, part: Loss, cause: Cause) -> Blame:
     fault = next((window for window in facts.windows if window.id == cause.fault), None)
     if fault is None or fault.inject_begin > part.gone_by:
         return _NO_FAULT
-    was_read, group = part.last_read >= 0, facts.history.meta.groups.get(part.group)
+    was_read = part.last_read >= 0
+    group = facts.history.meta.groups.get(part.group)
     is_replaced = cause.at is not None and cause.at[0] <= part.gone_by and (was_read or part.is_displaced)
     is_only_disk = destroys_disk(fault) and group is not None and group.copies == 1
     hit_holder = fault.has(*TAKES_COPIES) and fault.touches([part.holder]) and may_have_taken(fault, part)
@@ -112,7 +113,8 @@ def _joined(facts: Facts, parts: Sequence[tuple[Loss, LossExplanation]]) -> list
         alike.setdefault(key, []).append((part, explanation))
     losses: list[tuple[Loss, LossExplanation]] = []
     for members in alike.values():
-        loss, first = joined_loss([part for part, _ in members]), members[0][1]
+        loss = joined_loss([part for part, _ in members])
+        first = members[0][1]
         if len(members) > 1:
             is_unexplained = first.cause in (UNKNOWN, WEAK_ACKNOWLEDGEMENT)
             whole = unexplained(facts, loss) if is_unexplained else explain_loss(facts, loss)

@@ -25,8 +25,10 @@ def loss_parts(facts: Facts) -> list[Loss]:
     rows = np.sort(np.concatenate([facts.lost.lost, facts.lost.vanished]))
     if not len(rows):
         return []
-    times, windows = loss_times(facts, rows), facts.windows
-    begins, ends = sorted(w.inject_begin for w in windows), sorted(w.inject_end for w in windows)
+    times = loss_times(facts, rows)
+    windows = facts.windows
+    begins = sorted(w.inject_begin for w in windows)
+    ends = sorted(w.inject_end for w in windows)
     evidence = np.column_stack(
         [
             np.searchsorted(ends, times.stored),
@@ -70,7 +72,8 @@ def _part(
     in_every_log: bool,
 ) -> Loss:
     """Return the loss of those of the `rows` that have these numbers."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     answered = time[sends.returned[rows[numbers]]]
     return Loss(
         group=group,
@@ -110,13 +113,16 @@ def _holders(facts: Facts, group: str, rows: Int, is_displaced: Mask) -> list[tu
     been served there, or no surviving message has taken its position. A leader gives no position twice, so of two lost
     messages with one position the later is from the other leader.
     """
-    meta, sends, time = facts.history.meta, facts.history.sends, facts.history.events.time
+    meta = facts.history.meta
+    sends = facts.history.sends
+    time = facts.history.events.time
     if meta.abilities.acknowledgements_name_node:
         return [(node_of(facts, node), None) for node in sends.node[rows].tolist()]
     if is_topic_missing(facts, group, meta.groups[group].nodes if group in meta.groups else ()):
         return [("", None)] * len(rows)  # that is one loss, whoever led
     leaders = _with_next_leaders(leaderships(facts, group))
-    sent, answered = time[sends.invoked[rows]], time[sends.returned[rows]]
+    sent = time[sends.invoked[rows]]
+    answered = time[sends.returned[rows]]
     fits = (sends.offset[rows] >= 0) & ~is_displaced
     earliest = np.where(_repeats_position(facts, rows), answered, _last_requests(facts)[rows])
     served = np.where(fits, earliest, _previous_survivors(facts, rows, _kept_by_successors(facts, leaders)))
@@ -128,7 +134,8 @@ def _holders(facts: Facts, group: str, rows: Int, is_displaced: Mask) -> list[tu
 def _repeats_position(facts: Facts, rows: Int) -> Mask:
     """Mark those of the sends that were answered with a position which another of them had got before."""
     sends = facts.history.sends
-    queue, offset = facts.send_queue[rows], sends.offset[rows]
+    queue = facts.send_queue[rows]
+    offset = sends.offset[rows]
     order = np.lexsort((sends.returned[rows], offset, queue))
     repeats = np.zeros(len(rows), dtype=bool)
     repeats[order[1:]] = (np.diff(queue[order]) == 0) & (np.diff(offset[order]) == 0)
@@ -154,11 +161,13 @@ def _with_last_answers(leader: Leadership, later: Leadership | None) -> Leadersh
 def _kept_by_successors(facts: Facts, leaders: Leaders) -> Int:
     """Return the surviving sends, without those that may only have survived because a consumer removed them from a
     deposed leader."""
-    history, survivors = facts.history, surviving_sends(facts)
+    history = facts.history
+    survivors = surviving_sends(facts)
     if not history.meta.claims.consuming_removes:
         return survivors
     sent, read = receipts(history)
-    asked, is_proof = history.events.time[history.reads.invoked[read]], history.reads.kind[read] == POLL
+    asked = history.events.time[history.reads.invoked[read]]
+    is_proof = history.reads.kind[read] == POLL
     for leader, later in leaders:
         if later is not None and later.first <= leader.last:
             is_proof &= (asked < later.after) | (asked > leader.before)
@@ -173,7 +182,8 @@ def _previous_survivors(facts: Facts, rows: Int, survivors: Int) -> Int:
     begun = np.append(facts.history.events.time[sends.invoked], -1)
     previous = np.full(len(rows), -1, dtype=np.int64)
     for one in np.unique(client[rows]).tolist():
-        own, is_mine = survivors[client[survivors] == one], client[rows] == one
+        own = survivors[client[survivors] == one]
+        is_mine = client[rows] == one
         previous[is_mine] = begun[np.append(-1, own)[np.searchsorted(own, rows[is_mine])]]
     return previous
 

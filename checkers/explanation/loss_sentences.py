@@ -61,7 +61,9 @@ def takeover_story(
 ) -> tuple[str, ...]:
     """Return sentences that say when the messages were sent, why the next leader lacked them, and how they were
     lost."""
-    sent, node, holder = sent_text(loss), next_leader.node, loss.holder
+    sent = sent_text(loss)
+    node = next_leader.node
+    holder = loss.holder
     them, copies = ("it", "copy") if len(loss.rows) == 1 else ("them", "copies")
     takeover = takeover_text(next_leader)
     disk_fault = fault if destroys_disk(fault) else None
@@ -106,8 +108,10 @@ def after_takeover(facts: Facts, loss: Loss, absence: AbsenceReason) -> tuple[st
 
 def last_seen_text(facts: Facts, loss: Loss) -> str:
     """Return sentences for a loss without a known cause: which node held the last copy that the history shows."""
-    history, time = facts.history, facts.history.events.time
-    reads, entries = history.reads, history.entries
+    history = facts.history
+    time = facts.history.events.time
+    reads = history.reads
+    entries = history.entries
     lost = np.zeros(len(history.values), dtype=bool)
     lost[history.sends.value[loss.rows]] = True
     copies_by_node = copies_in_logs(facts, loss)
@@ -141,6 +145,7 @@ def promised_to_programs(facts: Facts) -> list[str]:
     if meta.programs_wait_for:
         waits = f"only for a program that waits for {meta.programs_wait_for}"
         return [f"The promise of the lab's own client holds {waits}; check that yours reports a key only after that."]
-    group, answer = next(iter(meta.groups.values())), capitalized(meta.words.an_acknowledgement)
+    group = next(iter(meta.groups.values()))
+    answer = capitalized(meta.words.an_acknowledgement)
     meaning = f"{answer} meant {group.copies} of {len(group.nodes)} copies"
     return [f"{meaning}; check that the program reports a key only after it."]

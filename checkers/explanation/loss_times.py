@@ -46,7 +46,10 @@ def kept_only_elsewhere(facts: Facts) -> Mask:
     """Mark the retried sends whose messages the final read found in another queue only, where an earlier attempt had
     stored them. They say nothing about the log of the queue that acknowledged them."""
     history = facts.history
-    sends, reads, entries, count = history.sends, history.reads, history.entries, len(history.values)
+    sends = history.sends
+    reads = history.reads
+    entries = history.entries
+    count = len(history.values)
     is_retried: Mask = (sends.attempts > 1) & (facts.send_queue >= 0)
     if not is_retried.any():
         return is_retried
@@ -61,8 +64,11 @@ def kept_only_elsewhere(facts: Facts) -> Mask:
 
 def loss_times(facts: Facts, rows: Int) -> LossTimes:
     """Return the times of the lost messages of these sends."""
-    history, queue, survivors = facts.history, facts.send_queue, surviving_sends(facts)
-    sends, time = history.sends, history.events.time
+    history = facts.history
+    queue = facts.send_queue
+    survivors = surviving_sends(facts)
+    sends = history.sends
+    time = history.events.time
     stored = np.maximum(time[sends.invoked[rows]], time[sends.returned[rows]] - IN_FLIGHT_NS)
     never = np.full(len(rows), NEVER, dtype=np.int64)
     if history.meta.traits.from_programs or history.meta.invisible_ns:  # these clients do not learn the queue
@@ -90,14 +96,18 @@ def loss_times(facts: Facts, rows: Int) -> LossTimes:
 def _followed_in_every_group(facts: Facts, rows: Int, survivors: Int) -> Int:
     """Return for each send by when every group had acknowledged a later message of its topic that survived; NEVER if
     one did not. The final read tells where these are. A message that waits for a timer may be lost so much later."""
-    history, time = facts.history, facts.history.events.time
-    sends, reads, entries = history.sends, history.reads, history.entries
+    history = facts.history
+    time = facts.history.events.time
+    sends = history.sends
+    reads = history.reads
+    entries = history.entries
     found = np.flatnonzero((reads.kind == DRAIN)[entries.read] & (entries.value >= 0))
     found_in = np.full(len(history.values), -1, dtype=np.int64)
     found_in[entries.value[found]] = reads.queue[entries.read[found]]
     topic, group = np.array([split_queue(name)[:2] for name in (*history.queues, "")]).T
     survivors = survivors[np.argsort(time[sends.invoked[survivors]], kind="stable")]
-    place, asked = found_in[sends.value[survivors]], topic[facts.send_queue[rows]]
+    place = found_in[sends.value[survivors]]
+    asked = topic[facts.send_queue[rows]]
     later_than = time[sends.returned[rows]] + IN_FLIGHT_NS + (history.meta.delay_ns or 0)
     followed = np.full(len(rows), -1, dtype=np.int64)
     for name in np.unique(asked).tolist():
@@ -113,7 +123,8 @@ def _followed_in_every_group(facts: Facts, rows: Int, survivors: Int) -> Int:
 def _last_reads(facts: Facts) -> Int:
     """Return for each value when the last read began that returned it; -1 if none did. Members of a consumer group do
     not count, since their libraries may have fetched a message long before."""
-    reads, entries = facts.history.reads, facts.history.entries
+    reads = facts.history.reads
+    entries = facts.history.entries
     mine = ((reads.group < 0) & (reads.kind != DRAIN) & (reads.invoked >= 0))[entries.read] & (entries.value >= 0)
     last = np.full(len(facts.history.values), -1, dtype=np.int64)
     np.maximum.at(last, entries.value[mine], facts.history.events.time[reads.invoked[entries.read[mine]]])
@@ -122,14 +133,16 @@ def _last_reads(facts: Facts) -> Int:
 
 def _reassigned(facts: Facts, rows: Int) -> Int:
     """Return for each send when a later one was first answered with its position or a lower one; NEVER if none was."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     first = np.full(len(rows), NEVER, dtype=np.int64)
     for number in np.unique(facts.send_queue[rows]).tolist():
         placed = np.flatnonzero((facts.send_queue == number) & (sends.type == OK) & (sends.offset >= 0))
         placed = placed[np.argsort(sends.returned[placed], kind="stable")]
         previous = np.searchsorted(sends.returned[placed], sends.invoked[placed]) - 1
         mine = np.flatnonzero(facts.send_queue[rows] == number)
-        positions, answers = sends.offset[rows[mine]], sends.returned[rows[mine]]
+        positions = sends.offset[rows[mine]]
+        answers = sends.returned[rows[mine]]
         for row in placed[(previous >= 0) & (sends.offset[placed] <= sends.offset[placed[previous]])].tolist():
             taken = mine[(positions >= sends.offset[row]) & (answers < sends.invoked[row])]
             first[taken] = np.minimum(first[taken], time[sends.returned[row]])
@@ -141,7 +154,8 @@ def _is_overwritten(facts: Facts, rows: Int, survivors: Int) -> Mask:
     sends = facts.history.sends
     marked = np.zeros(len(rows), dtype=bool)
     for number in np.unique(facts.send_queue[rows]).tolist():
-        is_mine, theirs = facts.send_queue[rows] == number, survivors[facts.send_queue[survivors] == number]
+        is_mine = facts.send_queue[rows] == number
+        theirs = survivors[facts.send_queue[survivors] == number]
         theirs = theirs[np.argsort(sends.returned[theirs], kind="stable")]
         highest = np.maximum.accumulate(np.append(-1, sends.offset[theirs]))
         reached = highest[np.searchsorted(sends.returned[theirs], sends.invoked[rows[is_mine]])]
@@ -155,7 +169,8 @@ def _gap_begins(facts: Facts, rows: Int, survivors: Int, stored: Int) -> Int:
     answers = facts.history.sends.returned
     begins = stored.copy()
     for number in np.unique(facts.send_queue[rows]).tolist():
-        is_mine, theirs = facts.send_queue[rows] == number, survivors[facts.send_queue[survivors] == number]
+        is_mine = facts.send_queue[rows] == number
+        theirs = survivors[facts.send_queue[survivors] == number]
         gap = np.searchsorted(np.sort(answers[theirs]), answers[rows[is_mine]])
         least = np.full(len(theirs) + 1, NEVER, dtype=np.int64)
         np.minimum.at(least, gap, stored[is_mine])

@@ -74,7 +74,8 @@ def loss_traces(facts: Facts, verdict: Verdict, read_logs: Callable[[str], Seque
 
 def trace_of_crash(facts: Facts, outcome: CrashOutcome, report: CrashReport, log: Sequence[LogEntry]) -> LossTrace:
     """Return the trace of a finding after a crash. `log` is that of the crashed node."""
-    node, started = outcome.crash.node, outcome.crash.time
+    node = outcome.crash.node
+    started = outcome.crash.time
     return LossTrace(
         outcome=AFTER_CRASH,
         cause=report.finding,
@@ -164,9 +165,12 @@ def _not_indexed(facts: Facts) -> Iterator[_Messages]:
 
 
 def _trace(facts: Facts, loss: _Messages, read_logs: Callable[[str], Sequence[LogEntry]]) -> LossTrace:
-    meta, sends, time = facts.history.meta, facts.history.sends, facts.history.events.time
+    meta = facts.history.meta
+    sends = facts.history.sends
+    time = facts.history.events.time
     members, of_group = members_and_faults(facts, loss.group)
-    first_sent, last_ack = int(time[sends.invoked[loss.rows]].min()), int(time[sends.returned[loss.rows]].max())
+    first_sent = int(time[sends.invoked[loss.rows]].min())
+    last_ack = int(time[sends.returned[loss.rows]].max())
     related = _related_faults(of_group, loss.faults, first_sent, last_ack)
     copies = _copies(facts, loss)
     with_wrong_index = [node for node, held in copies.items() if not all(copy.is_indexed for copy in held)]
@@ -226,7 +230,8 @@ def _topics_of_records(facts: Facts, loss: _Messages) -> frozenset[str]:
 
 def _copies(facts: Facts, loss: _Messages) -> Mapping[str, list[StoredCopy]]:
     """Return for each node the records of the messages in its final log."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     sent = dict(zip(sends.value[loss.rows].tolist(), time[sends.invoked[loss.rows]].tolist(), strict=True))
     copies = {}
     for dump in facts.replicas.final.get(loss.group, ()):

@@ -24,7 +24,8 @@ class MessageCause:
 
 def causes_of_lost(facts: Facts) -> list[MessageCause]:
     """Return the cause of each acknowledged message that is lost. Its name is `unknown` if none is proven."""
-    values, sends = facts.history.values, facts.history.sends
+    values = facts.history.values
+    sends = facts.history.sends
     return [
         MessageCause(
             row,
@@ -46,7 +47,8 @@ def totals(facts: Facts, messages: Iterable[MessageCause], outcome: str) -> list
     struck = {window.id: window.inject_end for window in facts.windows}
     causes = []
     for (name, faults, settings), mine in rows.items():
-        age_s, during = None, 0
+        age_s = None
+        during = 0
         if faults:
             ages = (struck[faults[-1]] - facts.history.events.time[facts.history.sends.returned[mine]]) / 1e9
             age_s = round(max(0.0, float(ages.min())), 3), round(max(0.0, float(ages.max())), 3)

@@ -31,7 +31,8 @@ def may_have_been_delivered(facts: Facts, loss: Loss) -> bool:
 def popped_unanswered(facts: Facts, loss: Loss) -> LossExplanation | None:
     """Each message was next in its queue while a consumer's request got no answer, and no fault can have taken it out
     of a store."""
-    claims, nodes = facts.history.meta.claims, facts.history.meta.entry_nodes()
+    claims = facts.history.meta.claims
+    nodes = facts.history.meta.entry_nodes()
     losing = [*TAKES_COPIES, Effect.CORRUPTS_STORE, *([] if claims.written else [Effect.ENDS_PROCESS])]
     leaders = {one.node for one in leaderships(facts, loss.group) if one.before >= loss.sent}
     if not claims.pops_singly or len(leaders) > 1 or faults_in_reach(facts, loss, losing, nodes):
@@ -67,7 +68,8 @@ def _unanswered_pops(facts: Facts, loss: Loss) -> list[Window]:
 
 def _earliest_turn_ns(facts: Facts, loss: Loss) -> int:
     """Return a time before which none of the messages was next, since an older one had not been asked for yet."""
-    history, time = facts.history, facts.history.events.time
+    history = facts.history
+    time = facts.history.events.time
     sent, read = receipts(history)
     is_older = facts.promised[sent] & (time[history.sends.returned[sent]] < loss.sent)
     is_older &= np.isin(facts.send_queue[sent], facts.send_queue[loss.rows]) & (history.reads.kind[read] == POLL)
@@ -77,7 +79,8 @@ def _earliest_turn_ns(facts: Facts, loss: Loss) -> int:
 def _first_failed_polls(facts: Facts) -> Iterator[tuple[int, int]]:
     """Yield the begin and the end of each failed poll that follows a successful one of its consumer. The later ones
     are attempts to connect."""
-    events, functions = facts.history.events, list(facts.history.functions)
+    events = facts.history.events
+    functions = list(facts.history.functions)
     if "poll" not in functions:
         return
     connected: set[int] = set()

@@ -16,7 +16,8 @@ from checkers.verdict import Record, Severity
 def late_messages_texts(facts: Facts, records: Sequence[Record]) -> tuple[str, ...]:
     """Return sentences if a reader went past messages that were still being sent, and the final read found them, or
     a limit of the topic had removed them."""
-    history, words = facts.history, facts.history.meta.words
+    history = facts.history
+    words = facts.history.meta.words
     skips = (found for record in records if record.checker == CheckCode.READ_AS_WRITTEN for found in record.anomalies)
     if not any(skip.type.endswith("poll-skip") and skip.severity is Severity.VIOLATION for skip in skips):
         return ()

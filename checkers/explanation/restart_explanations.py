@@ -88,7 +88,8 @@ def repair_sentences(facts: Facts) -> Iterator[Sentence]:
 
 def messages_text(facts: Facts) -> str:
     """Return what is known of the acknowledged messages of a run without a loss in which a node did not come back."""
-    promised, unread = int(np.count_nonzero(facts.promised)), len(facts.lost.undecided)
+    promised = int(np.count_nonzero(facts.promised))
+    unread = len(facts.lost.undecided)
     if unread:
         return f"No message is known to be lost; without that node, {unread:,} of {promised:,} could not be read back."
     state = "were handled" if facts.history.meta.claims.consuming_removes else "were read back"

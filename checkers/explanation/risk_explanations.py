@@ -33,7 +33,8 @@ def riskless_fault_sentences(facts: Facts) -> list[Sentence]:
 
 def _slower_pace(facts: Facts) -> str:
     """Return how the consumers leave a backlog. Those that are slow already have fetched it, or lacked the time."""
-    history, meta = facts.history, facts.history.meta
+    history = facts.history
+    meta = facts.history.meta
     if not (meta.rate and meta.threads):
         return "raise load.handling"
     processes = history.events.process[history.reads.invoked[history.reads.group >= 0]]

@@ -30,7 +30,8 @@ def service_remarks(facts: Facts, records: Sequence[Record]) -> Iterator[Sentenc
     ):
         standstill = None  # the explanation of the unhandled messages says more
     if standstill and standstill["seconds"][0] > LONG_S:
-        begin, end = standstill["from"], standstill["to"]
+        begin = standstill["from"]
+        end = standstill["to"]
         is_first = all(begin * 1e9 < window.inject_begin for window in facts.windows)
         cause = "before any fault" if is_first else "with no fault"
         until = "to the end of the load" if standstill["seconds"][1] is None else f"to {end:.1f} s"

@@ -77,7 +77,8 @@ _NO_END: Final = ("Nothing confirms that ", " was over at the end. A run in whic
 
 def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
     """Return the texts before and after the name of a fault that is not proven to have had an effect."""
-    evidence, is_simulated = window.evidence.get("inject"), facts.history.meta.simulated
+    evidence = window.evidence.get("inject")
+    is_simulated = facts.history.meta.simulated
     if window.injected.holds:
         return "", " hit nothing. A run with a target for it decides."
     if window.injected is not Proof.FALSE:
@@ -130,7 +131,9 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
         return
     meta = facts.history.meta
     groups: dict[str, str] = {}
-    unread, trimmed, short = [], [], []
+    unread = []
+    trimmed = []
+    short = []
     for queue, doubts in facts.drain.doubts.items():
         group = split_queue(facts.queue_name(queue))[1]
         rules = facts.drain.broken_rules(queue)
@@ -155,7 +158,8 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
         why = possible_cleanup(facts.history, facts.windows, facts.observed.of_group(split_queue(trimmed[0])[1]))
         yield f"Retention may have deleted what is missing from {joined(trimmed, 3)}{why and f', since {why}'}."
     if short:
-        (name, last_read, acknowledged), position = short[0], meta.words.position
+        name, last_read, acknowledged = short[0]
+        position = meta.words.position
         yield f"Every final read of {name} ended at {position} {last_read:,}, but {acknowledged:,} was acknowledged."
         suspects = f", or ends() or read() in {meta.claims.by} is wrong" if meta.claims.by else ""
         yield f"The system does not deliver the rest{suspects}."
@@ -193,13 +197,15 @@ def _short_drain(facts: Facts, queue: int) -> tuple[int, int] | None:
     """Return the highest position that the final reads of a queue reached and that of its sentinel, if the read was
     repeated and stopped at the same position before the sentinel each time. More time would not help."""
     history = facts.history
-    reads, sends = history.reads, history.sends
+    reads = history.reads
+    sends = history.sends
     rows = np.flatnonzero((reads.kind == DRAIN) & (reads.queue == queue))
     sentinels = sends.offset[facts.promised & (sends.sentinel == 1) & (sends.queue == queue)]
     if len(rows) < 2 or not len(sentinels):
         return None
     ends = {int(history.entries.offset[reads.start[row] : reads.stop[row]].max(initial=-1)) for row in rows}
-    last_read, acknowledged = max(ends), int(sentinels.max())
+    last_read = max(ends)
+    acknowledged = int(sentinels.max())
     return (last_read, acknowledged) if len(ends) == 1 and 0 <= last_read < acknowledged else None
 
 

@@ -95,7 +95,8 @@ def _call_gate_text(facts: Facts, gate: Gate) -> str:
 def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, str]:
     """Return why a gate that counts is not met (empty if the plan has too little load), and what would let the next run
     meet it. `scope` is its group or its fault."""
-    waits, span = ClientWaits(facts), facts.span
+    waits = ClientWaits(facts)
+    span = facts.span
     if gate == "attempts_per_fault":
         return _fault_advice(facts, waits, next(window for window in facts.windows if window.id == scope), required)
     if gate == "recovered_send_ok":
@@ -136,7 +137,8 @@ def _usual_outcome(facts: Facts, group: str, span: Span, required: float) -> str
         tried &= send_groups(facts) == sorted(history.meta.groups).index(group)
     elif group:
         tried &= np.isin(facts.send_queue, queues_of_topic(history, group))
-    total, rows = int(np.count_nonzero(tried)), np.flatnonzero(tried & ~facts.promised)
+    total = int(np.count_nonzero(tried))
+    rows = np.flatnonzero(tried & ~facts.promised)
     if total < required or len(rows) <= MOST * total:
         return ""
     names = (
@@ -153,7 +155,8 @@ def _name(names: Sequence[str], number: int) -> str:
 
 def _unanswered_reasons(facts: Facts, gate: Gate) -> Iterator[str]:
     """Yield which requests got no answer outside all faults and when, and then what would decide the next run."""
-    history, events = facts.history, facts.history.events
+    history = facts.history
+    events = facts.history.events
     rows, _ = unanswered_outside_faults(facts)
     begun = events.time[rows]
     kinds = Counter(history.functions[number] for number in events.f[rows].tolist())

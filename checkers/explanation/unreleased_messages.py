@@ -22,7 +22,8 @@ HELD_BACK: Final = "held-back"
 
 def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The logs hold the messages only in an internal topic, where transactions and timers wait."""
-    values, dumps = facts.history.sends.value[loss.rows], facts.replicas.final.get(loss.group, ())
+    values = facts.history.sends.value[loss.rows]
+    dumps = facts.replicas.final.get(loss.group, ())
     held = [(dump, np.isin(dump.value, values)) for dump in dumps]
     if not held or not all(np.isin(values, dump.value[mask]).all() for dump, mask in held):
         return None

@@ -31,10 +31,12 @@ UNSYNCED_NS: Final = 5_000_000_000
 def successor_lost_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """One power cut hit the leader and the follower that took over, just after the messages were acknowledged. No
     setting is named, since none makes a follower sync before it confirms."""
-    meta, cut = facts.history.meta, fatal_fault(facts, loss, [Effect.LOSES_UNSYNCED])
+    meta = facts.history.meta
+    cut = fatal_fault(facts, loss, [Effect.LOSES_UNSYNCED])
     if cut is None or loss.is_anonymous or meta.elects(loss.group) == "majority":
         return None
-    to_copy, next_leader = responsible_settings(meta, group).to_copy, successor(facts, loss, cut.inject_end)
+    to_copy = responsible_settings(meta, group).to_copy
+    next_leader = successor(facts, loss, cut.inject_end)
     if next_leader is None or next_leader.node not in set(cut.targets) - {loss.holder}:
         return None
     absence = absence_reason(facts, loss, next_leader.node, cut.inject_begin)
@@ -56,7 +58,8 @@ def successor_lost_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpl
 def disk_and_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """The disk with one copy was destroyed, and the next leader had lost its power before it had synced its own
     copy."""
-    words, next_leader = facts.history.meta.words, successor(facts, loss)
+    words = facts.history.meta.words
+    next_leader = successor(facts, loss)
     disk_fault = disks_lost(facts, loss, [loss.holder]).get(loss.holder)
     if group.elects is not None or next_leader is None or disk_fault is None:
         return None

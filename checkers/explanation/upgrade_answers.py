@@ -106,7 +106,8 @@ def _problems(facts: Facts, records: Sequence[Record]) -> Iterator[tuple[Span, b
 
 def _losses(facts: Facts) -> Iterator[tuple[Span, bool]]:
     """A lost message was lost by the faults that are proven to have cost it, or else at any time after its send."""
-    history, rows = facts.history, np.concatenate([facts.lost.lost, facts.lost.vanished])
+    history = facts.history
+    rows = np.concatenate([facts.lost.lost, facts.lost.vanished])
     windows = {window.id: window for window in facts.windows}
     spans = set()
     for row, blame in zip(rows.tolist(), blames(facts, rows), strict=True):

@@ -42,7 +42,8 @@ def acknowledged_early(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
 
 def _has_met(facts: Facts, window: RiskWindow, loss: Loss) -> bool:
     """Tell whether a lost message was sent and acknowledged within the window, and none was sent long before it."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     is_inside = (time[sends.invoked[loss.rows]] >= window.begin) & (time[sends.returned[loss.rows]] <= window.end)
     return loss.group in window.groups and loss.sent >= window.begin - LEAD_NS and bool(is_inside.any())
 

@@ -37,7 +37,8 @@ def window_texts(facts: Facts) -> list[str]:
     texts = []
     for stopped, condition in CONDITIONS.items():
         if own := [window for window in windows if window.stopped is stopped]:
-            begun, acknowledged = sum(one.begun for one in own), sum(one.acknowledged for one in own)
+            begun = sum(one.begun for one in own)
+            acknowledged = sum(one.acknowledged for one in own)
             faults = many(len(own), "fault") if len(facts.windows) > 1 else "the fault"
             texts.append(f"Just before {faults}, {sends_clause(begun, acknowledged, f'while {condition}')}.")
     return texts

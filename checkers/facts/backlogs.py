@@ -23,7 +23,8 @@ def backlogs(facts: Facts) -> dict[str, int]:
 
 def backlogs_at(facts: Facts, instants: Sequence[int]) -> Int:
     """Return for each instant how many acknowledged messages no consumer had received."""
-    history, time = facts.history, facts.history.events.time
+    history = facts.history
+    time = facts.history.events.time
     sent, read = receipts(history)
     received = np.full(len(history.sends), NEVER, dtype=np.int64)
     np.minimum.at(received, sent, time[history.reads.returned[read]])

@@ -30,8 +30,11 @@ class ClientWaits:
     """
 
     def __init__(self, facts: Facts) -> None:
-        history, span = facts.history, facts.span
-        meta, sends, time = history.meta, history.sends, history.events.time
+        history = facts.history
+        span = facts.span
+        meta = history.meta
+        sends = history.sends
+        time = history.events.time
         of_load = sends.sentinel == 0
         self._facts = facts
         # A client that has not given up after all its attempts hangs, and no longer tries to reach a broker.
@@ -78,7 +81,8 @@ class ClientWaits:
 
     def busy_share(self, span: Span) -> float:
         """Return the share of the load in a span during which the average sending client waited for any answer."""
-        waits, parts = self._waits(self._facts.history.functions), self._facts.idle.loaded_spans(*span)
+        waits = self._waits(self._facts.history.functions)
+        parts = self._facts.idle.loaded_spans(*span)
         return sum(self._mean_wait_ns(waits, part) for part in parts) / max(self._facts.idle.loaded_ns(*span), 1)
 
     @cached_property

@@ -30,7 +30,8 @@ def hits_consumer(history: History, fault: Window) -> bool:
     that never got a message."""
     if not history.lab(EVENT):
         return not set(fault.targets).isdisjoint(history.meta.clients)
-    reads, threads = history.reads, max(history.meta.threads, 1)
+    reads = history.reads
+    threads = max(history.meta.threads, 1)
     busy = np.concatenate([history.sends.process, reads.process]) % threads
     members = np.concatenate([reads.process[reads.group >= 0], np.setdiff1d(np.arange(threads), busy)])
     return bool(hit_processes(history, fault, members).any())
@@ -45,10 +46,12 @@ def under_way(
     members had, it may still have waited at one that the fault hit: for a moment, or for as long as that member worked
     on older messages. A fault of the cluster hits the connections of all members.
     """
-    time, reads = history.events.time, history.reads
+    time = history.events.time
+    reads = history.reads
     passed = passed_by_consumers(history, queue, rows, group)
     sent, read = receipts(history, group)
-    received, process = time[reads.returned[read]], reads.process[read]
+    received = time[reads.returned[read]]
+    process = reads.process[read]
     patience = UNDER_WAY_NS + (history.meta.handling_ns or 0)
     masks = []
     for fault in faults:
@@ -81,7 +84,8 @@ def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queu
     the group had not gone past, since the others had left the queue."""
     passed = passed_by_consumers(history, queue, rows, None)
     clients = set(history.meta.clients)
-    caught, exposed = np.zeros(len(rows), dtype=bool), np.zeros(len(rows), dtype=bool)
+    caught = np.zeros(len(rows), dtype=bool)
+    exposed = np.zeros(len(rows), dtype=bool)
     for fault, mask in zip(faults, under_way(history, faults, queue, rows), strict=True):
         if not set(fault.targets or ["*"]) <= clients:
             breaks_connections = not fault.has_only(Effect.RUNS_COMMAND, Effect.ADDS_PARTITIONS, *TOLERATED)

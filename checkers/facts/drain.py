@@ -137,7 +137,8 @@ def read_steps(history: History) -> dict[tuple[str, str], Step]:
     steps: dict[tuple[str, str], Step] = {}
     for event in history.lab("drain-step"):
         value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
-        rule, scope = str(value.get("rule", "")), str(value.get("scope", "*"))
+        rule = str(value.get("rule", ""))
+        scope = str(value.get("scope", "*"))
         steps[(rule, scope)] = Step(
             rule, scope, value.get("ok") is True, str(value.get("detail") or ""), event.index, event.time
         )
@@ -161,8 +162,11 @@ def unhealed(windows: Sequence[Window], excluded: frozenset[str]) -> list[Window
 def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, gone_from: Int | None = None) -> Drain:
     """Work out for which queues a missing message is lost, and what their drains read. `load_end` is when the load
     ended. `gone_from` has for each value the time from which a limit of the topic explains that a read lacks it."""
-    reads, sends, count = history.reads, history.sends, len(history.queues)
-    steps, excluded = read_steps(history), excluded_nodes(history)
+    reads = history.reads
+    sends = history.sends
+    count = len(history.queues)
+    steps = read_steps(history)
+    excluded = excluded_nodes(history)
     run_wide = _fault_doubts(windows, excluded)
     last_change = _last_change(windows, load_end)
     final, rounds = _final_reads(reads)
@@ -274,7 +278,9 @@ class _Round:
 
 def _drain_round(history: History, rows: Int, number: int, sentinel: int | None) -> _Round:
     """Return the round with this number among the final reads of a queue. `sentinel` is a row of `Sends`."""
-    reads, entries, sends = history.reads, history.entries, history.sends
+    reads = history.reads
+    entries = history.entries
+    sends = history.sends
     attempts = rows[reads.round[rows] == number]
     complete = attempts[(reads.complete[attempts] == 1) & (reads.type[attempts] == OK)]
     if not len(complete):

@@ -58,7 +58,9 @@ def _handed_over(history: History, faults: Sequence[Window], queue: Int, answere
     Those are the messages that a consumer received. If a delivery counts as the acknowledgement, they are also those
     that a fault of a consumer's host may have caught on their way. The check "delivery" demands that each was handled.
     """
-    sends, entries, claims = history.sends, history.entries, history.meta.claims
+    sends = history.sends
+    entries = history.entries
+    claims = history.meta.claims
     if not claims.consuming_removes:
         return np.zeros(len(sends), dtype=bool)
     handed: Mask = np.isin(sends.value, entries.value[history.reads.group[entries.read] >= 0])
@@ -146,7 +148,8 @@ def _losses(
 def _with_explained_trimming(drain: Drain, queue: Int, removed: Mask, unexplained: Mask) -> Drain:
     """Return the drain without the doubt that the nodes reported trimming (rule D10), for the queues from which only a
     declared limit has taken messages. The masks and `queue` have a row for each send."""
-    decided, doubts = drain.decided.copy(), dict(drain.doubts)
+    decided = drain.decided.copy()
+    doubts = dict(drain.doubts)
     for number in drain.doubts if removed.any() else ():
         if drain.broken_rules(number) == {DrainRule.RETAINED} and not unexplained[queue == number].any():
             decided[number] = True
@@ -157,7 +160,8 @@ def _with_explained_trimming(drain: Drain, queue: Int, removed: Mask, unexplaine
 def _without_impossible_cleanup(history: History, faults: Sequence[Window], drain: Drain, observed: Observed) -> Drain:
     """Return the drain without the doubt that the lab has reported about retention (rule D10), for the queues of groups
     in which no cleanup can have deleted anything. The topic's limits are compared with each message instead."""
-    decided, doubts = drain.decided.copy(), dict(drain.doubts)
+    decided = drain.decided.copy()
+    doubts = dict(drain.doubts)
     doubted = [n for n in doubts if drain.step(DrainRule.RETAINED, queue_scopes(history.queues[n])) is False]
     groups = {number: split_queue(history.queues[number])[1] for number in doubted}
     whole = {group for group in set(groups.values()) if not possible_cleanup(history, faults, observed.of_group(group))}
@@ -172,7 +176,9 @@ def _without_impossible_cleanup(history: History, faults: Sequence[Window], drai
 def _with_doubts_of_limits(history: History, drain: Drain, retention: Retention, queue: Int, lost: Lost) -> Drain:
     """Return the drain with rule D10 broken for each queue in which a limit leaves some sends undecided, or has
     removed messages that no consumer group was there to get."""
-    decided, doubts, values = drain.decided.copy(), dict(drain.doubts), history.sends.value
+    decided = drain.decided.copy()
+    doubts = dict(drain.doubts)
+    values = history.sends.value
     rows = lost.undecided[(retention.doubtful & ~retention.contested)[values[lost.undecided]]]
     if not history.meta.consumer_groups:
         rows = np.union1d(rows, lost.removed)
@@ -216,7 +222,8 @@ def _send_terms(history: History, replicas: Replicas) -> Int:
             & (dump.value[matching_rows] == sends.value[rows])
             & (dump.epoch[matching_rows] >= lowest_term)
         )
-        record_terms, send_rows = dump.epoch[matching_rows[hit]], rows[hit]
+        record_terms = dump.epoch[matching_rows[hit]]
+        send_rows = rows[hit]
         disputed[send_rows] |= (term[send_rows] >= 0) & (term[send_rows] != record_terms)
         term[send_rows] = record_terms
     term[disputed] = -1
@@ -261,10 +268,8 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     promised = promises(history)
     sends = history.sends
     queue = storing_queues(history, named_queues(history))
-    retention, handed_over = (
-        judge_retention(history, faults, drain, logs),
-        _handed_over(history, faults, queue, sends.type == OK),
-    )
+    retention = judge_retention(history, faults, drain, logs)
+    handed_over = _handed_over(history, faults, queue, sends.type == OK)
     if drain.unstable and history.meta.claims.limits:  # messages may have expired between the two reads
         drain = judge_drain(history, faults, load_end, retention.perhaps_gone)
     removed = retention.removed[sends.value]

@@ -58,8 +58,11 @@ class _Run:
     """Computes once what the faults of one run have in common."""
 
     def __init__(self, facts: Facts) -> None:
-        self._facts, self._history, self._meta = facts, facts.history, facts.history.meta
-        meta, history = self._meta, self._history
+        self._facts = facts
+        self._history = facts.history
+        self._meta = facts.history.meta
+        meta = self._meta
+        history = self._history
         self._replicas = {node for group in meta.groups.values() for node in (*group.nodes, *group.learners)}
         of_broker_roles = (nodes for nodes in meta.roles.values() if not self._replicas.isdisjoint(nodes))
         self._brokers = self._replicas.union(*of_broker_roles)
@@ -77,7 +80,8 @@ class _Run:
         return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
 
     def _gap_of_cluster(self, window: Window) -> RiskGap | None:
-        claims, sends = self._meta.claims, self._sends[window.id]
+        claims = self._meta.claims
+        sends = self._sends[window.id]
         # A fault before the load's first message tests whether the cluster takes and keeps the later ones.
         precedes_load = window.inject_end < self._facts.idle.first_load < self._facts.span.load_end
         if self._first_send_ns > window.heal_end and not precedes_load:
@@ -103,7 +107,8 @@ class _Run:
     def _is_all_excused(self, window: Window) -> bool:
         """Tell whether commands have removed all that a fault could have cost, before any consumer had handled it. A
         command may also cost what is sent after it."""
-        sends, removals = self._history.sends, self._facts.retention.by_commands
+        sends = self._history.sends
+        removals = self._facts.retention.by_commands
         until = self._facts.span.load_end if window.is_command else window.heal_end
         at_stake = self._facts.promised & (sends.sentinel == 0) & (self._history.events.time[sends.invoked] <= until)
         return bool(at_stake.any() and removals.unverified[sends.value[at_stake]].all())
@@ -122,7 +127,9 @@ class _Run:
     def _has_disturbed_sends(self, window: Window) -> bool:
         """Tell whether a send that began during a fault was repeated, or failed or had to wait at a group that the
         fault hit. A repeated send names only its last queue."""
-        facts, sends, rows = self._facts, self._history.sends, self._disturbed_sends
+        facts = self._facts
+        sends = self._history.sends
+        rows = self._disturbed_sends
         begins = self._history.events.time[sends.invoked[rows]]
         during = rows[(window.inject_end <= begins) & (begins < window.heal_begin)]
         spared = {name for name, group in self._meta.groups.items() if not window.touches(group.nodes)}
@@ -131,7 +138,8 @@ class _Run:
 
     @cached_property
     def _disturbed_sends(self) -> Int:
-        sends, time = self._history.sends, self._history.events.time
+        sends = self._history.sends
+        time = self._history.events.time
         is_late = time[sends.returned] - time[sends.invoked] > WAIT_NS  # one that never returned is not promised
         return np.flatnonzero(~self._facts.promised | (sends.attempts > 1) | is_late)
 

@@ -74,7 +74,8 @@ class _Counter:
     """Has the sends of the load in the order of their beginning, so that a fault looks only at those of its time."""
 
     def __init__(self, facts: Facts) -> None:
-        sends, time = facts.history.sends, facts.history.events.time
+        sends = facts.history.sends
+        time = facts.history.events.time
         rows = np.flatnonzero(sends.sentinel == 0)
         self._facts = facts
         self._rows = rows = rows[np.argsort(time[sends.invoked[rows]], kind="stable")]
@@ -116,7 +117,8 @@ class _Counter:
     def _may_go_to(self, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
         """Mark the sends to these groups. If the library chooses the queue, a send that waits may be one of them,
         wherever a later attempt ends."""
-        facts, rows = self._facts, self._rows[part]
+        facts = self._facts
+        rows = self._rows[part]
         queues = [queue for queue in range(len(facts.history.queues)) if facts.group_of(queue) in groups]
         sends = facts.history.sends
         is_free = (sends.requested_queue[rows] < 0) & ((facts.send_queue[rows] < 0) | (sends.attempts[rows] > 1))

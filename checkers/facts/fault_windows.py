@@ -403,7 +403,8 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
     """Return the window of a fault that is not healed yet, from the first and the latest event of its injection."""
     value = _value(event)
     end_time, proof = _end_and_proof(event, span)
-    kind, asked = str(value.get("kind", event.f)), str(value.get("asked", ""))
+    kind = str(value.get("kind", event.f))
+    asked = str(value.get("asked", ""))
     recorded_effects = _recorded_effects(value)
     effects = effects_by_name(kind, asked) if recorded_effects is None else recorded_effects
     permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS)) and effects.isdisjoint(NEEDS_HEALING)

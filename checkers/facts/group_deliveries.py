@@ -59,7 +59,8 @@ def reads_of(history: History, group: str) -> Mask:
 
 def occurrences(history: History, group: str, kind: int, outcome: int | None = OK) -> Occurrences:
     """Return the messages in a group's reads of one kind that had an outcome, or any outcome if that is None."""
-    reads, entries = history.reads, history.entries
+    reads = history.reads
+    entries = history.entries
     mine = reads_of(history, group) & (reads.kind == kind)
     rows = (mine if outcome is None else mine & (reads.type == outcome))[entries.read] & (entries.value >= 0)
     return Occurrences(entries.value[rows], reads.returned[entries.read[rows]])

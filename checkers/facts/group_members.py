@@ -41,7 +41,8 @@ class Members:
 def members_of(history: History, threads: frozenset[int] | None = None) -> Members:
     """Return the members of the run's consumer groups, or those with these threads. Push consumers are left out, since
     they poll while they handle."""
-    events, reads = history.events, history.reads
+    events = history.events
+    reads = history.reads
     if "poll" not in history.functions:
         return Members()
     thread = events.process % history.meta.threads if history.meta.threads else events.process
@@ -52,9 +53,11 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
     empty_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], reads.invoked[reads.stop > reads.start])
     handlings = reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]
     vain_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], _polls_with_older_messages(history))
-    occupied, in_vain = [], []
+    occupied = []
+    in_vain = []
     for member in np.unique(thread[polls]).tolist():
-        handled, empty = np.unique(handlings[thread[handlings] == member]), empty_polls[thread[empty_polls] == member]
+        handled = np.unique(handlings[thread[handlings] == member])
+        empty = empty_polls[thread[empty_polls] == member]
         operations = np.append(np.union1d(polls[thread[polls] == member], handled), len(events.time) - 1)
         following = operations[np.searchsorted(operations[:-1], np.append(handled, empty), side="right")]
         next_begin = events.time[following]

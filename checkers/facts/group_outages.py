@@ -50,7 +50,8 @@ def group_outages(
 ) -> list[GroupOutage]:
     """Return the groups that were down during a fault while the cluster was not. `by_group` has the sends to each
     group, `in_service` the time in which it owed service, and `last_send` is when the load's last send ended."""
-    found, idle = [], all_sends.idle
+    found = []
+    idle = all_sends.idle
     for group, sends in by_group.items():
         added, removed = in_service[group]
         if period.end < added or removed <= period.begin:

@@ -33,9 +33,11 @@ def leaderships(facts: Facts, group: str) -> list[Leadership]:
     current: dict[str, int] = {}  # for each node that leads, the index in `found`
     last_asked: dict[str, int] = {}
     for status in facts.observed.of_group(group):
-        node, index = status.node, current.pop(status.node, None)
+        node = status.node
+        index = current.pop(status.node, None)
         if index is not None and status.leads and status.term == found[index].term:
-            found[index], current[node] = replace(found[index], last=status.time), index
+            found[index] = replace(found[index], last=status.time)
+            current[node] = index
         else:
             if index is not None:
                 found[index] = replace(found[index], before=status.time)

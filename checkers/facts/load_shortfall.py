@@ -150,8 +150,10 @@ def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
 def _waited_for_silence(facts: Facts, until: int) -> bool:
     """Tell whether clients were held back by sends without an answer, while the answered ones were quick. Too much load
     makes answers slow before they stay out."""
-    history, sends = facts.history, facts.history.sends
-    begun, answered = history.events.time[sends.invoked], history.events.time[sends.returned]
+    history = facts.history
+    sends = facts.history.sends
+    begun = history.events.time[sends.invoked]
+    answered = history.events.time[sends.returned]
     early = (begun < until) & (sends.returned >= 0)
     took = (answered - begun)[early & (sends.type == OK) & (answered < until)]
     is_quick = len(took) < FEW_ANSWERS or np.median(took) < QUICK * history.meta.operation_timeout_ns

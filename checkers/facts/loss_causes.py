@@ -46,7 +46,8 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
     if not len(rows):
         return []
     history = facts.history
-    sends, time = history.sends, history.events.time
+    sends = history.sends
+    time = history.events.time
     if facts not in _CHANGES:
         _CHANGES[facts] = _changes(facts)
     changes = _CHANGES[facts]
@@ -56,7 +57,8 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
     indirect_windows: dict[str, list[Window]] = {}
     cause_by_epoch: dict[tuple[str, int], Cause | None] = {}
     for row in rows.tolist():
-        group, epoch = facts.group_of(int(facts.send_queue[row])), int(facts.send_term[row])
+        group = facts.group_of(int(facts.send_queue[row]))
+        epoch = int(facts.send_term[row])
         if group not in group_windows:
             meta = history.meta.groups.get(group)
             touching = [window for window in faults if window.touches({*(meta.nodes if meta else ()), group})]
@@ -117,7 +119,8 @@ def _change(term: Term) -> _Change:
 
 def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
     """Return for each group its terms, each with the time of its first acknowledgement."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     known = np.flatnonzero((facts.send_term >= 0) & (facts.promised | facts.weak) & (facts.send_queue >= 0))
     starts: dict[str, dict[int, int]] = {}
     pairs = facts.send_queue[known] * (2**31) + facts.send_term[known]

@@ -20,11 +20,14 @@ def first_of_later(history: History, queue: Int, rows: Int, others: Int, times: 
     A send follows another if it began after the other's answer, or has a higher position. Positions may be assigned
     twice, so they count only if none of the times that they give lies before the send.
     """
-    sends, time = history.sends, history.events.time
+    sends = history.sends
+    time = history.events.time
     first = np.full(len(rows), NEVER, dtype=np.int64)
     for number in np.unique(queue[rows]).tolist():
-        is_mine, is_theirs = queue[rows] == number, queue[others] == number
-        mine, theirs = rows[is_mine], others[is_theirs]
+        is_mine = queue[rows] == number
+        is_theirs = queue[others] == number
+        mine = rows[is_mine]
+        theirs = others[is_theirs]
         by_time = _least_above(time[sends.invoked[theirs]], times[is_theirs], time[sends.returned[mine]])
         by_position = _least_above(sends.offset[theirs], times[is_theirs], sends.offset[mine])
         by_position[(sends.offset[mine] < 0) | (by_position < time[sends.invoked[mine]])] = NEVER
@@ -43,7 +46,9 @@ def _least_above(keys: Int, values: Int, bounds: Int) -> Int:
 def receipts(history: History, group: str | None = None) -> tuple[Int, Int]:
     """Return a pair for each time that a member of a consumer group, or of any, got or handled a message: the row of
     its send, and the row in `Reads`."""
-    sends, reads, entries = history.sends, history.reads, history.entries
+    sends = history.sends
+    reads = history.reads
+    entries = history.entries
     numbers = [number for number, name in enumerate(history.groups) if group in (None, name)]
     is_receipt = np.isin(reads.group, numbers) & np.isin(reads.kind, (POLL, HANDLE)) & (reads.returned >= 0)
     sender = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last is that of an unreadable body
@@ -68,7 +73,9 @@ def passed_by_consumers(history: History, queue: Int, rows: Int, group: str | No
 def skipping_reads(history: History, queue: Int, rows: Int) -> Int:
     """Return for each send the first read under load that was given the positions around its own, and nothing at its
     own; -1 if there is none. Members of a consumer group do not count, since they may share a queue."""
-    sends, reads, entries = history.sends, history.reads, history.entries
+    sends = history.sends
+    reads = history.reads
+    entries = history.entries
     follows = np.isin(reads.kind, (POLL, READ)) & (reads.group < 0) & (reads.type == OK) & (reads.gaps_allowed == 0)
     entry = np.flatnonzero(follows[entries.read])
     read = entries.read[entry]
@@ -76,13 +83,16 @@ def skipping_reads(history: History, queue: Int, rows: Int) -> Int:
     before = np.where(is_first, reads.requested_offset[read] - 1, entries.offset[entry - 1])
     is_known = np.where(is_first, reads.requested_offset[read], before) >= 0
     is_hole = is_known & (entries.offset[entry] > before + 1)
-    read, before, after = read[is_hole], before[is_hole], entries.offset[entry[is_hole]]
+    read = read[is_hole]
+    before = before[is_hole]
+    after = entries.offset[entry[is_hole]]
     first = np.full(len(rows), -1, dtype=np.int64)
     for number in np.unique(queue[rows]).tolist():
         mine = np.flatnonzero(queue[rows] == number)
         mine = mine[np.argsort(sends.offset[rows[mine]], kind="stable")]
         positions = sends.offset[rows[mine]]
-        low, high = np.searchsorted(positions, before, side="right"), np.searchsorted(positions, after)
+        low = np.searchsorted(positions, before, side="right")
+        high = np.searchsorted(positions, after)
         for hole in np.flatnonzero((reads.queue[read] == number) & (low < high)).tolist():
             inside = mine[low[hole] : high[hole]]
             first[inside[(first[inside] < 0) & (sends.invoked[rows[inside]] < reads.returned[read[hole]])]] = read[hole]

@@ -46,7 +46,8 @@ class NodeAnswers:
 
     def _sorted_operations(self, node: str) -> tuple[Int, Int, Int]:
         history = self._history
-        sends, reads = history.sends, history.reads
+        sends = history.sends
+        reads = history.reads
         numbers = [number for number, name in enumerate(history.nodes) if history.meta.node_at(name) == node]
         sent, read = (
             (table.type == OK) & np.isin(table.node, numbers) & (table.returned >= 0) for table in (sends, reads)

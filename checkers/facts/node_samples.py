@@ -46,7 +46,8 @@ class NodeSamples:
 
 def all_samples(history: History) -> tuple[list[NodeSamples], int]:
     """Return the samples of all incarnations in the order of the history, and how many events could not be read."""
-    incarnations, unreadable = [], 0
+    incarnations = []
+    unreadable = 0
     for event in history.lab(EVENT):
         samples = _parse_samples(event.index, event.value)
         if samples is None:
@@ -75,7 +76,8 @@ def client_hosts(history: History, processes: Int) -> Int:
 def _parse_samples(index: int, value: Any) -> NodeSamples | None:
     if not isinstance(value, Mapping) or not isinstance(value.get("node"), str) or not _is_number_list(value.get("t")):
         return None
-    count, incarnation = len(value["t"]), value.get("incarnation")
+    count = len(value["t"])
+    incarnation = value.get("incarnation")
     figures = {
         str(name): np.array([np.nan if figure is None else figure for figure in row], dtype=np.float64)
         for name, row in value.items()

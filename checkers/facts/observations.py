@@ -170,14 +170,16 @@ def _queue_ranges(value: Any) -> dict[str, tuple[int, int]]:
     ranges: dict[str, tuple[int, int]] = {}
     for name, pair in value.items():
         if isinstance(pair, Sequence) and not isinstance(pair, str) and len(pair) == 2:
-            low, high = as_integer(pair[0]), as_integer(pair[1])
+            low = as_integer(pair[0])
+            high = as_integer(pair[1])
             if low is not None and high is not None:
                 ranges[str(name)] = (low, high)
     return ranges
 
 
 def _log_bounds(value: Mapping[str, Any]) -> tuple[int, int] | None:
-    begin, end = as_integer(value.get("begin", value.get("min"))), as_integer(value.get("end", value.get("max")))
+    begin = as_integer(value.get("begin", value.get("min")))
+    end = as_integer(value.get("end", value.get("max")))
     return None if begin is None or end is None else (begin, end)
 
 
@@ -188,14 +190,16 @@ def _status(history: History, event: Event) -> Status | None:
     node = value["node"]
     group = as_text(value.get("group")) or history.meta.group_of_node(node) or ""
     asked = _asked_time(value, event)
-    incarnation, starved = as_text(value.get("incarnation")), as_integer(value.get("starved_ns"))
+    incarnation = as_text(value.get("incarnation"))
+    starved = as_integer(value.get("starved_ns"))
     used = as_integer(value.get("used_ns"))
     if value.get("answered") is False:
         return Status(event.index, node, group, incarnation, asked, event.time, False, starved, used=used)
     role = value.get("role")
     if not isinstance(role, str):
         return None
-    serving, disk_used = value.get("serving"), value.get("disk_used")
+    serving = value.get("serving")
+    disk_used = value.get("disk_used")
     # In older recordings a node that replays its log behind an open port could only say that it knows no leader.
     ready = history.meta.abilities.ready_when_answering or value.get("ready", role != "follower" or value.get("leader"))
     return Status(
@@ -236,7 +240,8 @@ def _election_event(history: History, event: Event) -> ElectionEvent | None:
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("node"), str):
         return None
-    term, event_name = as_integer(value.get("term")), value.get("event")
+    term = as_integer(value.get("term"))
+    event_name = value.get("event")
     if term is None or not isinstance(event_name, str):
         return None
     node = value["node"]
@@ -259,7 +264,8 @@ def _membership(history: History, event: Event) -> Membership | None:
     voters = as_strings(value.get("voters"))
     if not voters:
         return None
-    quorum, when = as_integer(value.get("quorum")), as_integer(value.get("t"))
+    quorum = as_integer(value.get("quorum"))
+    when = as_integer(value.get("t"))
     return Membership(
         event.index, value["group"], voters, as_strings(value.get("learners")),
         len(voters) // 2 + 1 if quorum is None else quorum, event.time if when is None else when,

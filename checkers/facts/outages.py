@@ -182,7 +182,9 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
     if not len(rows):
         return []
     rows = rows[np.argsort(scope.begin[rows], kind="stable")]
-    begin, gap, failed = scope.begin[rows], gap[rows], failed[rows]
+    begin = scope.begin[rows]
+    gap = gap[rows]
+    failed = failed[rows]
     firsts = _first_rows(begin, gap, failed, edges[gap + 1], injections)
     lasting_until = list(accumulate(map(_fault_end, faults), max, initial=-1))
     result = []
@@ -216,7 +218,8 @@ def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
             spans += [*window.earlier, (window.begin, fault.inject_begin)]
     if not spans:
         return scope
-    begin, counts = scope.begin.copy(), np.ones(len(scope), dtype=bool)
+    begin = scope.begin.copy()
+    counts = np.ones(len(scope), dtype=bool)
     for opened, closed in spans:
         is_delayed = (begin > opened - WAIT_NS) & (begin < closed) & (scope.end > opened)
         begin[is_delayed] = np.minimum(scope.end[is_delayed], closed)
@@ -248,7 +251,8 @@ def _first_rows(begin: Int, gap: Int, failed: Mask, gap_end: Int, injections: In
     without a new fault.
     """
     failures = np.flatnonzero(failed)
-    earlier, later = failures[:-1], failures[1:]
+    earlier = failures[:-1]
+    later = failures[1:]
     back = gap_end[earlier]
     is_relapse = (begin[later] - back < HOLD_NS) & ~_any_within(injections, back - 1, begin[later])
     joined = np.zeros(len(begin) + 1, dtype=np.int64)

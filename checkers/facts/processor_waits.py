@@ -30,7 +30,8 @@ def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
         before = [sample for sample in samples if sample.time <= begin]
         after = [sample for sample in samples if sample.time >= end]
         if before and after:
-            first, last = before[-1], after[0]
+            first = before[-1]
+            last = after[0]
             shares[node] = (last.waited - first.waited) / max(1, last.time - first.time)
     return shares
 

@@ -74,7 +74,9 @@ def _distinct(queue: Int, offset: Int, value: Int) -> tuple[Int, Int]:
     """Return the positions of the distinct triples in sorted order, and for each input row its distinct row."""
     if not len(queue):
         return np.zeros(0, np.int64), np.zeros(0, np.int64)
-    queues, offsets, values = int(queue.max()) + 1, int(offset.max()) + 1, int(value.max()) + 2
+    queues = int(queue.max()) + 1
+    offsets = int(offset.max()) + 1
+    values = int(value.max()) + 2
     if queues * offsets * values < 2**63:
         key = (queue * offsets + offset) * values + (value + 1)
         order = np.argsort(key, kind="stable")
@@ -190,7 +192,8 @@ def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
     rank = np.full(len(queue), -1, dtype=np.int64)
     rows = np.flatnonzero(settled)
     if len(rows):
-        q, o = queue[rows], offset[rows]
+        q = queue[rows]
+        o = offset[rows]
         new = np.ones(len(rows), dtype=bool)
         new[1:] = (q[1:] != q[:-1]) | (o[1:] != o[:-1])
         running = np.cumsum(new) - 1
@@ -212,7 +215,9 @@ def queue_logs(
 ) -> QueueLogs:
     """Build the table of queues, offsets and values of a history. The `recreations` of queues follow from the
     `windows`, unless they are given."""
-    sends, reads, entries = history.sends, history.reads, history.entries
+    sends = history.sends
+    reads = history.reads
+    entries = history.entries
     values = len(history.values)
     alias = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
     promised_send = promises(history)
@@ -238,7 +243,9 @@ def queue_logs(
     offset = np.concatenate([entries.offset[of_entry], sends.offset[of_send]])
     value = np.concatenate([entries.value[of_entry], sends.value[of_send]]).astype(np.int64)
     first, inverse = _distinct(queue, offset, value)
-    queue, offset, value = queue[first], offset[first], value[first]
+    queue = queue[first]
+    offset = offset[first]
+    value = value[first]
 
     entry_row = np.full(len(entries), -1, dtype=np.int64)
     entry_row[of_entry] = inverse[: len(of_entry)]
@@ -299,7 +306,8 @@ def queue_logs(
 
 def first_seen(history: History) -> Int:
     """Return for each value the position at which a read that returned it first completed (NEVER: not seen)."""
-    entries, reads = history.entries, history.reads
+    entries = history.entries
+    reads = history.reads
     when = np.full(len(history.values), NEVER, dtype=np.int64)
     known = entries.value >= 0
     np.minimum.at(when, entries.value[known], history.events.position[reads.returned[entries.read[known]]])

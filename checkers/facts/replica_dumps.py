@@ -124,7 +124,8 @@ def _epochs(value: Any) -> tuple[Epoch, ...] | None:
     epochs: list[Epoch] = []
     for row in value if isinstance(value, Sequence) and not isinstance(value, str) else ():
         fields = row if isinstance(row, Sequence) and not isinstance(row, str) and len(row) == 3 else (None, None, None)
-        number, start = as_integer(fields[0]), as_integer(fields[2])
+        number = as_integer(fields[0])
+        start = as_integer(fields[2])
         if number is None or start is None:
             return None
         epochs.append(Epoch(number, str(fields[1]), start))
@@ -213,7 +214,9 @@ def _read_dump(event: Event, folder: Path | None, records: _Records) -> Dump:
     problem = _read_records(value, folder, records)
     arrays = records.columns()
     complete = value.get("complete") is True
-    begin, end, commit = as_integer(value.get("begin")), as_integer(value.get("end")), as_integer(value.get("commit"))
+    begin = as_integer(value.get("begin"))
+    end = as_integer(value.get("end"))
+    commit = as_integer(value.get("commit"))
     epochs = _epochs(value.get("epochs"))
     if complete and (begin is None or end is None or epochs is None):
         problem = problem or "the event does not tell where the log begins and ends, or its terms cannot be read"
@@ -250,7 +253,8 @@ def load_replicas(
     it are not read. `reader` is the compiled reader; without it the general decoder reads all records,
     with the same result.
     """
-    queues, values = NameTable(), history.value_numbers
+    queues = NameTable()
+    values = history.value_numbers
     for name in history.queues:
         queues[name]
     # Dumps make millions of short-lived tuples without reference cycles; the garbage collector would only cost time.

@@ -91,8 +91,10 @@ class Retention:
 def judge_retention(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> Retention:
     """Compare what is missing from each queue with the limits that the system has declared."""
     count = len(history.values)
-    never, nothing = np.full(count, NEVER, dtype=np.int64), np.zeros(count, dtype=bool)
-    limits, has_commands = history.meta.claims.limits, bool(removing_commands(windows))
+    never = np.full(count, NEVER, dtype=np.int64)
+    nothing = np.zeros(count, dtype=bool)
+    limits = history.meta.claims.limits
+    has_commands = bool(removing_commands(windows))
     queues = []
     if (limits or has_commands) and not history.meta.traits.from_programs:  # a test's topic is read whole or not at all
         queues = [_Queue(history, windows, drain, logs, number) for number in np.flatnonzero(~logs.alias).tolist()]
@@ -162,10 +164,14 @@ class _Queue(StoredMessages):
 
     def judge(self, result: Retention, sightings: Sightings) -> None:
         """Fill in what the limits say about this queue's messages."""
-        history, values, claims = self.history, self.values, self.history.meta.claims
+        history = self.history
+        values = self.values
+        claims = self.history.meta.claims
         certain, possible = np.array([self._due(limit) for limit in claims.limits]).swapaxes(0, 1)
-        due, earliest = certain.min(axis=0), possible.min(axis=0)
-        result.due[values], result.perhaps_gone[values] = due, earliest
+        due = certain.min(axis=0)
+        earliest = possible.min(axis=0)
+        result.due[values] = due
+        result.perhaps_gone[values] = earliest
         result.limit[values] = np.where(due < NEVER, certain.argmin(axis=0), possible.argmin(axis=0))
         reads = history.reads
         final = np.flatnonzero(self.drain.final & (reads.queue == self.number) & (reads.complete == 1))
@@ -246,7 +252,8 @@ class _Queue(StoredMessages):
 
     def _shares_position(self) -> Mask:
         """Mark the messages whose position another message may have taken from them."""
-        logs, rows = self.logs, self.log_rows
+        logs = self.logs
+        rows = self.log_rows
         if not self.has_positions:
             return np.zeros(len(self.values), dtype=bool)
         slot = np.unique(logs.offset[rows], return_inverse=True)[1]
@@ -261,7 +268,8 @@ class _Queue(StoredMessages):
         `is_due` has a row for each limit. A limit of the length needs a backlog of that length at some later time.
         """
         waited = (received < NEVER) | has_stayed
-        sent, taken = np.sort(self.sent[waited]), np.sort(received[waited])
+        sent = np.sort(self.sent[waited])
+        taken = np.sort(received[waited])
         backlog = np.arange(1, len(sent) + 1) - np.searchsorted(taken, sent)
         longest = np.append(np.maximum.accumulate(backlog[::-1])[::-1], 0)[np.searchsorted(sent, self.sent)]
         lengths = np.array([min(limit.messages or 0, LONGEST_NS) for limit in self.history.meta.claims.limits])
@@ -271,7 +279,8 @@ class _Queue(StoredMessages):
 
     def _may_have_been_caught(self, rows: Int) -> Mask:
         """Mark the sends whose messages a fault may have caught on their way to a consumer."""
-        history, caught = self.history, np.zeros(len(rows), dtype=bool)
+        history = self.history
+        caught = np.zeros(len(rows), dtype=bool)
         faults = [w for w in self.windows if hits_consumer(history, w) or not hits_only_clients(history, w)]
         for mask in under_way(history, faults, self.send_queue, rows) if len(rows) else ():
             caught |= mask
@@ -279,7 +288,8 @@ class _Queue(StoredMessages):
 
     def _redelivered_by(self, passed: Int) -> Int:
         """Return until when the group may have waited for each message, because a member that a fault hit held it."""
-        meta, until = self.history.meta, np.zeros(len(passed), dtype=np.int64)
+        meta = self.history.meta
+        until = np.zeros(len(passed), dtype=np.int64)
         for window in self.windows:
             if window.touches(meta.clients):
                 again = window.heal_end + int((meta.claims.redelivery_s or 0) * 1e9)

@@ -38,7 +38,8 @@ def send_answers(facts: Facts) -> Int:
 def groups_without_promises(facts: Facts) -> list[str]:
     """Return the groups that answered sends before the first fault, and never any with SEND_OK: their configuration
     lets them promise nothing."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     if not facts.weak.any():
         return []
     first_fault = min((window.inject_begin for window in facts.windows), default=None)

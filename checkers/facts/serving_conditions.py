@@ -159,7 +159,8 @@ def _both(a: str, b: str) -> tuple[tuple[str, str], tuple[str, str]]:
 def surely_disconnected(facts: Facts, node: str, peer: str) -> list[Span]:
     """Return when two nodes certainly could not exchange a question and its answer, because packets were lost in at
     least one direction."""
-    a, b = facts.history.meta.host_of(node), facts.history.meta.host_of(peer)
+    a = facts.history.meta.host_of(node)
+    b = facts.history.meta.host_of(peer)
     return merge_spans(
         (window.inject_end, window.heal_begin)
         for window in facts.windows
@@ -387,7 +388,8 @@ def stuck_voters(facts: Facts, state: FaultState, participants: Participants, el
     A slow leader is not replaced while its followers hear it. Where nodes of another role choose the leader, neither is
     one that has lost its followers and still reaches one of those nodes. Some groups replace no leader by themselves.
     """
-    host, voters = facts.history.meta.host_of, frozenset(participants.voters)
+    host = facts.history.meta.host_of
+    voters = frozenset(participants.voters)
     unable = voters - set(possible_leaders(facts, state, participants))
     if elects in ("by-hand", "never"):
         return unable

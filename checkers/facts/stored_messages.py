@@ -32,7 +32,8 @@ class StoredMessages:
         self.drain = drain
         self.logs = logs
         self.number = number
-        sends, time = history.sends, history.events.time
+        sends = history.sends
+        time = history.events.time
         self.has_positions = history.meta.abilities.has_positions
         self.log_rows = np.arange(*logs.span(number))
         self.log_rows = self.log_rows[logs.value[self.log_rows] >= 0]
@@ -53,7 +54,8 @@ class StoredMessages:
 
     def _further_copies(self) -> int:
         """Count the second and later copies of messages that the queue is known to have stored. A limit counts them."""
-        reads, entries = self.history.reads, self.history.entries
+        reads = self.history.reads
+        entries = self.history.entries
         if self.has_positions:
             stored = [self.logs.value[self.log_rows]]
         else:
@@ -64,7 +66,8 @@ class StoredMessages:
     def _first_reads(self, reads: Mask) -> Int:
         """Return when one of these rows of `Reads` first returned each message; NEVER if none did. A delivery to a
         consumer need not name its queue."""
-        history, entries = self.history, self.history.entries
+        history = self.history
+        entries = self.history.entries
         is_mine = (history.reads.queue == self.number) | (history.reads.group >= 0)
         rows = np.flatnonzero((reads & is_mine)[entries.read] & (entries.value >= 0))
         first = np.full(len(history.values), NEVER, dtype=np.int64)

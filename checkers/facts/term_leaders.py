@@ -72,12 +72,15 @@ def group_numbers(facts: Facts, names: Sequence[str]) -> Int:
 
 def acknowledgements(facts: Facts) -> Acks:
     """Return all acknowledged sends with their group, node and term."""
-    history, sends, time = facts.history, facts.history.sends, facts.history.events.time
+    history = facts.history
+    sends = facts.history.sends
+    time = facts.history.events.time
     groups = sorted(history.meta.groups)
     of_queue = group_numbers(facts, groups)
     rows = np.flatnonzero((sends.type == OK) & (sends.returned >= 0) & (facts.send_queue >= 0))
     group = of_queue[facts.send_queue[rows]] if len(rows) else np.zeros(0, np.int64)
-    rows, group = rows[group >= 0], group[group >= 0]
+    rows = rows[group >= 0]
+    group = group[group >= 0]
     names: list[str] = sorted(
         {node for configured in history.meta.groups.values() for node in (*configured.nodes, *configured.learners)}
     )
@@ -102,7 +105,8 @@ def _ack_claims(facts: Facts, acks: Acks) -> list[Claim]:
     ack_claims = []
     for start, stop in zip(starts.tolist(), stops.tolist(), strict=True):
         mine = order[start:stop]
-        early, late = int(mine[0]), int(mine[np.argmax(acks.begin[mine])])
+        early = int(mine[0])
+        late = int(mine[np.argmax(acks.begin[mine])])
         ops = (int(sends.invoked[acks.row[early]]), int(sends.returned[acks.row[early]]))
         ack_claims.append(
             Claim(
@@ -206,7 +210,8 @@ def timeline(evidence: Sequence[Claim]) -> Mapping[str, list[Term]]:
 def prefix_maximum(end: Int, key: Int, begin: Int) -> tuple[Int, Int]:
     """Return for each row the largest `key` among rows whose `end` lies before its `begin`, and that row (-1: none)."""
     order = np.argsort(end, kind="stable")
-    sorted_end, sorted_key = end[order], key[order]
+    sorted_end = end[order]
+    sorted_key = key[order]
     highest = np.maximum.accumulate(sorted_key) if len(order) else sorted_key
     is_new_maximum = np.concatenate([[True], highest[1:] > highest[:-1]]) if len(order) else np.zeros(0, bool)
     holder = np.maximum.accumulate(np.where(is_new_maximum, np.arange(len(order)), 0)) if len(order) else order

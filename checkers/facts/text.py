@@ -89,7 +89,9 @@ def describe_event(history: History, index: int) -> dict[str, Any]:
 
 
 def _event_text(history: History, index: int, f: str) -> str:
-    sends, reads, entries = history.sends, history.reads, history.entries
+    sends = history.sends
+    reads = history.reads
+    entries = history.entries
     partner = int(history.events.partner[index])
     if f in {"send", "append"}:
         hits = ((sends.invoked == index) | (sends.returned == index)).nonzero()[0]
@@ -100,7 +102,8 @@ def _event_text(history: History, index: int, f: str) -> str:
     rows = ((reads.returned == index) | (reads.invoked == index)).nonzero()[0]
     parts: list[str] = []
     for row in rows[:4]:
-        start, stop = int(reads.start[row]), int(reads.stop[row])
+        start = int(reads.start[row])
+        stop = int(reads.stop[row])
         queue = history.queues[int(reads.queue[row])]
         node = int(reads.node[row])
         by = f" from {history.nodes[node]}" if node >= 0 else ""

@@ -17,7 +17,8 @@ from checkers.history.columns import DRAIN, OK, History, Int
 
 def judge_readings(history: History) -> Drain:
     """Return what the readings of an application's topics establish, in the form of a drain."""
-    reads, steps = history.reads, read_steps(history)
+    reads = history.reads
+    steps = read_steps(history)
     is_reading = reads.kind == DRAIN
     complete = np.flatnonzero(is_reading & (reads.complete == 1) & (reads.type == OK))
     topics = [split_queue(name)[0] for name in history.queues]

@@ -38,12 +38,15 @@ class Transaction:
 
 def transactions_of(facts: Facts) -> list[Transaction]:
     """Return the transactions in the order of their beginnings, without those that were aborted on purpose."""
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     if not history.lab("transaction"):
         return []
-    transactions, missing = [], _missing(facts)
+    transactions = []
+    missing = _missing(facts)
     for event in history.lab("transaction"):
-        values, parts = event.value["values"], []
+        values = event.value["values"]
+        parts = []
         for value, position in zip(values, event.value.get("inputs") or [None] * len(values), strict=True):
             number = history.value_numbers.get(value)
             if number is not None and (row := int(logs.sender[number])) >= 0:
@@ -60,9 +63,11 @@ def _missing(facts: Facts) -> Mask:
 
     A message of unknown outcome has no known position. Where a limit has acted, it counts only if an older one stayed.
     """
-    sends, queue = facts.history.sends, facts.send_queue
+    sends = facts.history.sends
+    queue = facts.send_queue
     values = sends.value.astype(np.int64)
-    has_stayed, is_beyond_limits = facts.logs.drained[values], facts.retention.beyond_limits(values)
+    has_stayed = facts.logs.drained[values]
+    is_beyond_limits = facts.retention.beyond_limits(values)
     missing: Mask = np.append(facts.drain.decided, False)[queue] & ~has_stayed & is_beyond_limits
     for number in np.unique(queue[~is_beyond_limits]).tolist():
         answers = sends.returned[(queue == number) & has_stayed & (sends.type == OK)].astype(np.int64)

@@ -173,13 +173,19 @@ class HistoryBuilder:
 
     def add(self, events: Iterable[Event]) -> None:
         """Add the next events. Raises `MetaError` for a meta event that this version cannot read."""
-        events_buffer, pack = self._events.buffer, self._events.pack
-        functions, pending = self._functions, self._open
-        retired, types = self._retired, _TYPE
-        index, last = self._count - 1, self._last_time
+        events_buffer = self._events.buffer
+        pack = self._events.pack
+        functions = self._functions
+        pending = self._open
+        retired = self._retired
+        types = _TYPE
+        index = self._count - 1
+        last = self._last_time
         for event in events:
             index += 1
-            time, process, f = event.time, event.process, event.f
+            time = event.time
+            process = event.process
+            f = event.f
             kind = types[event.type]
             if event.index != index:
                 self._breach(RULE_DENSE, index, f"event number {index} carries index {event.index}")
@@ -265,7 +271,8 @@ class HistoryBuilder:
             if event.type == "ok":
                 if event.value.__class__ is not int or invoked.value.__class__ is not str:
                     self.malformed.append(index)
-                queue, node = self._queues[invoked.value], self._nodes[event.node]
+                queue = self._queues[invoked.value]
+                node = self._nodes[event.node]
                 self._ends.add((queue, int(event.value), invoked_index, index, node))
         else:
             self._add_rare_operation(f, index, event, invocation)
@@ -289,13 +296,15 @@ class HistoryBuilder:
     def _add_rare_operation(self, name: str, index: int, event: Event, invocation: tuple[int, Event]) -> None:
         """Keep the invocation and the completion of an operation that has no columns, one after the other."""
         invoked_index, invoked = invocation
-        invoked.index, event.index = invoked_index, index
+        invoked.index = invoked_index
+        event.index = index
         self._other_events.setdefault(name, []).extend((invoked, event))
 
     def _complete_send(self, event: Event, index: int, kind: int, invocation: tuple[int, Event]) -> None:
         """Add the row of a send, or a row for each value of a batch."""
         invoked_index, invoked = invocation
-        value, offset = invoked.value, event.offset
+        value = invoked.value
+        offset = event.offset
         if value.__class__ is str:
             self._add_send_row(event, index, kind, invocation, value, offset, 0)
         elif isinstance(value, list):
@@ -322,7 +331,8 @@ class HistoryBuilder:
     ) -> None:
         invoked_index, invoked = invocation
         queue = invoked.queue
-        flushed, epoch = event.flushed, event.epoch
+        flushed = event.flushed
+        epoch = event.epoch
         if offset is not None and (offset.__class__ is not int or offset < 0):
             self.malformed.append(max(index, invoked_index))
         if invoked.key is not None:
@@ -475,7 +485,9 @@ class HistoryBuilder:
         def get(name: str, dtype: Any = np.int64) -> npt.NDArray[Any]:
             return rows[:, self._sends.column[name]].astype(dtype)
 
-        invoked, returned, kind = get("invoked", np.int32), get("returned", np.int32), get("type", np.int8)
+        invoked = get("invoked", np.int32)
+        returned = get("returned", np.int32)
+        kind = get("type", np.int8)
         key_of_event = np.full(len(events.time), -1, dtype=np.int32)
         key_of_event[list(self._key_of_invocation)] = list(self._key_of_invocation.values())
         return Sends(
@@ -492,7 +504,9 @@ class HistoryBuilder:
 
     def _read_columns(self, events: Events) -> Reads:
         get = self._reads.get
-        invoked, returned, kind = get("invoked", np.int32), get("returned", np.int32), get("type", np.int8)
+        invoked = get("invoked", np.int32)
+        returned = get("returned", np.int32)
+        kind = get("type", np.int8)
         return Reads(
             invoked=invoked, returned=returned, begin=events.position[invoked],
             end=np.where(kind == INFO, NEVER, events.position[returned]),
@@ -514,7 +528,8 @@ class HistoryBuilder:
 
     def _end_columns(self, events: Events) -> Ends:
         get = self._ends.get
-        invoked, returned = get("invoked", np.int32), get("returned", np.int32)
+        invoked = get("invoked", np.int32)
+        returned = get("returned", np.int32)
         return Ends(
             queue=get("queue", np.int32), length=get("length"), node=get("node", np.int16), invoked=invoked,
             returned=returned,

@@ -260,7 +260,8 @@ class History:
         Latency is measured from this time. Otherwise a stall would hide the sends that had to wait for it (coordinated
         omission).
         """
-        invoked, intended = self.events.time[self.sends.invoked], self.sends.intended
+        invoked = self.events.time[self.sends.invoked]
+        intended = self.sends.intended
         return np.where(intended >= 0, np.minimum(intended, invoked), invoked)
 
     def time_of(self, index: int) -> int:

@@ -114,12 +114,15 @@ class _BankHistory:
 
     def search(self, initial: Balances | None, options: Options) -> Decision:
         """Search for an order of a history whose totals are right."""
-        ops, bank = self.ops, _Bank(self.reads, self.transfers, initial)
+        ops = self.ops
+        bank = _Bank(self.reads, self.transfers, initial)
         classes = np.full(len(ops), -1, dtype=np.int64)
         classes[self.read_rows] = self.read_numbers
         classes[self.transfer_rows] = self.transfer_numbers + len(self.reads)
         rows = np.flatnonzero(classes >= 0)
-        call, ret, classes = ops.call[rows], ops.ret[rows], classes[rows]
+        call = ops.call[rows]
+        ret = ops.ret[rows]
+        classes = classes[rows]
         if (ret < call).any():
             raise HistoryError(f"row {int(rows[np.argmax(ret < call)])} returns before its call")
         is_read = classes < len(self.reads)
@@ -203,8 +206,12 @@ class _BankTable(TransitionTable):
 
     def budgeted(self, budget: Budget) -> Callable[[int, int], int]:
         """Return `next` as one function, which does the steps from known balances itself."""
-        checked_next, states, numbers = super().budgeted(budget), self.states, self._numbers
-        operands, read_count, guards = self.bank.operands, self.bank.read_count, self.bank.guards
+        checked_next = super().budgeted(budget)
+        states = self.states
+        numbers = self._numbers
+        operands = self.bank.operands
+        read_count = self.bank.read_count
+        guards = self.bank.guards
 
         def next_state(number: int, operation: int) -> int:
             state = states[number]

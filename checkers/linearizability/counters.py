@@ -85,7 +85,8 @@ class CounterChecker:
             return replace(decision, notes=(FINAL_NOTE,)) if _ends_well(source, witnesses) else decision
         grows = all(op.argument >= 0 for op in source if op.f == "add")
         decision = UserModelChecker(Counter(initial, grows=grows), ignores_clients=True).decide(source, options)
-        decision.model, decision.why = self.name, "a counter is searched"
+        decision.model = self.name
+        decision.why = "a counter is searched"
         return decision
 
 
@@ -115,13 +116,15 @@ def _possible_sums(amounts: Iterable[int]) -> set[int] | None:
     """Return the sums of all subsets of the amounts; None if there are more than `SUMS_MAX`."""
     sums = {0}
     for amount, count in collections.Counter(amounts).items():
-        left, batch = count, 1
+        left = count
+        batch = 1
         while left:  # batches of 1, 2, 4, … equal amounts and the rest can make up every number of them
             step = min(batch, left) * amount
             sums |= {total + step for total in sums}
             if len(sums) > SUMS_MAX:
                 return None
-            left, batch = max(0, left - batch), 2 * batch
+            left = max(0, left - batch)
+            batch = 2 * batch
     return sums
 
 
@@ -173,9 +176,12 @@ def _out_of_bounds(ops: Operations, source: Sequence[Operation], first: int) -> 
 
     add_rows = rows.astype(np.int64)
     is_positive = np.array([amount > 0 for amount in amounts], dtype=bool)
-    calls, returns = ops.call[add_rows], ops.ret[add_rows]
-    returned_increments, returned_decrements = summed(returns, is_positive), summed(returns, ~is_positive)
-    called_increments, called_decrements = summed(calls, is_positive), summed(calls, ~is_positive)
+    calls = ops.call[add_rows]
+    returns = ops.ret[add_rows]
+    returned_increments = summed(returns, is_positive)
+    returned_decrements = summed(returns, ~is_positive)
+    called_increments = summed(calls, is_positive)
+    called_decrements = summed(calls, ~is_positive)
     witnesses = []
     for row, op in enumerate(source):
         if op.f != READ or op.outcome != "ok" or op.returned is None:
@@ -207,7 +213,8 @@ def minimize_counter(
         kept = {id(op) for op in kept_reads}
         first_call = min((op.invoked for op in kept_reads), default=0)
         last_return = max((return_time(op) for op in kept_reads), default=NEVER)
-        initial_sum, remaining = 0, []
+        initial_sum = 0
+        remaining = []
         for op in operations:
             if op.f == READ:
                 remaining += [op] if id(op) in kept else []

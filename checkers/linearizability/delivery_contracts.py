@@ -87,7 +87,8 @@ def _delivered_once(ops: Operations) -> Operations:
     first_to_begin, first_to_end = first_deliveries(ops.a[dequeues], ops.call[dequeues], ops.ret[dequeues])
     if len(first_to_begin) == len(dequeues):
         return ops
-    first_to_begin, first_to_end = dequeues[first_to_begin], dequeues[first_to_end]
+    first_to_begin = dequeues[first_to_begin]
+    first_to_end = dequeues[first_to_end]
     ret = ops.ret.copy()
     ret[first_to_begin] = ops.ret[first_to_end]
     keep = np.ones(len(ops), dtype=bool)
@@ -105,7 +106,9 @@ class _Merged(LazyOperations):
     """The operations of merged deliveries, made when they are accessed. Each ends as the delivery that ended first."""
 
     def __init__(self, ops: Operations, rows: Int, ends: dict[int, int]) -> None:
-        self.ops, self.rows, self.ends = ops, rows, ends
+        self.ops = ops
+        self.rows = rows
+        self.ends = ends
 
     def __len__(self) -> int:
         return len(self.rows)
@@ -130,7 +133,8 @@ def remove_explainable(queue: Queue) -> int:
     ops = queue.ops
     drains = np.flatnonzero((ops.f == Code.DRAIN) & (ops.ret == NEVER))
     takers = np.sort(ops.call[np.concatenate([queue.takers, drains])])
-    order, empty = queue.rows["order"], queue.rows["empty"]
+    order = queue.rows["order"]
+    empty = queue.rows["empty"]
     if not len(takers) or not len(order) + len(empty):
         return 0
     enqueue_returns = np.concatenate([ops.ret[queue.enqueue], ops.ret[queue.lost]])

@@ -112,7 +112,8 @@ class Rows:
     def finish(self, *, keys: list[Any] | None = None) -> Operations:
         """Return the columns."""
         try:
-            call, ret = np.array(self.call, np.int64), np.array(self.ret, np.int64)
+            call = np.array(self.call, np.int64)
+            ret = np.array(self.ret, np.int64)
         except OverflowError:
             raise HistoryError("a time has more than 62 bits") from None
         late = np.flatnonzero(ret < call)
@@ -376,12 +377,14 @@ def keyed_registers(source: Sequence[Operation]) -> Operations | None:
     codes = {"read": int(Code.READ), "write": int(Code.WRITE)}
     try:
         f = np.frombuffer(bytes([codes[op.f] for op in rows]), np.uint8)
-        call, ret = np.array([op.invoked for op in rows], np.int64), return_times(rows)
+        call = np.array([op.invoked for op in rows], np.int64)
+        ret = return_times(rows)
     except (KeyError, OverflowError):
         return None
     if (ret < call).any():
         return None
-    (key, key_names), (ids, names) = numbered(keys), numbered(values)
+    key, key_names = numbered(keys)
+    ids, names = numbered(values)
     a = np.where(ids[1:] == 0, NULL, ids[1:] - 1)
     return Operations(
         call=call, ret=ret, f=f, a=a, key=key, names=names[1:], source=source, row_source=row_source, keys=key_names
@@ -396,7 +399,8 @@ def cas_register(source: Sequence[Operation], _init: Any) -> Operations:
 def mutex(source: Sequence[Operation], _init: Any) -> Operations:
     """Encode a mutex as a register of false (free) and true (held): acquire and release are compare-and-sets."""
     rows = Rows(source)
-    free, held = rows.ids(False), rows.ids(True)
+    free = rows.ids(False)
+    held = rows.ids(True)
     for op in rows.each():
         if op.f not in ("acquire", "release"):
             raise rows.error("a mutex has acquire and release")
@@ -414,7 +418,8 @@ def _pair(rows: Rows, op: Operation) -> tuple[Any, Any]:
 
 def kv(source: Sequence[Operation], _init: Any) -> Operations:
     """Encode registers by key."""
-    rows, keys = Rows(source), Ids()
+    rows = Rows(source)
+    keys = Ids()
     for op in rows.each():
         if op.outcome == "fail":
             continue
@@ -523,7 +528,8 @@ def _with_initial_contents(ops: Operations, values: Sequence[Any], name: str) ->
     for value in values:
         ops, value_number = value_id(ops, value)
         ids.append(value_number)
-    k, n = len(values), len(ops)
+    k = len(values)
+    n = len(ops)
     calls = (int(ops.call.min()) if n else 0) - 2 * k + 2 * np.arange(k)
     code = {"append-log": Code.APPEND, "set": Code.ADD}.get(name, Code.ENQUEUE)
     assert ops.a is not None

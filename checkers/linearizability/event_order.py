@@ -27,7 +27,8 @@ def rank(call: Int, ret: Int) -> Ranks:
     if n == 0:
         return Ranks(return_ranks, return_ranks, 0)
     times = np.concatenate([call, ret[closed]])
-    earliest, latest = int(times.min()), int(times.max())
+    earliest = int(times.min())
+    latest = int(times.max())
     if latest - earliest < 4 * n + 1024:
         events_at = np.bincount(times - earliest)
         if int(events_at.max()) == 1:

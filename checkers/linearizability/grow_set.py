@@ -68,10 +68,12 @@ def sweep(ops: Operations) -> SetHistory:
         return history
     chain = sorted(reads, key=lambda row: len(sets[row]))
     place_of_member: dict[int, int] = {}
-    read_number, previous_size = 0, -1
+    read_number = 0
+    previous_size = -1
     for row in chain:
         if len(sets[row]) != previous_size:
-            read_number, previous_size = read_number + 1, len(sets[row])
+            read_number = read_number + 1
+            previous_size = len(sets[row])
         for item in sets[row]:
             place_of_member.setdefault(item, 2 * read_number - 1)
         if len(place_of_member) != len(sets[row]):
@@ -100,17 +102,25 @@ def sweep(ops: Operations) -> SetHistory:
 def _find_order_violations(history: SetHistory, entries: list[tuple[int, int, int, int]]) -> None:
     """Find every operation that returned before the call of one with an earlier place."""
     code = history.ops.f
-    latest, latest_row, pending, pending_row, level = -(1 << 63), -1, -(1 << 63), -1, -1
+    latest = -(1 << 63)
+    latest_row = -1
+    pending = -(1 << 63)
+    pending_row = -1
+    level = -1
     for place, call, ret, row in entries:
         if place != level:
-            latest, latest_row, level = pending, pending_row, place
+            latest = pending
+            latest_row = pending_row
+            level = place
         if ret < latest:
-            is_add, latest_is_add = code[row] == Code.ADD, code[latest_row] == Code.ADD
+            is_add = code[row] == Code.ADD
+            latest_is_add = code[latest_row] == Code.ADD
             name = "order" if is_add and latest_is_add else "future" if latest_is_add else "lost"
             history.rows[name].append(row)
             history.causes[~row] = latest_row
         if call > pending:
-            pending, pending_row = call, history.causes.get(row, row)
+            pending = call
+            pending_row = history.causes.get(row, row)
 
 
 def witnesses(history: SetHistory) -> tuple[Witness, ...]:
@@ -155,7 +165,8 @@ def _prove(history: SetHistory, name: str, row: int) -> tuple[tuple[int, ...], s
             and set(history.items(r).tolist()) - members_shown
         )
         other_members = set(history.items(other).tolist())
-        only_in_other, only_here = min(other_members - members_shown), min(members_shown - other_members)
+        only_in_other = min(other_members - members_shown)
+        only_here = min(members_shown - other_members)
         text = (
             f"the {operation_text(ops, other)} shows {value_text(ops.value(only_in_other))} but not "
             f"{value_text(ops.value(only_here))}, the {operation_text(ops, row)} {value_text(ops.value(only_here))} "
@@ -174,7 +185,8 @@ def _prove(history: SetHistory, name: str, row: int) -> tuple[tuple[int, ...], s
         text = f"{first}, {then}, and the second does not show {value_text(ops.value(missing))}"
         adds = () if ops.f[row] == Code.ADD else _adds_of(history, {missing})
         return (*adds, row, other), text
-    own_member, member = int(ops.a[row]), int(ops.a[other])
+    own_member = int(ops.a[row])
+    member = int(ops.a[other])
     later = [r for r, level in history.level.items() if ops.f[r] == Code.SET_READ and level > history.level[other]]
     read = min(later, key=lambda r: history.level[r])
     text = f"{first} {then}, but the {operation_text(ops, read)} shows {value_text(ops.value(member))} and not "

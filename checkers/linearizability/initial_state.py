@@ -175,7 +175,8 @@ def _initial_texts(operations: Sequence[Operation]) -> Iterator[KeyAndValue]:
         elif op.outcome == "ok" and key not in first_reads:
             first_reads[key] = op
     for key, op in first_reads.items():
-        text, pieces = op.result[1], sorted(stored.get(key, set()) - {""}, key=len, reverse=True)
+        text = op.result[1]
+        pieces = sorted(stored.get(key, set()) - {""}, key=len, reverse=True)
         while text and (piece := next((piece for piece in pieces if text.endswith(piece)), None)):
             text = text.removesuffix(piece)
         if text:

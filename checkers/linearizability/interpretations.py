@@ -117,7 +117,8 @@ def with_omissions(decision: Decision, omissions: Sequence[Omission]) -> Decisio
     ignored = [omission.ignored for omission in omissions if omission.ignored is not None]
     readings = []
     if len(ignored) == len(omissions):
-        options, means = tuple(answer.option for answer in ignored), "; ".join(answer.means for answer in ignored)
+        options = tuple(answer.option for answer in ignored)
+        means = "; ".join(answer.means for answer in ignored)
         readings = [InterpretationVerdict(options, means, decision.verdict)]
     reasons = [*(omission.description for omission in omissions), *decision.reasons]
     return unknown_decision(decision, reasons, readings)

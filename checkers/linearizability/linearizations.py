@@ -100,10 +100,12 @@ def queue_order(queue: Queue) -> tuple[int, ...]:
     instants = sorted(set(gaps.values()))
     values: list[tuple[int, int, int, int, int, int, int | None]] = []
     for enqueue, dequeue in pairs:
-        enq_call, enq_ret = int(ranks.call[enqueue]), int(ranks.ret[enqueue])
+        enq_call = int(ranks.call[enqueue])
+        enq_ret = int(ranks.ret[enqueue])
         deq_call = int(ranks.call[dequeue]) if dequeue is not None else past_end
         deq_ret = min(int(ranks.ret[dequeue]), past_end) if dequeue is not None else past_end
-        enq_ret, deq_call = min(enq_ret, deq_ret), max(deq_call, enq_call)
+        enq_ret = min(enq_ret, deq_ret)
+        deq_call = max(deq_call, enq_call)
         # a value that is never taken was enqueued after the last instant at which the queue was empty
         segment = int(np.searchsorted(instants, deq_call)) if deq_call < past_end else len(instants)
         values.append((segment, enq_call, enq_ret, deq_call, deq_ret, enqueue, dequeue))
@@ -130,7 +132,8 @@ def _empty_gaps(queue: Queue, call: Int, ret: Int, m: int) -> dict[int, int]:
     rows = np.flatnonzero((ops.f == Code.EMPTY) & (ops.ret != NEVER))
     if not len(rows):
         return {}
-    e, d = queue.enqueue, queue.dequeue
+    e = queue.enqueue
+    d = queue.dequeue
     is_inside = ops.ret[e] < ops.call[d]
     change = np.zeros(m + 1, dtype=np.int64)
     np.add.at(change, ret[e[is_inside]], 1)

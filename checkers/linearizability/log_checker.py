@@ -29,7 +29,9 @@ class LogChecker:
         core = core_for(options.engine)
         if core is None:
             history = logs.sweep(ops)
-            counts, ambiguous, filled = history.counts, history.ambiguous, history.filled
+            counts = history.counts
+            ambiguous = history.ambiguous
+            filled = history.filled
         else:
             numbers = core.log(ops.call, ops.ret, ops.f, ops.a, ops.b)
             ambiguous = numbers is None

@@ -71,7 +71,8 @@ class ReducibleLog:
 
     def _with_holes(self, places: set[int]) -> list[Item]:
         """Return offsets as items, with the first holes below them, since the anomaly may be one of these holes."""
-        highest, holes = max(places, default=-1), 0
+        highest = max(places, default=-1)
+        holes = 0
         kept_offsets = set(places)
         for offset in range(highest + 1):
             if offset not in self.appends:

@@ -51,7 +51,11 @@ class Log:
 
 def sweep(ops: Operations) -> Log:
     """Analyse a history of APPEND, LOG_READ and LOG_END rows. O(n) and a sort of the pending appends."""
-    call, ret, f, a, b = ops.call, ops.ret, ops.f, ops.a, ops.b
+    call = ops.call
+    ret = ops.ret
+    f = ops.f
+    a = ops.a
+    b = ops.b
     assert a is not None
     assert b is not None
     log_history = Log(ops)
@@ -63,7 +67,8 @@ def sweep(ops: Operations) -> Log:
         return log_history
     placed = appends[b[appends] != NULL]
     within = (b[placed] >= 0) & (b[placed] < n)
-    beyond, placed = placed[~within], placed[within]
+    beyond = placed[~within]
+    placed = placed[within]
     offsets, first = np.unique(b[placed], return_index=True)
     clash = np.ones(len(placed), dtype=bool)
     clash[first] = False
@@ -136,7 +141,8 @@ def _fill_holes(log: Log, seen: Int, top: int) -> None:
     is_open[:pairs] = ops.call[log.spare[:pairs]] > until[holes[:pairs]]
     log.owner = log.owner.copy()
     log.owner[holes[:pairs][~is_open[:pairs]]] = log.spare[:pairs][~is_open[:pairs]]
-    log.holes, log.filled = holes[is_open], pairs
+    log.holes = holes[is_open]
+    log.filled = pairs
 
 
 def witnesses(log: Log) -> tuple[Witness, ...]:
@@ -165,7 +171,8 @@ def _prove(log: Log, name: str, row: int) -> tuple[tuple[int, ...], str]:
     ops = log.ops
     assert ops.a is not None
     assert ops.b is not None
-    offset, recorded = int(ops.b[row]), _offset_of(ops, row)
+    offset = int(ops.b[row])
+    recorded = _offset_of(ops, row)
     if name == "clash":
         other = int(log.owner[offset])
         text = (

@@ -191,7 +191,8 @@ class _Reduction:
 
         kept = [name for name in names if name in proof_names]
         if kept and len(kept) < len(names) and (smaller := self.keep_if_failing(only(kept))) is not None:
-            operations, names = smaller, kept
+            operations = smaller
+            names = kept
         kept = self.shrink(names, lambda subset: self.keep_if_failing(only(subset)) is not None)
         return only(kept) if len(kept) < len(names) else operations
 
@@ -212,14 +213,16 @@ class _Reduction:
     def shortest_prefix(self, operations: list[Operation]) -> list[Operation]:
         """Cut the history after the first event at which it is illegal."""
         ends = sorted({op.returned for op in operations if op.returned is not None})
-        low, high = 0, len(ends) - 1
+        low = 0
+        high = len(ends) - 1
         shortest = operations
         while low < high:
             middle = (low + high) // 2
             if (
                 shorter := self.keep_if_failing(self._without_superfluous(prefix_until(operations, ends[middle])))
             ) is not None:
-                high, shortest = middle, shorter
+                high = middle
+                shortest = shorter
             else:
                 low = middle + 1
         return shortest
@@ -339,13 +342,15 @@ def shrink(items: Sequence[Any], fails: Callable[[list[Any]], bool], deadline: f
     kept = list(items)
     size = max(1, len(kept) // 2)
     while kept:
-        start, has_shrunk = 0, False
+        start = 0
+        has_shrunk = False
         while start < len(kept):
             if monotonic() > deadline:
                 return kept
             without = kept[:start] + kept[start + size :]
             if fails(without):
-                kept, has_shrunk = without, True
+                kept = without
+                has_shrunk = True
             else:
                 start += size
         if size == 1 and not has_shrunk:

@@ -16,7 +16,10 @@ from checkers.linearizability.operations import NEVER, NULL, HistoryError, Opera
 from checkers.linearizability.search import Task, TransitionTable, table_search
 from checkers.linearizability.sentences import value_text
 
-READ, WRITE, LEASE, REVOKE = "read", "write", "lease", "revoke"
+READ = "read"
+WRITE = "write"
+LEASE = "lease"
+REVOKE = "revoke"
 
 NO_PART: Final = -1
 """The part of a transaction without steps."""
@@ -127,7 +130,8 @@ class _Registers:
                 if cells[place] != value:
                     return None
             elif name == WRITE:
-                cells[place], cells[place + 1] = value, NULL
+                cells[place] = value
+                cells[place + 1] = NULL
             elif name == LEASE:
                 cells[place + 1] = value
             elif cells[place + 1] == value:

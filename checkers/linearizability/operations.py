@@ -201,7 +201,9 @@ def columns(
     def as_int64(column: npt.ArrayLike) -> Int:
         return np.ascontiguousarray(column, dtype=np.int64)
 
-    call, ret, codes = as_int64(call), as_int64(ret), np.ascontiguousarray(f, dtype=np.uint8)
+    call = as_int64(call)
+    ret = as_int64(ret)
+    codes = np.ascontiguousarray(f, dtype=np.uint8)
     lengths = [len(call), len(ret), len(codes), len(as_int64(a))] + [
         len(as_int64(c)) for c in (b, key) if c is not None
     ]

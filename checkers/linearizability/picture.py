@@ -46,11 +46,14 @@ def value_text(value: Any, size: int = LABEL_MAX) -> str:
 
 def label(operation: Operation) -> str:
     """Return an operation as people write it: `dequeue() → 7`, `write(3)`, `read() → ?`."""
-    f, argument, result = clean(operation.f, 24), operation.argument, operation.result
+    f = clean(operation.f, 24)
+    argument = operation.argument
+    result = operation.result
     key = "" if operation.key is None else f"{clean(str(operation.key), 24)}: "
     argument_text, result_text = _argument_and_result(argument, result)
     if operation.f == "txn" and isinstance(steps := result if isinstance(result, list) else argument, list):
-        argument_text, result_text = value_text(steps, 80).removeprefix("[").removesuffix("]"), None
+        argument_text = value_text(steps, 80).removeprefix("[").removesuffix("]")
+        result_text = None
     text = f"{key}{f}({argument_text})"
     if operation.outcome == "fail":
         return f"{text} → false, refused" if is_refused(operation) else f"{text} failed"
@@ -96,7 +99,8 @@ def described(operation: Operation) -> str:
 
 def where(operation: Operation) -> str:
     """Return the lines of an operation's two events."""
-    first, last = operation.invoked_line, operation.returned_line
+    first = operation.invoked_line
+    last = operation.returned_line
     if first is None:
         return "-"
     return f"{first}-{last}" if last is not None else f"{first}-"
@@ -263,7 +267,8 @@ def _lanes(layout: Diagram, ends: dict[Bar, int], step: int) -> dict[Bar, int]:
         lane = next((lane for lane, end in enumerate(lane_ends) if end < bar.left * step), len(lane_ends))
         lane_ends[lane : lane + 1] = [right]
         lane_of_bar[bar] = (bar.operation.process, lane)
-    first_lane, next_lane = {}, 0
+    first_lane = {}
+    next_lane = 0
     for process in layout.processes:
         first_lane[process] = next_lane
         next_lane += len(free[process])

@@ -24,7 +24,9 @@ VALID: Final = 1
 INVALID: Final = 2
 QUANTUM: Final = 500
 """How many configurations of a partition are searched in the first round."""
-TIME, MEMORY, NODES = 1, 2, 3
+TIME = 1
+MEMORY = 2
+NODES = 3
 _ENTRY_BYTES: Final = 300
 """The approximate memory of a remembered configuration."""
 
@@ -75,7 +77,8 @@ class _Partition:
 
 def _open_partition(call: Int, ret: Int, klass: Int, pure: Byte, begin: int, end: int, init: int) -> _Partition:
     """Prepare the search of a partition: order its events, and give each open operation a slot of its own."""
-    calls, rets = call[begin:end], ret[begin:end]
+    calls = call[begin:end]
+    rets = ret[begin:end]
     ranks = rank(calls, rets)
     events: list[tuple[int, bool]] = [(0, False)] * ranks.count
     unknown = (rets == NEVER).tolist()
@@ -118,7 +121,9 @@ class _Search:
     """Searches one partition, a limited number of configurations at a time."""
 
     def __init__(self, part: _Partition, step: Step, reach: Reach | None) -> None:
-        self.part, self.step, self.reach = part, step, reach
+        self.part = part
+        self.step = step
+        self.reach = reach
         self.samples = list(part.pending_classes)
 
     def linearize_pure(self) -> None:
@@ -218,7 +223,9 @@ class _Search:
                 return
             frame = p.frames[-1]
             self.rewind(frame.at)
-            p.state, p.mask, p.counts = frame.state, frame.mask, frame.counts
+            p.state = frame.state
+            p.mask = frame.mask
+            p.counts = frame.counts
             del p.linearized[frame.length :]
             if not frame.candidates:
                 p.frames.pop()
@@ -309,7 +316,8 @@ def table(
         for i in range(len(bounds) - 1)
     ]
     deadline = monotonic() + wall_ms / 1e3 if wall_ms > 0 else 0.0
-    exhausted, quantum = 0, QUANTUM
+    exhausted = 0
+    quantum = QUANTUM
     while not exhausted:
         undecided = [s for s in searches if not s.part.verdict]
         if not undecided or (stop and any(s.part.verdict == INVALID for s in searches)):

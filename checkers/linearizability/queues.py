@@ -53,7 +53,9 @@ class Queue:
 
 def sweep(ops: Operations, *, ordered: bool) -> Queue:
     """Analyse a history of ENQUEUE, DEQUEUE, EMPTY (and pending DRAIN) rows. O(n log n) where ids must be sorted."""
-    call, ret, f = ops.call, ops.ret, ops.f
+    call = ops.call
+    ret = ops.ret
+    f = ops.f
     assert ops.a is not None
     queue = Queue(ops, ordered)
     enqueues = np.flatnonzero(f == Code.ENQUEUE)
@@ -68,12 +70,16 @@ def sweep(ops: Operations, *, ordered: bool) -> Queue:
     value_index = np.searchsorted(values, ops.a[dequeues])
     known = value_index < len(values)
     known[known] = values[value_index[known]] == ops.a[dequeues[known]]
-    unexpected, dequeues, value_index = dequeues[~known], dequeues[known], value_index[known]
+    unexpected = dequeues[~known]
+    dequeues = dequeues[known]
+    value_index = value_index[known]
     number, first_dequeues = np.unique(value_index, return_index=True)
     is_repeated = np.ones(len(dequeues), dtype=bool)
     is_repeated[first_dequeues] = False
-    e, d = enqueues[number], dequeues[first_dequeues]
-    queue.enqueue, queue.dequeue = e, d
+    e = enqueues[number]
+    d = dequeues[first_dequeues]
+    queue.enqueue = e
+    queue.dequeue = d
     missing = np.ones(len(enqueues), dtype=bool)
     missing[number] = False
     queue.lost = enqueues[missing & (ret[enqueues] != NEVER)]
@@ -162,7 +168,8 @@ def _enqueue_of(queue: Queue, row: int) -> int:
 
 
 def _duplicate(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
-    ops, put = queue.ops, _enqueue_of(queue, row)
+    ops = queue.ops
+    put = _enqueue_of(queue, row)
     first = int(queue.dequeue[np.flatnonzero(queue.enqueue == put)[0]])
     text = (
         f"{_value(ops, row)} was put in once, yet taken twice: by the {operation_text(ops, first)} (returned "
@@ -177,7 +184,8 @@ def _unexpected(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
 
 
 def _premature(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
-    ops, put = queue.ops, _enqueue_of(queue, row)
+    ops = queue.ops
+    put = _enqueue_of(queue, row)
     text = (
         f"{_value(ops, row)} was taken by {return_text(ops, row)}, before the {operation_text(ops, put)} was called at "
         f"{call_text(ops, put)}"
@@ -186,10 +194,12 @@ def _premature(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
 
 
 def _order(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
-    ops, put = queue.ops, _enqueue_of(queue, row)
+    ops = queue.ops
+    put = _enqueue_of(queue, row)
     before = np.flatnonzero(ops.ret[queue.enqueue] < ops.call[put])
     latest = before[int(np.argmax(ops.call[queue.dequeue[before]]))]
-    earlier_enqueue, earlier_dequeue = int(queue.enqueue[latest]), int(queue.dequeue[latest])
+    earlier_enqueue = int(queue.enqueue[latest])
+    earlier_dequeue = int(queue.dequeue[latest])
     text = (
         f"the {operation_text(ops, earlier_enqueue)} returned at {return_text(ops, earlier_enqueue)} before the "
         f"{operation_text(ops, put)} was called at {call_text(ops, put)}, but {_value(ops, put)} was taken by "
@@ -199,7 +209,8 @@ def _order(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
 
 
 def _lost(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
-    ops, put = queue.ops, _enqueue_of(queue, row)
+    ops = queue.ops
+    put = _enqueue_of(queue, row)
     takers = queue.takers[ops.call[queue.takers] <= ops.ret[row]]
     before = queue.lost[ops.ret[queue.lost] < ops.call[put]]
     missing = before[np.argsort(ops.ret[before], kind="stable")][: len(takers) + 1]
@@ -224,14 +235,17 @@ def _empty(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
     """
     ops = queue.ops
     ranks = rank(ops.call, ops.ret)
-    e, d = queue.enqueue, queue.dequeue
-    begin, end = ranks.ret[e], ranks.call[d]
+    e = queue.enqueue
+    d = queue.dequeue
+    begin = ranks.ret[e]
+    end = ranks.call[d]
     takers = queue.takers[ranks.call[queue.takers] < ranks.ret[row]]
     missing = queue.lost[np.argsort(ranks.ret[queue.lost], kind="stable")]
     taken = np.sort(ranks.call[takers])
     covering_rows: list[int] = []
     missing_count = 0
-    instant, stop = int(ranks.call[row]), int(ranks.ret[row])
+    instant = int(ranks.call[row])
+    stop = int(ranks.ret[row])
     drains = np.flatnonzero((ops.f == Code.DRAIN) & (ops.ret == NEVER) & (ops.call <= ops.ret[row]))
     if not len(drains) and np.count_nonzero(ranks.ret[missing] < instant) > len(takers):
         instant, missing_count = stop, len(takers) + 1  # values that never came out are proof enough

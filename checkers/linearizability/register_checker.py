@@ -207,7 +207,9 @@ def register_search(
     def column(of: Any) -> Any:
         return of if rows is None or of is None else np.ascontiguousarray(of[rows])
 
-    f, a, b = column(ops.f), column(ops.a), column(ops.b)
+    f = column(ops.f)
+    a = column(ops.a)
+    b = column(ops.b)
     initial_ids = np.array(inits, dtype=np.int64)
     partition_starts: Any = starts
 

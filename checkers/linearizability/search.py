@@ -182,7 +182,8 @@ def decision_from_result(
 ) -> Decision:
     """Make the decision that a search result means; `search` is called when more than the verdict is asked for."""
     verdicts, nodes, exhausted, _ = answer
-    illegal, undecided = verdicts.count(python_search.INVALID), verdicts.count(python_search.UNDECIDED)
+    illegal = verdicts.count(python_search.INVALID)
+    undecided = verdicts.count(python_search.UNDECIDED)
     reasons: tuple[str, ...] = ()
 
     def decided() -> float:
@@ -270,7 +271,8 @@ class Search:
         ]
         rows = tuple(self.row(r) for r in proof_rows)
         states = sorted({configuration.state for configuration in configurations})
-        ops, row = self.ops, self.row(failing)
+        ops = self.ops
+        row = self.row(failing)
         text = (
             f"the {operation_text(ops, row)} (called {call_text(ops, row)}, returned {return_text(ops, row)}) cannot "
             f"have happened: in every order of the operations before it the state then is {' or '.join(states[:6])}"

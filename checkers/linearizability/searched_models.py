@@ -36,7 +36,8 @@ class KvAppendChecker:
         ops = encode_model(self.name, operations, options.init)
         if ops.texts is None:
             raise HistoryError("kv-append needs its values as strings")
-        init, budget = options.init, options.budget
+        init = options.init
+        budget = options.budget
         initial: Any = "" if init is DEFAULT or init is None else init
         if isinstance(initial, dict):
             initial = {k if isinstance(k, str | int) else canonical(k): v for k, v in initial.items()}
@@ -90,7 +91,11 @@ class _StringSearch:
     """Searches strings, in the core or in Python. Each key is a partition; rows keep the order of the history."""
 
     def __init__(self, ops: Operations, texts: list[str | None], keys: list[Any] | None, start: Any, core: Any) -> None:
-        self.ops, self.texts, self.keys, self.start, self.core = ops, texts, keys, start, core
+        self.ops = ops
+        self.texts = texts
+        self.keys = keys
+        self.start = start
+        self.core = core
 
     def __call__(self, task: Task, budget: Budget, stop: bool, details: bool) -> SearchResult:
         rows = range(len(self.texts)) if not isinstance(task, Subset) else task.rows.tolist()  # type: ignore[union-attr]
@@ -220,7 +225,11 @@ class UserModelChecker:
         )
         if bool((ops.ret < ops.call).any()):
             raise HistoryError(f"row {int(np.argmax(ops.ret < ops.call))} returns before its call")
-        call, ret, rows, sorted_rows, starts = ops.call, ops.ret, source, None, None
+        call = ops.call
+        ret = ops.ret
+        rows = source
+        sorted_rows = None
+        starts = None
         partition = getattr(model, "partition", None)
         if partition is not None:
             partition_numbers: dict[Hashable, int] = {}
@@ -231,7 +240,9 @@ class UserModelChecker:
             starts = np.searchsorted(partition_of_row[sorted_rows], np.arange(len(partition_numbers) + 1)).astype(
                 np.int64
             )
-            call, ret, rows = call[sorted_rows], ret[sorted_rows], [source[i] for i in sorted_rows.tolist()]
+            call = call[sorted_rows]
+            ret = ret[sorted_rows]
+            rows = [source[i] for i in sorted_rows.tolist()]
         classes, samples = _operation_classes(rows, by_client=asked is None)
         if asked is not None and not self.ignores_clients:
             samples = _watched(samples, asked)
@@ -324,7 +335,9 @@ def _operation_classes(rows: Sequence[Operation], *, by_client: bool) -> tuple[l
     classes: list[int] = []
     samples: list[Operation] = []
     for op in rows:
-        argument, result, key = op.argument, op.result, op.key
+        argument = op.argument
+        result = op.result
+        key = op.key
         unknown = op.outcome == "info" or op.returned is None
         number = numbers.setdefault(
             (

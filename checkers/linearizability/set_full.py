@@ -129,7 +129,8 @@ class _MemberHistory:
 
     def _time(self, read: int, known_by: int, events: int) -> int:
         """Return the time between a member's becoming known and a later read without it."""
-        read_op, known_op = self.ops.operation(read), self.ops.operation(known_by)
+        read_op = self.ops.operation(read)
+        known_op = self.ops.operation(known_by)
         assert read_op is not None
         assert known_op is not None
         if read_op.invoked_time is None or known_op.returned_time is None:

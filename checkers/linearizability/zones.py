@@ -51,11 +51,15 @@ class Zones:
 
 def sweep(ops: Operations, init: int, *, null_unknown: bool) -> Zones:
     """Analyse a history of READ and WRITE rows; `ambiguous` marks the rows of keys whose writes are not unique."""
-    call, ret, f, a = ops.call, ops.ret, ops.f, ops.a
+    call = ops.call
+    ret = ops.ret
+    f = ops.f
+    a = ops.a
     assert a is not None
     n = len(call)
     if ops.key is None:
-        key, keys = np.zeros(n, dtype=np.int64), 1
+        key = np.zeros(n, dtype=np.int64)
+        keys = 1
     else:
         names, key = np.unique(ops.key, return_inverse=True)
         keys = max(len(names), 1)
@@ -68,13 +72,15 @@ def sweep(ops: Operations, init: int, *, null_unknown: bool) -> Zones:
     written = np.concatenate([np.arange(keys) * span + number[n], pair[writes]])
     rows = np.concatenate([np.full(keys, -1), writes])
     order = np.argsort(written, kind="stable")
-    written, rows = written[order], rows[order]
+    written = written[order]
+    rows = rows[order]
     repeated = np.flatnonzero(written[1:] == written[:-1]) + 1
     is_ambiguous = np.zeros(keys, dtype=bool)
     is_ambiguous[written[repeated] // span] = True
     zones = Zones(ops, is_ambiguous[key] if n else np.zeros(0, dtype=bool))
     kept = ~is_ambiguous[written // span]
-    written, rows = written[kept], rows[kept]
+    written = written[kept]
+    rows = rows[kept]
     zones.key, zones.value, zones.write = written // span, values[written % span], rows
     zones.first = np.where(rows < 0, begin, ret[rows] if n else begin)
     zones.last = np.where(rows < 0, begin, call[rows] if n else begin)
@@ -85,17 +91,21 @@ def sweep(ops: Operations, init: int, *, null_unknown: bool) -> Zones:
     known = zone_index < len(written)
     known[known] = written[zone_index[known]] == pair[reads[known]]
     zones.unexpected = reads[~known]
-    reads, zone_index = reads[known], zone_index[known]
+    reads = reads[known]
+    zone_index = zone_index[known]
     is_premature = ret[reads] < zones.last[zone_index]
     zones.future = reads[is_premature]
-    reads, zone_index = reads[~is_premature], zone_index[~is_premature]
+    reads = reads[~is_premature]
+    zone_index = zone_index[~is_premature]
     zones.zone = np.full(n, -1, dtype=np.int64)
     zones.zone[reads] = zone_index
     zones.zone[rows[rows >= 0]] = np.flatnonzero(rows >= 0)
-    first, last = zones.first.copy(), zones.last.copy()
+    first = zones.first.copy()
+    last = zones.last.copy()
     np.minimum.at(first, zone_index, ret[reads])
     np.maximum.at(last, zone_index, call[reads])
-    zones.first, zones.last = first, last
+    zones.first = first
+    zones.last = last
     _find_conflicts(zones)
     return zones
 
@@ -110,7 +120,9 @@ def _find_conflicts(zones: Zones) -> None:
     start = np.searchsorted(zones.key[forward], np.arange(int(zones.key.max()) + 2))
     reach = np.empty(len(forward), dtype=np.int64)
     holder = np.empty(len(forward), dtype=np.int64)
-    lasts, firsts, keys = zones.last[forward], zones.first[forward], zones.key[forward]
+    lasts = zones.last[forward]
+    firsts = zones.first[forward]
+    keys = zones.key[forward]
     # a running maximum within each key: the key's number lifts its ranks above those of earlier keys
     ranked = np.argsort(np.argsort(lasts, kind="stable"), kind="stable") + keys * len(forward)
     high = np.maximum.accumulate(ranked)
@@ -172,8 +184,10 @@ def _prove_conflict(zones: Zones, i: int, j: int) -> tuple[tuple[int, ...], str]
         rows_of_zone = np.flatnonzero(zones.zone == zone)
         return int(rows_of_zone[np.argmin(ops.ret[rows_of_zone])]), int(rows_of_zone[np.argmax(ops.call[rows_of_zone])])
 
-    (early_i, late_i), (early_j, late_j) = ends(i), ends(j)
-    parts, rows = [], []
+    early_i, late_i = ends(i)
+    early_j, late_j = ends(j)
+    parts = []
+    rows = []
     for zone, early, other, late in ((i, early_i, j, late_j), (j, early_j, i, late_i)):
         value, other_value = (value_text(ops.value(int(zones.value[k]))) for k in (zone, other))
         if zones.write[zone] < 0:

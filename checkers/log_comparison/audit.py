@@ -87,7 +87,8 @@ class Audit:
 
     def to_json(self) -> dict[str, Any]:
         """Return the summary, followed by all counts, also for each partition."""
-        comparison, zoned = self.comparison, self.sent.time_format.zoned
+        comparison = self.comparison
+        zoned = self.sent.time_format.zoned
         return {
             **self.summary.to_json(),
             "sent": comparison.sent, "seen": comparison.seen, "repeated": comparison.repeated,
@@ -227,7 +228,8 @@ def _find_columns(logs: Sequence[Log], options: AuditOptions) -> list[LogColumns
     missing: list[str] = []
 
     def named(option: str, side: int) -> str:
-        log, name = logs[side], _column_names(option)[side]
+        log = logs[side]
+        name = _column_names(option)[side]
         column = log.find_column(name)
         if column is None and log.names:
             missing.append(missing_column_text(log, name))
@@ -281,7 +283,8 @@ def _status_column(
 def _notes(comparison: LogComparison, sent: LogTable, seen: LogTable, options: AuditOptions) -> Iterator[str]:
     """Yield which columns were used and every other assumption, so that the user can correct a wrong one."""
     for table in (sent, seen):
-        columns, name = table.columns, table.log.name
+        columns = table.columns
+        name = table.log.name
         if table.time_format.sql is None and columns.time is not None and table.rows:
             yield f"{name}: the column {columns.time} {table.time_format.problem}; its times are not used"
         status = None if columns.status is None else columns.status[0]

@@ -86,7 +86,8 @@ def compare(
     `tolerance_us` says how far the clocks may be apart, `drained` that the consumer had read everything, `resends` that
     an id which was sent again is the same message, and `ids` whether similar spellings are one id (None: undecided).
     """
-    sent_order, seen_order = MessageOrder.of(sent, tolerance_us), MessageOrder.of(seen, tolerance_us)
+    sent_order = MessageOrder.of(sent, tolerance_us)
+    seen_order = MessageOrder.of(seen, tolerance_us)
     _create_matched_table(database, sent_order, seen_order)
     _create_progress_table(database, sent, seen)
     comparable = sent.timed and seen.timed and sent.time_format.zoned == seen.time_format.zoned
@@ -119,7 +120,8 @@ def compare(
     undecided = {fate: fates[fate] for fate in FATES if fate in fates}
     if lost and seen.without_key:
         nameless = min(lost, seen.without_key)
-        lost, undecided["nameless"] = lost - nameless, nameless
+        lost = lost - nameless
+        undecided["nameless"] = nameless
     if sent.without_key:
         undecided["without-id"] = sent.without_key
     expected = "1" if resends else "greatest(promised + unclear, 1)"  # a failed attempt is no message of its own

@@ -202,7 +202,8 @@ def _log_of_rows(text: LogText, kind: str, rows: Iterable[Any]) -> Log:
 
 def _first_values(text: str) -> list[Any]:
     """Return the first JSON values of an array or a stream; the text may end in the middle of a value."""
-    decoder, position = json.JSONDecoder(), 0
+    decoder = json.JSONDecoder()
+    position = 0
     values: list[Any] = []
     while len(values) < SAMPLE:
         while position < len(text) and text[position] in " \t\r\n,":
@@ -241,7 +242,8 @@ def _csv_log(text: LogText, keys: Sequence[str]) -> Log:
 def _first_rows(text: LogText, delimiter: str) -> tuple[list[list[str]], list[int]]:
     """Return the first rows, and for each the number of the line that it ends at."""
     reader = csv.reader(io.StringIO(text.head, newline=""), delimiter=delimiter)
-    rows, ends = [], []
+    rows = []
+    ends = []
     try:
         for row in reader:
             rows.append(row)

@@ -194,7 +194,8 @@ def _other_rows(database: duckdb.DuckDBPyConnection, log: Log, columns: LogColum
         cells = ", ".join(f"c{column}" for column in range(len(log.names)))
         conditions.append(f"trim(concat({cells}), '-=_{BLANKS}') = ''")
     for column in event_columns(log, columns.keys):
-        event, key = f"nullif({_column_sql(log, column)}, '')", _key_sql(log, columns)
+        event = f"nullif({_column_sql(log, column)}, '')"
+        key = _key_sql(log, columns)
         is_acknowledged = "false" if columns.status is None else _acknowledged_sql(log, columns)
         events = f"SELECT {event} AS e, count({key}) AS ids, bool_or({is_acknowledged}) AS ok FROM {{}} GROUP BY e"
         of_messages, messages, unnamed, others = _scan(

@@ -68,7 +68,8 @@ def write_id_list(text: LogText, copy: Path) -> int:
     The first column has the id. A line that is neither an id nor a known remark may be a message, so it is kept as a
     row without an id. Raises LogError.
     """
-    remarks, has_blanks = 0, None
+    remarks = 0
+    has_blanks = None
     try:
         with text.path.open(encoding="utf-8") as file, copy.open("w", encoding="utf-8", newline="") as out:
             writer = csv.writer(out, lineterminator="\n")
@@ -93,7 +94,8 @@ def write_json_lines(text: LogText, keys: Sequence[str], copy: Path) -> int:
     """
     names = b"|".join(re.escape(key.rpartition(".")[2].encode()) for key in keys)
     names_an_id = re.compile(rb"(?<![\w.(-])(?:" + names + rb") ?[=:] ?[\w'\"]", re.IGNORECASE)
-    decoder, texts = msgspec.json.Decoder(msgspec.Raw), 0
+    decoder = msgspec.json.Decoder(msgspec.Raw)
+    texts = 0
     with text.path.open("rb") as file, copy.open("wb") as out:
         for number, line in enumerate(file, 1):
             try:

@@ -79,7 +79,8 @@ def detect_time_format(
 
 def _number_format(values: Sequence[float], *, integers: bool) -> TimeFormat:
     """Return the format of numbers, which count the time since 1970 or, in spreadsheets, days since 1900."""
-    low, high = min(values), max(values)
+    low = min(values)
+    high = max(values)
     if _EXCEL_DAYS[0] < low and high < _EXCEL_DAYS[1]:
         days = "try_cast(replace(trim({}), ',', '.') AS DOUBLE)"
         return TimeFormat(f"CAST(round(({days} - 25569) * 86400000) * 1000 AS BIGINT)")

@@ -146,9 +146,13 @@ def _server_entries(node: str, lines: Iterable[str], start: Start) -> list[LogEn
 def _wall_ms(stamp: re.Match[str]) -> int | None:
     """Return a time of day as Unix time, as if its zone were UTC; None if there is no such time."""
     if stamp["year"]:
-        year, month, day = int(stamp["year"]), int(stamp["month"]), int(stamp["day"])
+        year = int(stamp["year"])
+        month = int(stamp["month"])
+        day = int(stamp["day"])
     else:
-        year, month, day = int(stamp["named_year"]), _MONTHS.index(stamp["named_month"]) + 1, int(stamp["named_day"])
+        year = int(stamp["named_year"])
+        month = _MONTHS.index(stamp["named_month"]) + 1
+        day = int(stamp["named_day"])
     try:
         moment = datetime(year, month, day, int(stamp["hour"]), int(stamp["minute"]), int(stamp["second"]), tzinfo=UTC)
     except ValueError:

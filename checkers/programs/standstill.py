@@ -46,7 +46,8 @@ def late_resumption(faults: Sequence[FaultTimes], times_ns: Sequence[int], withi
     silence after the last one is not judged.
     """
     for fault in faults:
-        healed_ns, due_ns = fault_end_ns(fault), fault_end_ns(fault) + round(within_s * 1e9)
+        healed_ns = fault_end_ns(fault)
+        due_ns = fault_end_ns(fault) + round(within_s * 1e9)
         following = bisect_right(times_ns, healed_ns)
         is_disturbed = any(other.at_ns <= due_ns and fault_end_ns(other) > healed_ns for other in faults)
         if not is_disturbed and following < len(times_ns) and times_ns[following] > due_ns:
@@ -74,7 +75,8 @@ def interrupting_fault(faults: Sequence[FaultTimes], times_ns: Sequence[int], se
     ``times_ns`` are the rising times of its keys, and ``seen_ns`` is when the test first saw the last one. A program
     may have done its work if the test saw that key before it asked for the fault, or if the next was overdue by then.
     """
-    last_ns, reads_ns = times_ns[-1], sorted(set(times_ns))[-PACE_READS:]
+    last_ns = times_ns[-1]
+    reads_ns = sorted(set(times_ns))[-PACE_READS:]
     longest_pause_ns = max((later - earlier for earlier, later in pairwise(reads_ns)), default=0)
     at_work_until_ns = last_ns + min(2 * longest_pause_ns, BUSY_NS)
     if seen_ns is not None:

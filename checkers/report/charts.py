@@ -151,7 +151,8 @@ def timeline(series: Series) -> Markup:
 
 def _idle_bands(canvas: Canvas, axis: _Axis, top1: float, top2: float) -> None:
     for begin, end in axis.series.idle:
-        x1, x2 = axis.x(begin), axis.x(end)
+        x1 = axis.x(begin)
+        x2 = axis.x(end)
         for top in (top1, top2):
             canvas.rect(x1, top, x2 - x1, PLOT, "idle", f"the load is idle: {begin:.2f} s to {end:.2f} s")
         if x2 - x1 > LETTER * len("idle") + 10:
@@ -164,7 +165,8 @@ def _bands(canvas: Canvas, axis: _Axis, fault_lanes: list[list[Window]], head: f
         y = 26 + LANE * number
         for window, following in zip(lane, [*lane[1:], None], strict=True):
             end = window.heal_end / 1e9 if window.heal_seen else axis.series.end
-            x1, x2 = axis.x(window.inject_begin / 1e9), axis.x(end)
+            x1 = axis.x(window.inject_begin / 1e9)
+            x2 = axis.x(end)
             proven = window.injected.holds and (window.healed.holds or window.permanent)
             tip = (
                 f"{window.kind} ({window.id}) on {', '.join(window.targets) or 'all'}: "
@@ -177,10 +179,8 @@ def _bands(canvas: Canvas, axis: _Axis, fault_lanes: list[list[Window]], head: f
                     canvas.line(x1, top, x1, top + PLOT, "strike")
                 else:
                     canvas.rect(x1, top, x2 - x1, PLOT, "band", tip)
-            surely_from, surely_to = (
-                axis.x(window.inject_end / 1e9),
-                axis.x(window.heal_begin / 1e9 if window.heal_seen else end),
-            )
+            surely_from = axis.x(window.inject_end / 1e9)
+            surely_to = axis.x(window.heal_begin / 1e9 if window.heal_seen else end)
             canvas.rect(x1, y, x2 - x1, LANE - 6, "fault" if proven else "fault unproven", tip, 3)
             kind = "fault lasting" if window.permanent and not window.heal_seen else "fault sure"
             canvas.rect(surely_from, y, surely_to - surely_from, LANE - 6, kind if proven else "fault unproven", tip, 3)

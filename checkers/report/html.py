@@ -116,7 +116,8 @@ def _remark_in_place_of_result(history: History, record: Record) -> str:
 
 
 def _check(history: History, record: Record) -> dict[str, Any]:
-    findings, words = _findings(history, record), history.meta.words
+    findings = _findings(history, record)
+    words = history.meta.words
     finding_counts = tuple(f"{finding['count']} × {finding['type']}" for finding in findings)
     remark = _remark_in_place_of_result(history, record)
     return {
@@ -222,7 +223,8 @@ def _page_data(verdict: Verdict, facts: Facts, folder: Path | None, start: Start
     nodes' log lines."""
     span = facts.span
     calls = verdict.summary.operations
-    begin, end = span.load_begin / 1e9, max(span.end / 1e9, 0.001)
+    begin = span.load_begin / 1e9
+    end = max(span.end / 1e9, 0.001)
     return {
         "begin": max(0.0, begin - RIM * (end - begin)),
         "end": end,

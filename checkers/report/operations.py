@@ -38,7 +38,8 @@ stored with a weaker status. `failed` was certainly not stored; of an unknown ou
 
 def fates(facts: Facts) -> Int:
     """Return the fate of the message of each send, as an index into `FATES`."""
-    sends, lost = facts.history.sends, facts.lost
+    sends = facts.history.sends
+    lost = facts.lost
     is_found = facts.logs.drained[sends.value] | facts.logs.seen[sends.value]
     fate = np.where(is_found, FOUND, MISSING)
     fate[sends.type == FAIL] = FAILED
@@ -107,7 +108,8 @@ def _thinned(wanted: Mask, limit: int) -> Mask:
 
 def _on_page(history: History, fate: Int) -> Mask:
     """Return a mask of the events whose invocations the page shows: all of them, up to OPERATIONS_MAX."""
-    events, sends = history.events, history.sends
+    events = history.events
+    sends = history.sends
     invocations: Mask = (events.type == INVOKE) & (events.process >= 0)
     if np.count_nonzero(invocations) <= OPERATIONS_MAX:
         return invocations
@@ -192,7 +194,8 @@ def _reads(facts: Facts, sent: Int, place: Int) -> dict[str, Any]:
 
     `sent` are the rows of the sends that the page shows.
     """
-    reads, entries = facts.history.reads, facts.history.entries
+    reads = facts.history.reads
+    entries = facts.history.entries
     rows = np.flatnonzero((place[reads.invoked] >= 0) & (reads.stop > reads.start))
     count = (reads.stop - reads.start)[rows].astype(np.int64)
     within = np.arange(int(count.sum())) - np.repeat(np.cumsum(count) - count, count)
@@ -239,7 +242,8 @@ def operations(facts: Facts, example_lines: Collection[int] = ()) -> dict[str, A
 
     `example_lines` are the lines of the calls in a counter-example.
     """
-    history, events = facts.history, facts.history.events
+    history = facts.history
+    events = facts.history.events
     fate = fates(facts)
     chosen = _on_page(history, fate)
     chosen[[line - 1 for line in example_lines]] = True

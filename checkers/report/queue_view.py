@@ -67,7 +67,8 @@ def queue_views(verdict: Verdict, facts: Facts) -> list[QueueView]:
 
 
 def _draw(facts: Facts, queue: int, around: int) -> Markup:
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     low_row, high_row = logs.span(queue)
     first = max(0, around - 4)
     rows = np.arange(low_row, high_row)
@@ -110,7 +111,8 @@ def _draw(facts: Facts, queue: int, around: int) -> Markup:
 
 
 def _sends(canvas: Canvas, facts: Facts, rows: Int, x: Place, y: Place) -> None:
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     for row in rows.tolist():
         value = int(logs.value[row])
         send = int(logs.sender[value]) if value >= 0 else -1
@@ -123,24 +125,30 @@ def _sends(canvas: Canvas, facts: Facts, rows: Int, x: Place, y: Place) -> None:
 
 
 def _reads(canvas: Canvas, facts: Facts, rows: Int, x: Place, y: Place) -> None:
-    history, logs = facts.history, facts.logs
-    reads, entries = history.reads, history.entries
+    history = facts.history
+    logs = facts.logs
+    reads = history.reads
+    entries = history.entries
     wanted = np.isin(logs.entry_row, rows) & (reads.kind[entries.read] != DRAIN)
     for entry in np.flatnonzero(wanted)[:MARKS_MAX].tolist():
         read = int(entries.read[entry])
-        at, level = x(int(reads.returned[read])), y(int(entries.offset[entry]))
+        at = x(int(reads.returned[read]))
+        level = y(int(entries.offset[entry]))
         canvas.line(at, level - 6, at, level + 6, "seen")
 
 
 def _final(canvas: Canvas, facts: Facts, rows: Int, left: float, y: Place) -> None:
     """Draw the message at each offset at the end of the run, and in red those that were acknowledged and are gone."""
-    history, logs, entries = facts.history, facts.logs, facts.history.entries
+    history = facts.history
+    logs = facts.logs
+    entries = facts.history.entries
     final = np.zeros(len(logs.queue), dtype=bool)
     is_final = (logs.entry_row >= 0) & facts.drain.final[entries.read] if len(entries) else np.zeros(0, dtype=bool)
     final[logs.entry_row[is_final]] = True
     used: Counter[int] = Counter()
     for row in rows.tolist():
-        offset, value = int(logs.offset[row]), int(logs.value[row])
+        offset = int(logs.offset[row])
+        value = int(logs.value[row])
         promised = value >= 0 and bool(logs.promised[value])
         if final[row] or promised:
             text_x = left + 104 * used[offset]

@@ -58,8 +58,12 @@ def idle_spans_s(history: History, span: Phases) -> tuple[tuple[float, float], .
 def read_series(history: History, lost: Int | None = None) -> Series:
     """Return the series of a history; `lost` has the rows of the sends that were acknowledged and lost."""
     span: Phases = phases(history)
-    events, sends, reads, entries = history.events, history.sends, history.reads, history.entries
-    start, end = 0.0, max(span.end / 1e9, 0.001)
+    events = history.events
+    sends = history.sends
+    reads = history.reads
+    entries = history.entries
+    start = 0.0
+    end = max(span.end / 1e9, 0.001)
     width = nice_step(end - start, BINS)
     bins = max(1, int(np.ceil((end - start) / width)))
     begun = events.time[sends.invoked] / 1e9 if len(sends) else np.zeros(0)
@@ -78,7 +82,8 @@ def read_series(history: History, lost: Int | None = None) -> Series:
     p95: list[float | None] = [None] * bins
     worst: list[float | None] = [None] * bins
     order = np.argsort(place[answered], kind="stable")
-    values, where = latency[answered][order], place[answered][order]
+    values = latency[answered][order]
+    where = place[answered][order]
     edges = np.searchsorted(where, np.arange(bins + 1))
     for number in range(bins):
         mine = values[edges[number] : edges[number + 1]]

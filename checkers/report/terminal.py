@@ -138,7 +138,8 @@ def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
 
 
 def _proof_text(fault: Mapping[str, Any]) -> str:
-    injected, healed = fault["injection proven"], fault["healing proven"]
+    injected = fault["injection proven"]
+    healed = fault["healing proven"]
     words = {"true": "proven", "false": "DISPROVEN", "missing": "UNPROVEN", "unsupported": "UNPROVEN"}
     if fault.get("outcome") == "unknown":
         return "outcome unknown"
@@ -156,7 +157,8 @@ def _render_faults(verdict: Verdict, width: int) -> list[str]:
     for fault in verdict.faults:
         has_failed = fault["injection proven"] in ("false", "unsupported")
         targets = ", ".join(fault["targets"]) or ("–" if has_failed else "all")
-        begin, end = fault["from"][0], fault["to"][1]
+        begin = fault["from"][0]
+        end = fault["to"][1]
         duration = f"{begin:.1f}–{end:.1f} s" if fault["healed"] else f"{begin:.1f} s on"
         targets_width = max(14, width // 5)
         rows.append(
@@ -326,7 +328,8 @@ def _render_checks(verdict: Verdict, width: int) -> list[str]:
         head = f"  {_MARK[record.valid]} {record.name}"
         summary = _counts_text(record, verdict.words)
         if record.judged_nothing:
-            head, summary = f"  – {record.name} {JUDGED_NOTHING}", record.judged_nothing
+            head = f"  – {record.name} {JUDGED_NOTHING}"
+            summary = record.judged_nothing
         lines += _wrap(head + (f": {summary}" if summary else ""), width, "", " " * 13)
     left_out = "is not judged" if verdict.simulated else "does not apply"
     for name, reason in verdict.not_applicable.items():

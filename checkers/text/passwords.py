@@ -110,7 +110,8 @@ def masked_text(text: str, secrets: Collection[str] = ()) -> str:
             is_word = secret.isalpha() or len(secret) < 2 * SHORTEST
             pattern = rf"(?<![\w./-]){re.escape(secret)}(?![\w/-]|\.\w)" if is_word else re.escape(secret)
             text = re.sub(pattern, MASK, text)
-    kept, position = [], 0
+    kept = []
+    position = 0
     for begin, end in _secret_spans(text):
         kept.append(text[position:begin])
         position = end
@@ -179,7 +180,9 @@ def _secret_places(argv: Sequence[str]) -> set[int]:
     is_redis_cli = bool(argv) and argv[0].endswith(("redis-cli", "valkey-cli"))
     places = set()
     for place in range(2, len(argv)):
-        word, before, second_before = argv[place], argv[place - 1], argv[place - 2]
+        word = argv[place]
+        before = argv[place - 1]
+        second_before = argv[place - 2]
         follows_name = _OPTION_NAME.fullmatch(before) and _is_secret_value(before, word) and not word.startswith("-")
         if before.lower() in _BEFORE_LOGIN and place + 1 < len(argv):  # the name of a user
             continue

@@ -69,7 +69,8 @@ class Admission:
         """Return whether a run may start beside others, and count it as started if so. A single run always may."""
         starting = [each for began_s, each in self._starts if self._now() < began_s + each.start_s]
         if not running:
-            self._free_without_runs, self._starts = self._samples[-1][1].free_bytes, []
+            self._free_without_runs = self._samples[-1][1].free_bytes
+            self._starts = []
         elif not (self._has_cpus(demand, running, starting) and self._has_memory(demand, running, len(starting))):
             return False
         self._starts.append((self._now(), demand))
@@ -77,7 +78,8 @@ class Admission:
 
     def _has_cpus(self, demand: Demand, running: Sequence[Demand], starting: Sequence[Demand]) -> bool:
         """Runs that all wait for a timer seem to need nothing, so the averages of more than two must fit, too."""
-        (first_s, first), (last_s, last) = self._samples[0], self._samples[-1]
+        first_s, first = self._samples[0]
+        last_s, last = self._samples[-1]
         is_second = len(running) == 1
         under_load = [each for each in (demand, *running) if not each.is_draining]
         averages_fit = sum(each.cpus for each in under_load) <= USABLE_SHARE * last.cpus

@@ -81,7 +81,8 @@ class Attempts:
 
     def _show_ending(self, plan: Plan, outcome: Outcome) -> None:
         """Show how a run ended, with its faults, and its size if that changed."""
-        faults, size = render_faults(plan), render_size(plan)
+        faults = render_faults(plan)
+        size = render_size(plan)
         self._show.line(f"{self._failure.ending(outcome):7} {faults}{'' if size == self._shown_size else f'; {size}'}")
         self._shown_size = size
 

@@ -35,7 +35,8 @@ class MachineLoad:
 
 def machine_load(process: Path = THIS_PROCESS) -> MachineLoad:
     """Measure now. `process` is the folder of this process in /proc."""
-    budgets, free = {"machine": _machine_budget()}, [psutil.virtual_memory().available]
+    budgets = {"machine": _machine_budget()}
+    free = [psutil.virtual_memory().available]
     for folder in _limited_cgroups(process):
         with contextlib.suppress(OSError, ValueError, KeyError):  # the cgroup has no such limit
             budgets[str(folder)] = _quota(folder)
@@ -67,7 +68,8 @@ def _cgroup_folders(process: Path) -> Iterator[Path]:
     except OSError:
         return
     for _, controllers, path in memberships:
-        limiting, own = {"cpu", "memory"} & set(controllers.split(",")), Path(path.lstrip("/"))
+        limiting = {"cpu", "memory"} & set(controllers.split(","))
+        own = Path(path.lstrip("/"))
         for _, mountpoint, kind, options, *_ in mounts:
             if (kind == "cgroup2" and not controllers) or (kind == "cgroup" and limiting & set(options.split(","))):
                 yield from (mountpoint / folder for folder in (own, *own.parents))
@@ -85,9 +87,11 @@ def _quota(folder: Path) -> CpuBudget:
 def _free_bytes(folder: Path) -> int:
     """Return what is left below the limit. Cached files count as free, since the kernel drops them when needed."""
     if (folder / "memory.max").exists():
-        unused, prefix = _number(folder / "memory.max") - _number(folder / "memory.current"), ""
+        unused = _number(folder / "memory.max") - _number(folder / "memory.current")
+        prefix = ""
     else:
-        unused, prefix = _number(folder / "memory.limit_in_bytes") - _number(folder / "memory.usage_in_bytes"), "total_"
+        unused = _number(folder / "memory.limit_in_bytes") - _number(folder / "memory.usage_in_bytes")
+        prefix = "total_"
     fields = _fields(folder / "memory.stat")
     return unused + fields[f"{prefix}inactive_file"] + fields[f"{prefix}active_file"]
 

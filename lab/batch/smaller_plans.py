@@ -93,7 +93,8 @@ def smaller(plan: Plan, *, keeps_pauses: bool = False) -> Iterator[Plan]:
 def closer(plan: Plan) -> Plan:
     """Return the plan with shorter times between its faults, but at least `QUIET`. Overlapping faults are moved
     together."""
-    end_ns, saved_ns = 0, 0
+    end_ns = 0
+    saved_ns = 0
     steps = []
     for begin, step in sorted(zip(_begins(plan), plan.fault, strict=True), key=lambda timed: timed[0]):
         idle_ns = max(0, begin - end_ns - QUIET.ns)
@@ -235,7 +236,8 @@ def _with_only(plan: Plan, kept: Sequence[FaultStep]) -> Plan:
     steps: list[FaultStep] = []
     ends = {step.id: begins[step.id] + _lasting_ns(step) for step in kept}
     for step in kept:
-        begin, earlier = begins[step.id], [other.id for other in steps]
+        begin = begins[step.id]
+        earlier = [other.id for other in steps]
         if _awaited(step) in ("", *earlier):
             steps.append(step)
         elif waiting := [moved for old, moved in zip(kept, steps, strict=False) if _comes_with(step, old)]:
@@ -316,7 +318,8 @@ def render_step(step: FaultStep) -> str:
 
 def render_size(plan: Plan) -> str:
     """Return the numbers of nodes and clients in one line."""
-    load, cluster = plan.load, plan.cluster
+    load = plan.load
+    cluster = plan.cluster
     name_servers = len(topology_of(plan).namesrvs)
     servers = [many(sum(cluster.nodes), "broker"), *([many(name_servers, "name server")] if name_servers else [])]
     clients = [many(load.clients, "producer"), many(load.consumers, "consumer")]

@@ -191,7 +191,9 @@ class TableRuns:
 
     @cached_property
     def _executor(self) -> Executor:
-        execution, out, enter = self._execution, self._out.absolute(), self._resources.enter_context
+        execution = self._execution
+        out = self._out.absolute()
+        enter = self._resources.enter_context
         if execution.scheduler:
             return enter(DaskExecutor(execution.scheduler, self._out, partial(run_on_worker, examine=self._examine)))
         if execution.simulate is not None:
@@ -271,7 +273,8 @@ def carry_out_suite(
     """Carry out all runs that are due, as many at a time as the executor has slots and the admission allows."""
     agenda, cells = (None, cells) if isinstance(cells, Sequence) else (cells, cells.cells())
     running: dict[Future[Outcome], _Running] = {}
-    every_s, shown_s = LIVE_PROGRESS_S if isinstance(show, Live) else LOGGED_PROGRESS_S, time.monotonic()
+    every_s = LIVE_PROGRESS_S if isinstance(show, Live) else LOGGED_PROGRESS_S
+    shown_s = time.monotonic()
     while True:
         if admission is not None:
             admission.sample()
@@ -286,7 +289,8 @@ def carry_out_suite(
         if not running:
             return
         for future in (ended := _ended(executor, running)):
-            run, outcome = running.pop(future), _outcome(future)
+            run = running.pop(future)
+            outcome = _outcome(future)
             results.add(run.ended(outcome))
             if describe is not None:
                 show.line(describe(run.cell, outcome) + ("" if agenda else _to_go_text(cells, results, repeat)))

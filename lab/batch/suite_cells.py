@@ -164,7 +164,8 @@ def next_run(
         return None
     taken = {run.seed for run in runs} | set(running)
     seed = next(number for number in itertools.count(cell.seed) if number not in taken)
-    planned, started = cell.runs(repeat), len(runs) + len(running)
+    planned = cell.runs(repeat)
+    started = len(runs) + len(running)
     if started < planned:
         return seed, cell.rate
     if running or state(cell, runs) is not State.OPEN or started >= planned + cell.more_runs:

@@ -115,7 +115,8 @@ def _lab(command: str, out: Path, *arguments: str) -> list[str]:
 
 def _script(plan: Path, out: Path, faults: Sequence[str]) -> str:
     """Return the commands of a user who starts a cluster, runs a program on it and injects the faults."""
-    up, program = _lab("up", out, str(plan)), _lab("exec", out, "client-1", "sh", "-c", PROGRAM)
+    up = _lab("up", out, str(plan))
+    program = _lab("exec", out, "client-1", "sh", "-c", PROGRAM)
     hurts = [f"{shlex.join(_lab('hurt', out, fault))} &" for fault in faults]
     return "\n".join([f"{shlex.join(up)} || exit", f"{shlex.join(program)} &", *hurts, "wait"])
 
@@ -195,7 +196,8 @@ def main(runs: int, seed: int, within: float, out: Path) -> None:
     """Kill labs at random moments; the exit code is 0 if none left anything on the machine."""
     moments = random.Random(seed)
     out.mkdir(parents=True, exist_ok=True)
-    plan, faults = out / "killed.toml", _possible_faults()
+    plan = out / "killed.toml"
+    faults = _possible_faults()
     tables = (f'{{kind = {json.dumps(fault)}, at = "{n * FAULT_INTERVAL_MS}ms"}}' for n, fault in enumerate(faults, 1))
     plan.write_text(PLAN.format(faults=", ".join(tables)))
     cleanups = []

@@ -110,7 +110,8 @@ def _loops(folder: str, labs: set[int]) -> frozenset[str]:
 
 def _cgroups(labs: set[int]) -> frozenset[str]:
     """Return the control groups of these labs: at the top of every hierarchy, and in or above this process's own."""
-    top, own = Path("/sys/fs/cgroup"), find_root()
+    top = Path("/sys/fs/cgroup")
+    own = find_root()
     places = {top, *top.glob("*/"), *(() if own is None else (own, *own.parents))}
     prefixes = tuple(f"brokerlab-{pid}-" for pid in labs)
     groups = [path for place in places for path in place.glob("brokerlab-*") if path.name.startswith(prefixes)]

@@ -125,7 +125,8 @@ def soak(
         rows += [_run_row(flaw.value, no_op_plan(flaw, settings), "unknown", out) for flaw in settings.flaws]
     leaks = list_resources(out).added_since(before)
     verdicts = [("valid" if row.good else "invalid") if row.outcome.ran else row.outcome.verdict for row in rows]
-    code, failures = batch_code(verdicts), verdicts.count(NOT_RUN)
+    code = batch_code(verdicts)
+    failures = verdicts.count(NOT_RUN)
     lines = [*render_columns([HEAD, *(row.cells for row in rows)]), ""]
     lines.append(f"{sum(row.good for row in rows)} of {len(rows)} as expected, {failures} set-up failures")
     lines.append("nothing was left behind" if not leaks else "LEFT BEHIND:\n  " + "\n  ".join(leaks))

@@ -364,7 +364,8 @@ class Cluster:
 
     def explain_failure(self, error: BaseException | None) -> None:
         """Add the reasons of a verdict that is not valid to the error of a failed `assert`."""
-        text, verdict = self.reporter.verdict_text, self._experiment.verdict
+        text = self.reporter.verdict_text
+        verdict = self._experiment.verdict
         if isinstance(error, AssertionError) and text and not verdict and text not in getattr(error, "__notes__", ()):
             error.add_note(text)
 

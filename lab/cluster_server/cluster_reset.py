@@ -28,7 +28,8 @@ class ClusterReset:
 
     async def empty(self, created: Collection[str], topics: Collection[str]) -> None:
         """Delete what was added since the start and the ``created`` topics of the lab, and create ``topics`` again."""
-        cluster, emptying = self._cluster, self._cluster.system.abilities.emptying
+        cluster = self._cluster
+        emptying = self._cluster.system.abilities.emptying
         if emptying is None or not self._is_remembered:
             raise LeverError("the system cannot delete its topics")
         if cluster.roles.unused_groups:

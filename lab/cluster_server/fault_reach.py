@@ -51,7 +51,8 @@ class FaultReach:
     def half_of(self, record: Record, start_ns: int) -> Half:
         """Note an injection or a healing that has just ended, and return it for the user's process. ``start_ns`` is the
         beginning of the history on the machine's monotonic clock."""
-        spec, is_healing = f"{record.kind}:{record.asked}", record.action is Action.HEAL
+        spec = f"{record.kind}:{record.asked}"
+        is_healing = record.action is Action.HEAL
         reach = Reach() if is_healing else self.of_injection(spec, record)
         return Half(
             id=record.id,
@@ -70,7 +71,8 @@ class FaultReach:
         )
 
     def _reach_of(self, effects: Effects, targets: Sequence[str]) -> Reach:
-        topology, is_cut = self._cluster.topology, effects.has(Effect.CUTS_NETWORK)
+        topology = self._cluster.topology
+        is_cut = effects.has(Effect.CUTS_NETWORK)
         brokers = set(topology.brokers)
         idle = brokers.difference(*map(self._cluster.roles.replicas, topology.groups))
         is_operation = effects.has(Effect.PROMOTES, Effect.ALTERS_TOPIC)

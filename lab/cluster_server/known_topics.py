@@ -19,7 +19,10 @@ class KnownTopics:
 
     def reset(self, created: Collection[str]) -> None:
         """Forget everything, since all topics were deleted and these were created again."""
-        self.created, self._seen, self._incomplete, self._awaited = set(created), set(), {}, ""
+        self.created = set(created)
+        self._seen = set()
+        self._incomplete = {}
+        self._awaited = ""
 
     def follow_first(self) -> None:
         """Let the faults go by the plan's topic again."""
@@ -34,11 +37,13 @@ class KnownTopics:
     async def look(self) -> None:
         """Note what a fault or its healing may wipe out: that a topic exists, and that consumers have removed messages
         from it, which the nodes count only until they are started again."""
-        cluster, abilities = self._cluster, self._cluster.system.abilities
+        cluster = self._cluster
+        abilities = self._cluster.system.abilities
         if self._awaited and abilities.routes is not None:  # all topics of a broker group have one leader
             self._awaited = ""
         if self._awaited and await is_known(cluster, self._awaited):
-            cluster.roles.topic, self._awaited = self._awaited, ""
+            cluster.roles.topic = self._awaited
+            self._awaited = ""
             self._seen.add(cluster.roles.topic)
             views = await cluster.roles.ask_all()
             for group in cluster.topology.groups:

@@ -124,7 +124,8 @@ async def _read_with_all_replicas(
 ) -> TopicRead:
     """Read any other system. Its read is complete only if all faults are healed, all nodes run and the replicas
     agree."""
-    system, words = cluster.system, cluster.system.declaration.words
+    system = cluster.system
+    words = cluster.system.declaration.words
     assert system.abilities.read_topic is not None
     running = cluster.supervisor.running_pids()
     gone = cluster.roles.excluded()
@@ -192,7 +193,8 @@ async def store_doubts(
 ) -> list[str]:
     """Return a sentence for each of these faults of stores, given with its targets, that is not shown to have reached
     messages of the first topic. ``record`` gets the value of the event ``stores``. This may end all nodes."""
-    system, brokers = cluster.system, {*cluster.topology.brokers, *cluster.topology.spares}
+    system = cluster.system
+    brokers = {*cluster.topology.brokers, *cluster.topology.spares}
     faults = [(spec, hit) for spec, targets in faults if (hit := sorted(brokers.intersection(targets)))]
     if not faults or not system.declaration.stores_need_evidence or system.abilities.read_topic is None:
         return []

@@ -46,15 +46,18 @@ class SystemProducer:
         of ``timeout_s``. Raises SendFailed, and PlanError for what the system's client cannot send."""
         if options:
             raise PlanError(f"send() has no option {min(options)} on this system: spawn() a program with its library")
-        data, all_keys = body.encode() if isinstance(body, str) else body, keys_of(key, keys)
+        data = body.encode() if isinstance(body, str) else body
+        all_keys = keys_of(key, keys)
         if len(data) > BODY_MAX:
             raise PlanError(f"send() takes bodies of up to {BODY_MAX:,} bytes on this system")
-        deadline, attempts = time.monotonic() + (timeout_s if timeout is None else timeout), list[Attempt]()
+        deadline = time.monotonic() + (timeout_s if timeout is None else timeout)
+        attempts = list[Attempt]()
         while True:
             began = time.monotonic()
             limit_s = min(ATTEMPT_S, max(POLL_S, deadline - began))
             answer = self._ask(SendMessage(topic, data, list(all_keys), len(attempts), limit_s))
-            outcome, group = Outcome(answer.outcome), answer.group
+            outcome = Outcome(answer.outcome)
+            group = answer.group
             attempts.append(Attempt("", group or topic, 0, outcome, 0, answer.why, began, time.monotonic()))
             if outcome is Outcome.OK:
                 self._acknowledge(topic, [*all_keys, data.decode(errors="replace").strip()])

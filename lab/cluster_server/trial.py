@@ -68,7 +68,8 @@ def checked_trial(tables: Mapping[str, Any], source: Source, application: Applic
         plan = aimed_at_hosts(plan, has_consumers=bool(application.consumers))
         return with_spare_hosts(with_topic(plan, application.topic))
 
-    checked, (written, _) = check_tables(tables, source, prepared), plan_from_tables(tables)
+    checked = check_tables(tables, source, prepared)
+    written, _ = plan_from_tables(tables)
     refuse_without_messages(checked.plan, "the trial of a program")
     if written.aging.is_wanted:
         raise PlanError("[aging] needs the lab's own load, and here your program sends the messages; leave it out")
@@ -159,7 +160,8 @@ def _record_programs(cluster: Cluster, plan: Plan, application: Application, sho
 
 def _started_programs(cluster: Cluster, application: Application, return_s: float, show: Show) -> FaultedPrograms:
     spawn = partial(cluster.spawn, supervision=Supervision.EXITS if application.restarts else Supervision.FAULTS)
-    host, handled = cluster.clients[-1], application.handled
+    host = cluster.clients[-1]
+    handled = application.handled
     consumers = [spawn(*command, handled=handled, host=host) for command in application.consumers]
     await_connections(consumers)
     producer = spawn(

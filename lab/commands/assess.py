@@ -50,7 +50,8 @@ def _candidates(sources: tuple[Path, ...], asked: Mapping[str, Any], *, for_run:
         zones=asked["zones"],
         for_run=for_run,
     )
-    only, accepted = event_names(asked["only"]), event_names(asked["accept"])
+    only = event_names(asked["only"])
+    accepted = event_names(asked["accept"])
     refuse_impossible_events(configurations, only, accepted, is_upgraded=bool(asked["upgrade_to"]))
     return apply_load_options(configurations, asked["rate"], asked["size"], asked["workload"])
 

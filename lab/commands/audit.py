@@ -84,11 +84,13 @@ def audit(source: Path | None, baseline: str | None, as_json: bool, as_markdown:
         comparison = compare_with_baseline(
             audits, source, baseline, choices, accepted, lambda path, chosen: _audits(path, None, chosen)
         )
-        findings, code = [*comparison.regressions, *comparison.not_compared], comparison.exit_code
+        findings = [*comparison.regressions, *comparison.not_compared]
+        code = comparison.exit_code
         further |= comparison.to_json()
         text = baseline_text(comparison, audits, source, as_markdown=as_markdown, shows_all=asked["shows_all"])
     else:
-        findings, code = audits.findings, _exit_code(result, rows)
+        findings = audits.findings
+        code = _exit_code(result, rows)
         text = audits_text(audits, source, as_markdown=as_markdown, shows_all=asked["shows_all"])
     if rows:
         from lab.audit.proof.rendering import proof_text

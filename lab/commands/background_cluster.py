@@ -62,7 +62,8 @@ def _json_text(answer: msgspec.Struct) -> str:
 
 def watched_statuses(out: Path, *, as_json: bool = False) -> Iterator[str]:
     """Yield the status of the newest running cluster whenever it has changed, until that cluster has ended."""
-    folder, shown = newest_cluster(out), ""
+    folder = newest_cluster(out)
+    shown = ""
     while True:
         try:
             text = _status_among_others(folder, out, as_json=as_json)
@@ -130,12 +131,14 @@ def _node_line(node: NodeStatus, status: ClusterStatus) -> str:
     titles = {} if status.titles is msgspec.UNSET else status.titles
     term = "epoch" if status.term is msgspec.UNSET else status.term
     groups = node.groups
-    role, details = titles.get(node.role, node.role), ""
+    role = titles.get(node.role, node.role)
+    details = ""
     if len(groups) > 1 or any(group.startswith("partition-") for group in groups):
         by_title: dict[str, list[str]] = {}
         for group, part in sorted(groups.items(), key=lambda pair: pair[1]):
             by_title.setdefault(titles.get(part, part), []).append(group)
-        role, details = node.kind, "; ".join(f"{title} of {', '.join(led)}" for title, led in by_title.items())
+        role = node.kind
+        details = "; ".join(f"{title} of {', '.join(led)}" for title, led in by_title.items())
     elif node.epoch is not None:
         details = f"{term} {node.epoch}, log end {node.end}"
     elif groups.get(node.role) == "master":

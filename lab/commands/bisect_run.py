@@ -49,8 +49,10 @@ def run_bisection(
     """
     execution.refuse_shared_cores()
     run = _stored_run(folder)
-    failure, plan = failure_of(run), plan_to_bisect(run)
-    product, out = product_of(plan), out or _default_out(run)
+    failure = failure_of(run)
+    plan = plan_to_bisect(run)
+    product = product_of(plan)
+    out = out or _default_out(run)
     ask_for_consent(plan, yes=yes)
     # Another --good or --confidence keeps the runs. A rebuilt server of the user does not.
     batch = {"plan": plan_digest(plan), "failure": failure, "builds": product.build_checksums(plan)}
@@ -64,7 +66,8 @@ def run_bisection(
         with runs:
             search.carry_out()
     tallies = search.tallies()
-    conclusion, newest = bisection.conclusion(tallies), tallies[-1]
+    conclusion = bisection.conclusion(tallies)
+    newest = tallies[-1]
     if conclusion.answer is Answer.NOT_REPRODUCED and newest.cannot_run:
         raise SetupError(f"the run cannot be repeated on {newest.release}: {newest.skipped}")
     result = BisectionResult(

@@ -81,7 +81,8 @@ def _counts_text(history: History) -> str:
     operations = list(history.operations)
     outcomes = [operation.outcome for operation in operations]
     processes = len({operation.process for operation in operations})
-    unknown, failed = outcomes.count("info"), outcomes.count("fail")
+    unknown = outcomes.count("info")
+    failed = outcomes.count("fail")
     return f"{len(operations)} operations of {processes} processes, {unknown} of unknown outcome, {failed} failed"
 
 
@@ -92,7 +93,8 @@ def _operation_text(operation: Operation) -> str:
 
 def _example_text(example: CounterExample) -> Iterator[str]:
     """Yield the operations of a counter-example; those of a cycle by name, each with why it precedes the next."""
-    operations, finding = example.operations, example.finding
+    operations = example.operations
+    finding = example.finding
     if finding.edges:
         for number, (operation, edge) in enumerate(zip(finding.cited, finding.edges, strict=True), 1):
             yield f"  T{number}{_operation_text(operation)}"
@@ -197,7 +199,8 @@ def _prefix_text(decision: Decision) -> Iterator[str]:
         yield f"failing:  after {len(prefix.rows)} operations none can be linearized next; the first that fails:"
         yield _operation_text(failing)
     for configuration in prefix.configurations[:CONFIGURATIONS_SHOWN]:
-        state, why = picture.clean(configuration.state, 200), picture.clean(configuration.why, 300)
+        state = picture.clean(configuration.state, 200)
+        why = picture.clean(configuration.why, 300)
         yield f"  state {state} after {len(configuration.linearized)} operations: {why}"
 
 

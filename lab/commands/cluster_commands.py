@@ -124,7 +124,8 @@ def exec_(context: click.Context, out: Path, host: str, command: tuple[str, ...]
         end_of_options = command.index("--")
         arguments = ["--out", str(out), *command[:end_of_options], "--", host, *command[end_of_options + 1 :]]
         with exec_.make_context("exec", arguments, context.parent) as again:
-            out, command = again.params["out"], again.params["command"]
+            out = again.params["out"]
+            command = again.params["command"]
     os.umask(context.obj)  # the lab's own umask does not apply to the user's command
     exec_in(out, host, command)
 

@@ -104,7 +104,8 @@ async def _poll_until_signal(
     from lab.monitoring.read_only_client import ReadOnlyClient
 
     cluster_monitor = ClusterMonitor(addresses, settings, ReadOnlyClient(settings.timeout.s))
-    loop, task = asyncio.get_running_loop(), asyncio.current_task()
+    loop = asyncio.get_running_loop()
+    task = asyncio.current_task()
     assert task is not None
     for number in (signal.SIGINT, signal.SIGTERM):
         loop.add_signal_handler(number, task.cancel)

@@ -117,7 +117,8 @@ def run_real_search(
         folder = parent / name
 
         def written_result(search: Search, ending: str = GOES_ON) -> RealSearchResult:
-            promised, runs = None if as_written else envelope, search.runs
+            promised = None if as_written else envelope
+            runs = search.runs
             result = result_of(subject, promised, runs.all, search.groups, folder, runs.elapsed_s, ending, setup.scope)
             return write_result(result, secrets, sources)
 
@@ -272,7 +273,8 @@ def _why_no_file_moments(base: Plan, envelope: Envelope, *, is_here: bool) -> st
 
 
 def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
-    cluster, product = checked.cluster, product_of(checked)
+    cluster = checked.cluster
+    product = product_of(checked)
     name = product.title(checked)
     settings = {**checked.broker, **checked.topic, **checked.client, **checked.master, **checked.slave}
     settings = masked_tables(settings)

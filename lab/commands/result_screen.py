@@ -279,7 +279,8 @@ def _further_lines(targets: str, affected: str, title_width: int) -> list[str]:
 
 def _fault_texts(row: "_FaultRow", room: int) -> tuple[str, str]:
     """Return a fault with its nodes in `room` columns, and the text for a second line, which is empty if all fits."""
-    title, targets = row.cells[1], f"on {row.targets}" if row.targets else ""
+    title = row.cells[1]
+    targets = f"on {row.targets}" if row.targets else ""
     whole = f"{title} {targets}".rstrip()
     return (whole, "") if len(whole) <= room else (_cut(title, room), targets and f"  {targets}")
 
@@ -297,7 +298,8 @@ class _FaultRow:
 
 
 def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str], words: Words) -> _FaultRow:
-    begin, end = fault["from"][0], fault["to"][1]
+    begin = fault["from"][0]
+    end = fault["to"][1]
     period = f"{begin:.1f}–{end:.1f} s" if fault["healed"] else f"{begin:.1f} s"
     recovery, seconds = _recovery_text(fault["rto"])
     proven = fault["injection proven"] in ("true", "not needed")
@@ -422,7 +424,8 @@ def _alerts_text(verdict: Verdict) -> str | None:
     if record is None:
         return None
     delays = [row["after"] for row in record.details["notices"] if row["after"] is not None]
-    faults, causeless = record.counts["faults"], len(record.details["without cause"])
+    faults = record.counts["faults"]
+    causeless = len(record.details["without cause"])
     delay_text = (
         f", after {min(bounds[0] for bounds in delays):.1f} to {max(bounds[1] for bounds in delays):.1f} s"
         if delays

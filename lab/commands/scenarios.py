@@ -90,7 +90,8 @@ class Scenarios:
             configurations = ", ".join(judged)
             raise PlanError(f"scenario {scenario.name} has no configuration {configuration}, only {configurations}")
         keys = dict(self.configurations[configuration])
-        mode, replicas = keys.pop("mode", MASTER_SLAVE), keys.pop("replicas", None)
+        mode = keys.pop("mode", MASTER_SLAVE)
+        replicas = keys.pop("replicas", None)
         settings = tuple(f"{key}={value}" for key, value in keys.items())
         options = replace(options, settings=(*settings, *options.settings), seed=seed)
         if mode != DLEDGER:
@@ -172,7 +173,8 @@ def select_cells(scenarios: Scenarios, only: Sequence[str] = (), options: RunOpt
     Raises PlanError for an unknown name.
     """
     names = {scenario.name.lower(): scenario.name for scenario in scenarios.all}
-    wanted_scenarios, wanted_configurations = set[str](), set[str]()
+    wanted_scenarios = set[str]()
+    wanted_configurations = set[str]()
     for name in (part.strip() for text in only for part in text.split(",")):
         if name.lower() in names:
             wanted_scenarios.add(names[name.lower()])

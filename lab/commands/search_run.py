@@ -118,7 +118,9 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
     tables.pop("seed", None)
     base = plan_of_tables(tables, source)
     asked = hashlib.sha256(f"{plan_digest(base)} {options.as_written}".encode()).hexdigest()[:8]
-    folder, show, result = out / SEARCH / f"{base.name}-{asked}", show_for(), SearchResult()
+    folder = out / SEARCH / f"{base.name}-{asked}"
+    show = show_for()
+    result = SearchResult()
 
     def plan_of(seed: int) -> Plan:
         if options.as_written:

@@ -45,7 +45,8 @@ def runs(out: Path, every: bool, as_json: bool) -> None:
     if as_json:
         end(ExitCode.VALID, runs_json(stored_runs, out))
     prefix = "" if out == RUNS else f"{out}/"
-    width, assessments = _terminal_width(), stored_assessments(out)
+    width = _terminal_width()
+    assessments = stored_assessments(out)
     shown = runs_to_list(stored_runs, assessments, with_all=every)
     shortens = width is None and not every  # in a pipe, each row stays one line
     parts = [assessments_text(assessments, name_prefix=prefix, width=width, shortens=shortens)] if assessments else []

@@ -35,7 +35,8 @@ def run_suite(
     """Run all missing cells; return the exit code and the table as text. Raises PlanError, SetupError."""
     execution = Execution(jobs, scheduler, fresh, carry_out if simulated else None)
     execution.refuse_shared_cores()
-    scenarios, options = read_scenarios(plans_folder()), RunOptions(system=system, version=version, simulated=simulated)
+    scenarios = read_scenarios(plans_folder())
+    options = RunOptions(system=system, version=version, simulated=simulated)
     cells = select_cells(scenarios, only, options)
     option_arguments = option_words(options)
     if simulated:

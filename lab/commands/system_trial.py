@@ -90,7 +90,8 @@ class _Trial:
             await self._cluster.close()
 
     async def _steps(self) -> None:
-        cluster, promise = self._cluster, self._system.promise
+        cluster = self._cluster
+        promise = self._system.promise
         self._show.line(f"ok  promise(): copies={promise.copies}, synced={promise.synced}")
         with self._step("program(), create(), status()", "all nodes start, take the topic and name one leader"):
             await cluster.open()
@@ -160,7 +161,8 @@ class _Trial:
 
     def _loss_hint(self) -> str:
         """Return a line that says that the system, and not its file, may have lost the messages, if it may."""
-        promise, settings = self._system.promise, self._file.settings(self._cluster.plan)
+        promise = self._system.promise
+        settings = self._file.settings(self._cluster.plan)
         if promise.synced or promise.copies > 1:
             return ""
         advice = {**promise.to_sync, **promise.to_copy}
@@ -204,7 +206,8 @@ class _Trial:
         """Wait until all nodes agree, and return the leader."""
 
         async def ask() -> str:
-            roles, groups = self._cluster.roles, self._cluster.topology.groups
+            roles = self._cluster.roles
+            groups = self._cluster.topology.groups
             views = await roles.ask_all()
             if reasons := [one for group in groups for one in roles.reasons_not_ready(group, views[group.name], {})]:
                 raise self._status_failure("; ".join(dict.fromkeys(reasons)))
@@ -251,7 +254,8 @@ class _Trial:
     async def _consume(self) -> None:
         """Join the group, and expect messages that are sent from then on; a new group may skip the earlier ones."""
         self._joins += 1
-        member, partitions = self._system.member(f"consumer-0-{self._joins}"), self._cluster.plan.load.queues
+        member = self._system.member(f"consumer-0-{self._joins}")
+        partitions = self._cluster.plan.load.queues
         deadline = self._cluster.clock.monotonic() + self._limit_s
         received: dict[bytes, int] = {}  # the partition of each body
 

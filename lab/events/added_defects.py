@@ -15,9 +15,11 @@ def added_defects(plan: Plan, move: Remedy) -> tuple[KnownLoss, ...]:
     if not move.version and MODE not in move.topology:
         return ()
     product = product_of(plan)
-    version, present_mode = product.version(plan), product.mode(plan)
+    version = product.version(plan)
+    present_mode = product.mode(plan)
     mode = present_mode.name if present_mode else ""
-    next_version, next_mode = move.version or version, move.topology.get(MODE, mode)
+    next_version = move.version or version
+    next_mode = move.topology.get(MODE, mode)
     losses = product_named(product.server_system(plan)).known_losses()
     absent = (loss for loss in losses if not loss.affects.is_by_design and not _affects(loss, version, mode))
     return tuple(loss for loss in absent if _affects(loss, next_version, next_mode))

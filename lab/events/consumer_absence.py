@@ -130,11 +130,15 @@ def _promised(claims: Claims) -> Promised:
 
 
 def _forecast(event: Event, claims: Claims) -> Forecast:
-    promised, loss, extent = _promised(claims), Loss.NONE, ""
+    promised = _promised(claims)
+    loss = Loss.NONE
+    extent = ""
     if limit := _deleting_limit(claims):
-        loss, extent = Loss.UNBOUNDED, f"by {limit.kind}"
+        loss = Loss.UNBOUNDED
+        extent = f"by {limit.kind}"
     elif not promised.holds:
-        loss, extent = Loss.BOUNDED, "what the consumer holds"
+        loss = Loss.BOUNDED
+        extent = "what the consumer holds"
     forecast = Forecast(event.name, loss, Service.CONTINUES, extent, why=promised.why)
     return replace(forecast, failures=frozenset(event.failures), gates_only_loss=event.gates_only_loss)
 

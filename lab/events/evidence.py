@@ -79,7 +79,8 @@ def followers_lagged(_: Outcome, observed: Observed) -> NoRisk | None:
 
 def tail_was_left(_: Outcome, observed: Observed) -> NoRisk | None:
     """Sends were made while no follower could copy, and the leader was killed before that ended."""
-    cut, kill = observed.faults.get(LAG), observed.faults.get(FORMER_LEADER)
+    cut = observed.faults.get(LAG)
+    kill = observed.faults.get(FORMER_LEADER)
     is_killed_in_time = cut and cut.span and kill and kill.span and kill.span[0] <= cut.span[1]
     if is_killed_in_time and cut and cut.sends and cut.sends.begun:
         return None
@@ -197,11 +198,13 @@ def evidence_of(outcome: Outcome, observed: Observed, claims: Claims) -> Evidenc
     if FREEZE in met:
         return Evidence(EvidenceKind.TAKEN_OVER, _taken_over(outcome), acknowledged_before=before)
     if FORMER_LEADER in met and LEADER in met:
-        first, second = met[FORMER_LEADER].acknowledged_before, met[LEADER].acknowledged_before
+        first = met[FORMER_LEADER].acknowledged_before
+        second = met[LEADER].acknowledged_before
         return Evidence(EvidenceKind.BETWEEN_FAILOVERS, second - first, acknowledged_before=first)
     if LAG in met and claims.successor != "majority":
         return Evidence(EvidenceKind.LAG, met[LAG].begun, met[LAG].acknowledged, acknowledged_before=before)
-    begun, acknowledged = sum(one.begun for one in met.values()), sum(one.acknowledged for one in met.values())
+    begun = sum(one.begun for one in met.values())
+    acknowledged = sum(one.acknowledged for one in met.values())
     return Evidence(EvidenceKind.DURING_FAULT, begun, acknowledged, acknowledged_before=before)
 
 

@@ -75,7 +75,8 @@ def all_exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: s
 
     `users` must not have the settings that the lab adds for its own runs, since these protect no real cluster.
     """
-    plan, product = users.plan, product_of(users.plan)
+    plan = users.plan
+    product = product_of(users.plan)
     versions = [product.version(plan), *filter(None, [upgrade_to])]
     return tuple(
         _exposure(loss, users, advice, versions)

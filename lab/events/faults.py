@@ -86,7 +86,9 @@ def _at_worst_moment(target: Target, kind: str) -> str:
     No window stops both replication and fsyncs: a leader that waits for its own disk would acknowledge nothing, and so
     hide that it does not wait for a follower.
     """
-    claims, effects, fault = target.claims, effects_of(kind), kind.format(target.of_group("leader"))
+    claims = target.claims
+    effects = effects_of(kind)
+    fault = kind.format(target.of_group("leader"))
     if not effects.has(Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS):
         return fault
     has_successor = claims.fails_over or target.needs_operator
@@ -151,7 +153,8 @@ def quick_restart(target: Target) -> list[Step]:
 
 def frozen_follower(target: Target) -> list[Step]:
     """A follower freezes until clients are served without it, or the cluster's timers say that they will not be."""
-    claims, step = target.claims, first_step(FOLLOWER, PAUSE.format(NON_LEADER))
+    claims = target.claims
+    step = first_step(FOLLOWER, PAUSE.format(NON_LEADER))
     if claims.replicas < 2 or claims.successor == "leaderless":
         raise NotApplicableError("No node follows a leader.")
     lasting_s = max(claims.lag_s, BRIEF_S) + RESUMING_S

@@ -19,7 +19,8 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
     """Return the worst that the claims allow."""
     if event.forecast is not None:
         return event.forecast(event, claims)
-    promised, failures = event.promised(claims), frozenset(event.failures)
+    promised = event.promised(claims)
+    failures = frozenset(event.failures)
     loss, extent, bound_s = (Loss.NONE, "", None) if promised.holds else _possible_loss(event, claims)
     service = _service(event, claims)
     if Failure.FROZEN in failures and claims.may_split:  # two leaders may remain if only one node notices the split
@@ -32,7 +33,8 @@ def forecast_of(event: Event, claims: Claims) -> Forecast:
 def with_findings(forecast: Forecast, findings: Sequence[Finding]) -> Forecast:
     """Return the forecast for a cluster that also has these findings."""
     for finding in findings:
-        service, is_harmed = _service_despite(finding, forecast.failures), finding.harms(forecast.failures)
+        service = _service_despite(finding, forecast.failures)
+        is_harmed = finding.harms(forecast.failures)
         if not is_harmed and service is Service.CONTINUES:
             continue
         forecast = replace(forecast, service=max(forecast.service, service))
@@ -60,12 +62,14 @@ def with_defects(forecast: Forecast, defects: Mapping[str, KnownLoss]) -> Foreca
     kinds = [kind for kind, defect in defects.items() if forecast.event in defect.events]
     if forecast.loss or not kinds:
         return forecast
-    why, findings = " ".join(defects[kind].what for kind in kinds), (*forecast.findings, *kinds)
+    why = " ".join(defects[kind].what for kind in kinds)
+    findings = (*forecast.findings, *kinds)
     return replace(forecast, loss=Loss.BOUNDED, extent="by a known defect", why=why, findings=findings)
 
 
 def _possible_loss(event: Event, claims: Claims) -> tuple[Loss, str, float | None]:
-    outlook, failures = claims.outlook, event.failures
+    outlook = claims.outlook
+    failures = event.failures
     if event.loses_only_deliveries(claims):
         extent = "one message for each consumer" if claims.pops_singly else "what is on its way to consumers"
         return Loss.BOUNDED, extent, None

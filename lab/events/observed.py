@@ -127,8 +127,10 @@ def observed_from(verdict: Mapping[str, Any]) -> Observed:
 
 
 def _fault(stored: Mapping[str, Any]) -> ObservedFault:
-    injection, healing = stored["evidence"].get("inject") or {}, stored["evidence"].get("heal") or {}
-    of_producers, of_consumers = stored["rto"] or {}, stored["consumer rto"] or {}
+    injection = stored["evidence"].get("inject") or {}
+    healing = stored["evidence"].get("heal") or {}
+    of_producers = stored["rto"] or {}
+    of_consumers = stored["consumer rto"] or {}
     return ObservedFault(
         kind=stored["kind"],
         targets=tuple(stored["targets"]),

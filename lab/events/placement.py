@@ -71,7 +71,8 @@ class Placement:
 
         A further node gets its own host, or the emptiest of three zones. A cluster in one place stays there.
         """
-        places, choices = [*known[:count]], [*self._of_brokers]
+        places = [*known[:count]]
+        choices = [*self._of_brokers]
         if not self.holds_all_brokers:
             choices = [*dict.fromkeys([*choices, *(zone for zones in self.others.values() for zone in zones)])]
             choices += ["(a third one)"] if len(choices) < USUAL_ZONES else []
@@ -107,7 +108,8 @@ def placement_by_option(subject: Subject) -> Placement | None:
     """Return the placement of --zones, whose names the nodes of each role take in turn."""
     if not (zones := subject.configuration.zones):
         return None
-    turns, counts = cycle(zones[BROKER]), topology_of(subject.shape).role_counts
+    turns = cycle(zones[BROKER])
+    counts = topology_of(subject.shape).role_counts
     groups = tuple(tuple(islice(turns, size)) for size in _sizes(subject))
     others = {role: tuple(islice(cycle(zones.get(role, zones[BROKER])), count)) for role, count in counts.items()}
     return Placement(ZONE, "--zones", groups, others, subject.configuration.inventory.spreads_replicas)
@@ -155,7 +157,8 @@ def placement_by_affinity(subject: Subject) -> Placement | None:
 
     Which pods belong to which group is unknown, so several groups need the same list for all.
     """
-    deployment, sizes = subject.configuration.deployment, _sizes(subject)
+    deployment = subject.configuration.deployment
+    sizes = _sizes(subject)
     lists = [nodes.allowed_zones for nodes in deployment.with_role() if nodes.allowed_zones]
     if not (zones := allowed_places(deployment.with_role(), ZONE)):
         return None
@@ -166,7 +169,8 @@ def placement_by_affinity(subject: Subject) -> Placement | None:
         groups = (zones,)
     else:
         return None
-    source, spreads = _text(allowed.place for allowed in lists), subject.configuration.inventory.spreads_replicas
+    source = _text(allowed.place for allowed in lists)
+    spreads = subject.configuration.inventory.spreads_replicas
     return Placement(ZONE, source, groups, _allowed_of_others(subject), spreads)
 
 
@@ -229,7 +233,8 @@ def _of_sites(subject: Subject) -> Placement | None:
 
 def _of_pins(subject: Subject) -> Placement | None:
     """Return the placement by node selectors; None unless each workload of brokers is tied to one zone or host."""
-    deployment, by_role = subject.configuration.deployment, dict[str, Zones]()
+    deployment = subject.configuration.deployment
+    by_role = dict[str, Zones]()
     if len(_sizes(subject)) > 1 or not all(one.pinned_to and one.count for one in deployment.with_role()):
         return None
     for nodes in deployment.nodes:
@@ -247,8 +252,10 @@ def _of_scheduler(subject: Subject) -> Placement | None:
     A rule that spreads pods does not say how many zones there are, but an affinity may. With fewer than three, the
     most even placement counts even without such a rule.
     """
-    sets, sizes = subject.configuration.deployment.with_role(), _sizes(subject)
-    hosts, zones = [one.hosts for one in sets if one.hosts], [one.zones for one in sets if one.zones]
+    sets = subject.configuration.deployment.with_role()
+    sizes = _sizes(subject)
+    hosts = [one.hosts for one in sets if one.hosts]
+    zones = [one.zones for one in sets if one.zones]
     for domain, facts in ((HOST, hosts), (ZONE, zones)):
         if len(facts) == len(sets) and {fact.value for fact in facts} == {Spread.TOGETHER}:
             return Placement(domain, _text(fact.place for fact in facts), tuple(("",) * size for size in sizes))

@@ -48,10 +48,12 @@ def _grace(sets: Sequence[NodeSet]) -> _Followed:
     grace = min((one.grace_s for one in sets if one.grace_s), key=lambda fact: fact.value, default=None)
     if grace is None:
         return _Followed()
-    given, seconds = f"grace period of {duration_text(grace.value)} ({_source(grace)})", grace.value
+    given = f"grace period of {duration_text(grace.value)} ({_source(grace)})"
+    seconds = grace.value
     note = f"A node gets SIGKILL after the brokers' {given}."
     if seconds > LONGEST_GRACE_S:
-        note, seconds = f"The lab shortens the {given} to {duration_text(LONGEST_GRACE_S)}.", LONGEST_GRACE_S
+        note = f"The lab shortens the {given} to {duration_text(LONGEST_GRACE_S)}."
+        seconds = LONGEST_GRACE_S
     return _Followed(note, [f"grace={seconds:.0f}s" if seconds == int(seconds) else f"grace={1000 * seconds:.0f}ms"])
 
 

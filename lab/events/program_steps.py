@@ -20,7 +20,9 @@ from lab.programs.fault_names import (
     OWN_NODE_FREEZES,
 )
 
-KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER = "kill-leader", "isolate-leader", "pause-leader"
+KILL_LEADER = "kill-leader"
+ISOLATE_LEADER = "isolate-leader"
+PAUSE_LEADER = "pause-leader"
 FOR_PROGRAMS: Final = (KILL_LEADER, ISOLATE_LEADER, PAUSE_LEADER, "restart", "kill-consumer")
 """The events of an assessment in which users' programs take part."""
 BETWEEN_FAULTS: Final = "2s"

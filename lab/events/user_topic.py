@@ -169,7 +169,8 @@ class Subject:
         """Return the place of a setting for readers and for programs; without one, the place that tells the nodes."""
         if setting:
             return self.where(setting), next(iter(self.locations(setting)), None) or self._file_for(setting)
-        configuration, inventory = self.configuration, self.configuration.inventory
+        configuration = self.configuration
+        inventory = self.configuration.inventory
         count = configuration.deployment.count()
         places = [count.place] if count else [one.place for own in inventory.addresses.values() for one in own]
         for place in places:
@@ -190,7 +191,8 @@ class Subject:
 
     def _typed(self, setting: str, value: str) -> str:
         """Return a setting as the user's files take it; nothing for a dump, and for a setting of one role."""
-        editing, form = product_of(self.shape).editing(), self.configuration.form
+        editing = product_of(self.shape).editing()
+        form = self.configuration.form
         if editing is None or form in (None, Form.DUMP) or role_and_key(setting)[0]:
             return ""
         change = Changing(self.name_of(setting), value, None, self.values)
@@ -237,7 +239,9 @@ def subject_of(
         read = inventory.read_topic(topic, clients)
         if read.mistakes:
             raise PlanError("; ".join(read.mistakes))
-        replicas, roles, mode = read.cluster["replicas"], read.cluster.get("roles", {}), read.cluster.get("mode", "")
+        replicas = read.cluster["replicas"]
+        roles = read.cluster.get("roles", {})
+        mode = read.cluster.get("mode", "")
         cluster = msgspec.structs.replace(plan.cluster, replicas=replicas, roles=roles, mode=mode)
         shape = msgspec.structs.replace(plan, cluster=cluster)
         if clients is not None and inventory.clients:
@@ -257,6 +261,7 @@ def _defaults_of_topic(subject: Subject) -> Iterator[Assignment]:
     values = subject.values
     for setting in values.declared:
         if setting.lab and setting.lab.with_files and values.declared.scope_of(setting.name) is Scope.TOPIC:
-            value, default = values.in_force(setting.name), values.default(setting.name)
+            value = values.in_force(setting.name)
+            default = values.default(setting.name)
             if value is not None and default is not None and value.origin.layer is Layer.LAB:
                 yield replace(default, slot=slot_of(setting.name))

@@ -189,7 +189,8 @@ def _worst_zone(placement: Placement, target: Target) -> _Zone:
 
 def _lost_quorums(zone: _Zone, target: Target) -> int:
     """Return how many of the other roles cannot work without a zone."""
-    topology, lost = target.topology, 0
+    topology = target.topology
+    lost = 0
     for role, nodes in zone.others.items():
         size = len(topology.roles[role])
         has_no_votes = role == PROXY or (role == NAMESRV and not topology.has_controllers)
@@ -202,7 +203,8 @@ def _can_serve_without(zone: _Zone, target: Target) -> bool:
 
     Where no other role votes, the brokers do.
     """
-    claims, topology = target.claims, target.topology
+    claims = target.claims
+    topology = target.topology
     lacks_votes = claims.fails_over and len(topology.roles) == 1 and 2 * zone.most_replicas >= len(topology.brokers)
     lacks_replicas = claims.replicas - zone.most_replicas < claims.needed_replicas
     return not (lacks_votes or lacks_replicas or _lost_quorums(zone, target))
@@ -251,7 +253,8 @@ def _target_words(zone: _Zone, placement: Placement, target: Target) -> Iterator
 
 
 def _power_cut(placement: Placement, target: Target) -> list[Step]:
-    zone, claims = _worst_zone(placement, target), target.claims
+    zone = _worst_zone(placement, target)
+    claims = target.claims
     faults.refuse_untried(claims, faults.POWER)
     fault = faults.POWER.format("+".join(_target_words(zone, placement, target)))
     led = {group: nodes for group, nodes in zone.replicas.items() if group.master in nodes or not target.needs_operator}
@@ -281,7 +284,8 @@ def _stopped(zone: _Zone, claims: Claims) -> str:
 
 
 def _notes(placement: Placement, target: Target) -> Iterator[str]:
-    zone, topology = _worst_zone(placement, target), target.topology
+    zone = _worst_zone(placement, target)
+    topology = target.topology
     replicas = f"{zone.most_replicas} of {many(target.claims.replicas, 'replica')}"
     if len(zone.replicas) > 1:
         replicas = f"up to {replicas} of {len(zone.replicas)} groups"

@@ -65,7 +65,8 @@ def _has_display(environment: Mapping[str, str]) -> bool:
 
 def _command_that_shows(report: Path, environment: Mapping[str, str]) -> tuple[str, str]:
     """Return where the user has to type a command to see this page, and the command."""
-    path, connection = shlex.quote(str(report)), environment.get("SSH_CONNECTION", "").split()
+    path = shlex.quote(str(report))
+    connection = environment.get("SSH_CONNECTION", "").split()
     if len(connection) != 4:
         if environment.get("WSL_DISTRO_NAME"):
             return "here", f'explorer.exe "$(wslpath -w {path})"'

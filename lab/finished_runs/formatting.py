@@ -34,7 +34,8 @@ def _between(low: float, high: float | None) -> str:
         return f"> {_measure(low)}"
     if not low:
         return f"≤ {_measure(high)}"
-    least, most = _measure(low), _measure(high)
+    least = _measure(low)
+    most = _measure(high)
     return most if least == most else f"{least}–{most}"
 
 

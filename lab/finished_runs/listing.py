@@ -61,7 +61,8 @@ class StoredRun(msgspec.Struct, frozen=True, kw_only=True):
 
     def to_json(self, folder: Path) -> dict[str, Any]:
         """Return plain JSON values with the run's folder. A value that does not apply is None."""
-        folder, outcome = folder.absolute(), self.outcome
+        folder = folder.absolute()
+        outcome = self.outcome
         return {
             "name": self.name,
             "started": msgspec.to_builtins(self.started),
@@ -96,7 +97,9 @@ def list_runs(runs: Path) -> list[StoredRun]:
     """Return every run in a folder of runs, newest first, also those with damaged files."""
     shipped = tuple(path.stat().st_mtime_ns for path in shipped_files())
     cached = _read_cache(runs / CACHE, shipped)
-    stored_runs, rows, is_changed = [], {}, False
+    stored_runs = []
+    rows = {}
+    is_changed = False
     for folder in run_folders(runs):
         stamps = _file_stamps(folder.path)
         cached_row = cached.get(folder.name)
@@ -150,7 +153,9 @@ def _file_stamps(path: Path) -> FileStamps:
 
 def _read_row(folder: RunFolder, stamps: FileStamps) -> StoredRun:
     """Compute the row of a run. A damaged file is reported, and the other files are still used."""
-    judged, planned, reported = stamps[0] > 0, stamps[2] > 0, stamps[4] > 0
+    judged = stamps[0] > 0
+    planned = stamps[2] > 0
+    reported = stamps[4] > 0
     tables: dict[str, Any] = {}
     try:
         tables = read_tables(RunDir(folder.path))

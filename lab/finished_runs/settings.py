@@ -78,7 +78,8 @@ def changed_settings(tables: Mapping[str, Any]) -> Settings:
     reference = _reference_tables(
         _text(tables.get("name")), _text(cluster_table.get("system")), _text(cluster_table.get("mode"))
     )
-    before, ran = settings_of(reference), settings_of(tables)
+    before = settings_of(reference)
+    ran = settings_of(tables)
     if not before["seed"]:
         del ran["seed"]
     for key in ("broker_role", *(("services", "replicas", "roles") if ran.get("services") else ())):
@@ -91,7 +92,8 @@ def changed_settings(tables: Mapping[str, Any]) -> Settings:
 
 def differences(first: Mapping[str, Any], second: Mapping[str, Any]) -> dict[str, tuple[str, str]]:
     """Return the settings and stored versions that differ between two plans, with both values."""
-    first_settings, second_settings = _settings_with_defaults(first), _settings_with_defaults(second)
+    first_settings = _settings_with_defaults(first)
+    second_settings = _settings_with_defaults(second)
     order = dict(sorted(chain(zip(first_settings, count()), zip(second_settings, count())), key=itemgetter(1)))
     return {
         key: masked_tables(pair, key)

@@ -49,7 +49,8 @@ class Difference:
     @property
     def finding(self) -> Finding:
         """How the second setting compares with the first. It differs only if the ranges of their runs are disjoint."""
-        first, second = self.first.values, self.second.values
+        first = self.first.values
+        second = self.second.values
         if self.is_rough and first and second:
             return self._rough_finding()
         if min(len(first), len(second)) < ENOUGH_RUNS:
@@ -60,7 +61,8 @@ class Difference:
 
     def _rough_finding(self) -> Finding:
         """The series may differ in length, if chance separates them as seldom as two series of `ENOUGH_RUNS`."""
-        first, second = self.first.values, self.second.values
+        first = self.first.values
+        second = self.second.values
         if min(second) <= max(first):
             return "within the noise"
         orders = math.comb(len(first) + len(second), len(first))

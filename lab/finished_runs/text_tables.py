@@ -59,7 +59,8 @@ def assessments_text(
     assessments: Sequence[StoredAssessment], *, name_prefix: str = "", width: int | None, shortens: bool = False
 ) -> str:
     """Render a line for each assessment, with the first sentence of its page."""
-    rows, now = [ASSESSMENTS_HEAD], datetime.now(UTC)
+    rows = [ASSESSMENTS_HEAD]
+    now = datetime.now(UTC)
     for each in assessments:
         verdict, text = (each.headline.verdict, each.headline.text) if each.headline else (NOTHING, "")
         rows.append((f"{name_prefix}{each.folder.name}", ago(each.changed, now), verdict, count(len(each.runs)), text))

@@ -78,7 +78,8 @@ class Episodes:
 
         ``log_lines`` has patterns of the lines that nodes have logged when they returned, by the kind of their fault.
         """
-        rng, words = self._rng, self._usable_words()
+        rng = self._rng
+        words = self._usable_words()
         if not words:
             return None
         damage = next((word for word in words if word.kind == "corrupt" and not self._is_alone(word)), None)
@@ -209,11 +210,14 @@ class Episodes:
     def _at_return(self, log_lines: Mapping[str, Sequence[str]]) -> list[Step]:
         """A follower falls behind. It or the leader is hit while it catches up, or when it logs a line that nodes have
         logged on their return. A slow disk makes that moment last."""
-        rng, absence = self._rng, self._step(Aim.FOLLOWER, scale=1.5)
+        rng = self._rng
+        absence = self._step(Aim.FOLLOWER, scale=1.5)
         if self._long_absence_s is not None and rng.random() < 0.7:
-            absence, self._long_absence_s = replace(absence, lasting_s=self._long_absence_s), None
+            absence = replace(absence, lasting_s=self._long_absence_s)
+            self._long_absence_s = None
         assert absence.lasting_s is not None
-        absence_s, steps = absence.lasting_s, [absence]
+        absence_s = absence.lasting_s
+        steps = [absence]
         slow = next((word for word in self._words if word.family == SLOW_DISK), None)
         if slow is not None:
             steps = [Step(slow, Aim.FOLLOWER, absence_s + 3 * RETURN_S), replace(absence, aim=Aim.SAME, during=0)]

@@ -153,7 +153,8 @@ FOR_PROMOTIONS: Final[tuple[Maker, ...]] = (_promotion_after_a_crash, _promotion
 def combined_faults(draw: Draw, makers: Sequence[Maker], limit_ms: int) -> list[dict[str, Any]]:
     """Return the tables [[fault]] of as many combinations as begin within the time limit, one after the other."""
     steps: list[dict[str, Any]] = []
-    begin_ms, start = FIRST_MS, {"at": f"{FIRST_MS}ms"}
+    begin_ms = FIRST_MS
+    start = {"at": f"{FIRST_MS}ms"}
     remaining: list[Maker] = []
     while True:
         remaining = remaining or draw.rng.sample(makers, len(makers))

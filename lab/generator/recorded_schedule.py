@@ -47,7 +47,8 @@ def schedule_plan(plan: Plan, faults: Sequence[InjectedFault], first_leader: str
 
 
 def _step(injected: InjectedFault, record: Record) -> FaultStep:
-    fault, options = injected.fault, dict(injected.fault.options)
+    fault = injected.fault
+    options = dict(injected.fault.options)
     target = fault.target
     if isinstance(moment := record.evidence.get("moment"), dict):
         options["of"] = moment["node"]
@@ -59,7 +60,8 @@ def _step(injected: InjectedFault, record: Record) -> FaultStep:
     if takes_nodes and record.targets and target != RESTARTED:
         target = "+".join(record.targets)
     if options.get("when") == "elected" and THAT_NODE in fault.target:  # another node may win in the next run
-        target, options = fault.target, dict(fault.options)
+        target = fault.target
+        options = dict(fault.options)
         del options["of"]
     if isinstance(drawn := record.evidence.get("replay"), dict):
         options |= drawn

@@ -154,7 +154,8 @@ def drawn_families(envelope: Envelope, seed: int, named: Sequence[str] = ()) -> 
         raise PlanError(f"there is no fault to try. {' '.join(envelope.assumptions)}")
     joining = [] if named else [kind for kind in kinds if DRAWN[kind].joins_every]
     kinds = [kind for kind in kinds if kind not in joining] or kinds
-    chosen, count = [kinds[seed % len(kinds)]], rng.choice(FAMILY_COUNTS)
+    chosen = [kinds[seed % len(kinds)]]
+    count = rng.choice(FAMILY_COUNTS)
     if chosen[0] in NEED_RESTARTS and (restarting := [kind for kind in kinds if kind in RESTARTING]):
         chosen.append(rng.choice(restarting))
     if effects_of(chosen[0]).has(Effect.CORRUPTS_STORE):  # clients notice what a node has lost only if it leads

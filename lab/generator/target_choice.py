@@ -160,7 +160,8 @@ class Aiming:
         return AimedFault(word.kind, target, options | dict(word.options), nodes)
 
     def _nodes(self, step: Step, state: ClusterState, earlier: Sequence[str]) -> tuple[str, ...]:
-        rng, free = self._rng, [node for node in state.replicas if node in state.free]
+        rng = self._rng
+        free = [node for node in state.replicas if node in state.free]
         followers = [node for node in free if node != state.leader]
         match step.aim:
             case Aim.VICTIM:
@@ -203,7 +204,9 @@ class Aiming:
 
     def _shaped(self, word: FaultWord, nodes: Sequence[str], state: ClusterState) -> tuple[str, dict[str, str]]:
         """Return the target and the options that the plan has left open."""
-        rng, target, given = self._rng, "+".join(nodes), dict(word.options)
+        rng = self._rng
+        target = "+".join(nodes)
+        given = dict(word.options)
         match word.kind:
             case "partition":
                 return self._partition(nodes, state, is_plain=bool(given) or word.family in self._envelope.alone)
@@ -224,7 +227,8 @@ class Aiming:
         return target, {}
 
     def _partition(self, nodes: Sequence[str], state: ClusterState, *, is_plain: bool) -> tuple[str, dict[str, str]]:
-        rng, target = self._rng, "+".join(nodes)
+        rng = self._rng
+        target = "+".join(nodes)
         others = [node for node in state.replicas if node not in nodes]
         if is_plain or len(state.replicas) < 2:
             return f"isolate:{target}", {}

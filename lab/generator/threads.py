@@ -147,6 +147,7 @@ def _share(topology: Topology, index: int, consumers: int) -> tuple[Queue, ...]:
         group_names = [group.name for number, group in enumerate(topology.groups) if number % consumers == index]
         return tuple(queue for queue in topology.queues if queue.group in group_names)
     group = topology.groups[index % groups].name
-    rank, consumers_of_group = index // groups, (consumers - index % groups + groups - 1) // groups
+    rank = index // groups
+    consumers_of_group = (consumers - index % groups + groups - 1) // groups
     queues = [queue for queue in topology.queues if queue.group == group]
     return tuple(queue for number, queue in enumerate(queues) if number % consumers_of_group == rank)

@@ -77,7 +77,8 @@ class Alerts:
             )  # not after an alert: then the new reason has to last by itself
             since = (earlier.began_s, earlier.since_s) if earlier and goes_on else (now_s - took_s, wall_s - took_s)
             watched = self._watched.setdefault(key, _Watched(condition, *since))
-            watched.condition, watched.missed = condition, 0
+            watched.condition = condition
+            watched.missed = 0
             if watched.alert is None and now_s - watched.began_s >= condition.hold_s:
                 watched.alert = Alert(
                     condition.rule, condition.subject, condition.cause, condition.advice, watched.since_s

@@ -246,6 +246,7 @@ def _flows(before: Iterable[Progress], now: Iterable[Progress], span_s: float) -
     for row in now:
         key = (row.cluster, row.broker, row.topic, row.group)
         if (last := former.get(key)) is not None and span_s > 0:
-            came, handled = row.end - last.end, (row.end - row.left) - (last.end - last.left)
+            came = row.end - last.end
+            handled = (row.end - row.left) - (last.end - last.left)
             flows[key] = Flow(max(0, came) / span_s, max(0, handled) / span_s)
     return flows

@@ -30,7 +30,8 @@ class Consumption:
     @classmethod
     def of(cls, monitor: ClusterMonitor) -> Self:
         """Return the state after the monitor's last poll."""
-        history, at_ms = monitor.history, monitor.snapshot.wall_s * 1000 if monitor.snapshot else 0.0
+        history = monitor.history
+        at_ms = monitor.snapshot.wall_s * 1000 if monitor.snapshot else 0.0
         return cls(at_ms, history.progress, history.flows, history.letters, dict(history.dead_letters))
 
 
@@ -49,7 +50,8 @@ def gauge(name: str, text: str, labels: Sequence[str], rows: Sequence[tuple[Sequ
 
 
 def _consumers(consumption: Consumption) -> Iterator[Any]:
-    progress, now_ms = consumption.progress, consumption.at_ms
+    progress = consumption.progress
+    now_ms = consumption.at_ms
     yield gauge(
         "rocketmq_consumer_lag_messages",
         "messages that a consumer group has left",

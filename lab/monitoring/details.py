@@ -72,7 +72,8 @@ async def _dead_letter_topics(
 
 
 async def _ask_master(client: ReadOnlyClient, identity: BrokerIdentity, dead_topics: list[str]) -> _MasterDetails:
-    details, address = _MasterDetails(identity), identity.address
+    details = _MasterDetails(identity)
+    address = identity.address
     try:
         details.slaves = await _connected_slaves(client, address)
     except CommandFailed as error:
@@ -91,7 +92,8 @@ async def _ask_master(client: ReadOnlyClient, identity: BrokerIdentity, dead_top
 
 async def _progress(client: ReadOnlyClient, identity: BrokerIdentity) -> list[Progress]:
     """Return the progress of each consumer group in each of its topics at one broker. Raises CommandFailed."""
-    admin, address = client.admin, identity.address
+    admin = client.admin
+    address = identity.address
     committed = await admin.committed_offsets(address, client.table_timeout_s)
     if sum(map(len, committed.values())) <= OFFSETS_IN_ONE_ANSWER:
         try:

@@ -47,7 +47,9 @@ def serve(
         server = make_server(host, port, make_wsgi_app(registry), Server, _Handler)
     except OSError as error:
         raise SetupError(f"cannot listen on {host}:{port}: {error.strerror or error}") from None
-    server.complain, server.requests_max, server.timeout_s = complain, requests_max, timeout_s
+    server.complain = complain
+    server.requests_max = requests_max
+    server.timeout_s = timeout_s
     threading.Thread(target=server.serve_forever, name="metrics", daemon=True).start()
     return int(server.server_port)
 

@@ -111,7 +111,8 @@ def _request(url: str, body: bytes) -> urllib.request.Request:
 def _is_same_receiver(url: str, other: str) -> bool:
     """Return whether credentials for one address may be sent to another: to the same host and port, or from HTTP to
     HTTPS at their usual ports."""
-    before, after = urllib.parse.urlsplit(url), urllib.parse.urlsplit(other)
+    before = urllib.parse.urlsplit(url)
+    after = urllib.parse.urlsplit(other)
     if before.hostname != after.hostname:
         return False
     if (before.scheme, before.port) == (after.scheme, after.port):
@@ -124,7 +125,8 @@ def _is_same_receiver(url: str, other: str) -> bool:
 def _start_of(response: Any) -> bytes:
     """Return the first bytes of an answer's body, or those that came until the time limit or until it broke off."""
     chunks: list[bytes] = []
-    left, until_s = ANSWER_MAX, time.monotonic() + TIMEOUT_S
+    left = ANSWER_MAX
+    until_s = time.monotonic() + TIMEOUT_S
     try:
         while left > 0 and time.monotonic() < until_s and (chunk := response.read1(left)):
             chunks.append(chunk)

@@ -149,7 +149,8 @@ def _node_labels(broker: Broker) -> Sequence[str]:
 
 
 def _runtime_labels(broker: Broker) -> Sequence[str]:
-    version, boot = broker.figures.get("brokerVersionDesc", ""), broker.figures.get("bootTimestamp", "")
+    version = broker.figures.get("brokerVersionDesc", "")
+    boot = broker.figures.get("bootTimestamp", "")
     return (
         broker.identity.cluster,
         broker.identity.address,

@@ -58,7 +58,8 @@ class Outbox:
 
     def add(self, alert: Alert) -> Iterator[str]:
         """Add the begin or the end of an alert. Yields what the user has to know about it."""
-        title, is_end = f"{alert.rule} {alert.subject}", alert.until_s is not None
+        title = f"{alert.rule} {alert.subject}"
+        is_end = alert.until_s is not None
         text = self._receiver.render_alert(alert)
         waiting = Waiting((alert.rule, alert.subject), f"the end of {title}" if is_end else title, text, is_end)
         last = next((entry for entry in reversed(self._waiting) if entry.subject == waiting.subject), None)
@@ -79,7 +80,8 @@ class Outbox:
         request: list[Waiting] = []
         if now_s < self._free_s:
             return request
-        size, held = 0, set()
+        size = 0
+        held = set()
         for waiting in self._waiting:
             if waiting.due_s > now_s or waiting.subject in held:
                 held.add(waiting.subject)
@@ -110,7 +112,8 @@ class Outbox:
         """Take the result of a request. Yields what the user has to know about it."""
         self._free_s = now_s + self._receiver.pause_s
         if result.outcome is Outcome.ACCEPTED:
-            self._accepted_s, self._is_failing = now_s, False
+            self._accepted_s = now_s
+            self._is_failing = False
             self._refused -= {waiting.subject for waiting in request}
             self._remove(request)
         elif result.outcome is Outcome.BUSY:
@@ -148,4 +151,6 @@ class Outbox:
 def _separate(request: list[Waiting]) -> None:
     """Give each alert of a request one of its own: perhaps only one of them is refused."""
     for waiting in request:
-        waiting.is_alone, waiting.strikes, waiting.due_s = True, 0, 0.0
+        waiting.is_alone = True
+        waiting.strikes = 0
+        waiting.due_s = 0.0

@@ -44,7 +44,8 @@ Answer = TypeVar("Answer")
 async def ask_for_each(names: Iterable[str], ask: Callable[[str], Awaitable[Answer]]) -> dict[str, Answer]:
     """Return the answer of one node for each name, in their order. The first CommandFailed ends the series."""
     ordered = list(names)
-    waiting, answers = ordered[::-1], {}
+    waiting = ordered[::-1]
+    answers = {}
     failures: list[CommandFailed] = []
 
     async def ask_waiting() -> None:

@@ -22,7 +22,8 @@ def alert_line(alert: Alert) -> str:
 def summary(monitor: ClusterMonitor) -> str:
     """Return the state of the cluster in one line."""
     assert monitor.snapshot is not None
-    servers, brokers = monitor.snapshot.name_servers, monitor.snapshot.brokers
+    servers = monitor.snapshot.name_servers
+    brokers = monitor.snapshot.brokers
     alive = sum(not server.failure for server in servers)
     answering = sum(not broker.failure for broker in brokers)
     return (

@@ -79,7 +79,9 @@ def _differences(before: Queues, at_replica: Queues, after: Queues, *, has_copie
     """
     texts = {}
     for key in before.keys() & at_replica.keys() & after.keys():
-        first, copy, last = before[key], at_replica[key], after[key]
+        first = before[key]
+        copy = at_replica[key]
+        last = after[key]
         name = f"queue {key[1]} of {key[0]}"
         is_lacking = has_copied and copy.max_offset < first.max_offset and first.min_offset < first.max_offset
         if is_lacking or copy.max_offset > last.max_offset:

@@ -60,7 +60,8 @@ def _name_servers(snapshot: Snapshot, settings: Settings) -> Iterator[Condition]
                 "check its host and the network link to it: clients give up on a route after 3 s",
                 limits.name_server_down.s,
             )
-    alive, needed = len(snapshot.name_servers) - len(silent), min(limits.name_servers, len(snapshot.name_servers))
+    alive = len(snapshot.name_servers) - len(silent)
+    needed = min(limits.name_servers, len(snapshot.name_servers))
     if alive < needed and len(snapshot.name_servers) > 1:
         none = "none answers: running clients go on with the routes they have, new ones find no broker"
         one_left = f"{alive} of {len(snapshot.name_servers)} answer: if that goes too, new clients find no broker"
@@ -112,7 +113,8 @@ def _members(server: NameServer) -> Iterator[tuple[str, str, int]]:
 
 
 def _group(group: Group, snapshot: Snapshot, history: ClusterHistory, settings: Settings) -> Iterator[Condition]:
-    limits, name = settings.limits, group.name
+    limits = settings.limits
+    name = group.name
     brokers = [broker for broker in snapshot.brokers if broker.identity.group == name]
     silent = [broker for broker in brokers if broker.failure]
     alive = len(brokers) - len(silent)
@@ -237,7 +239,8 @@ def _elections(group: Group, snapshot: Snapshot, settings: Settings) -> Iterator
 def _replicas(
     group: Group, brokers: Iterable[Broker], history: ClusterHistory, settings: Settings
 ) -> Iterator[Condition]:
-    limits, slaves = settings.limits, 0
+    limits = settings.limits
+    slaves = 0
     for broker in brokers:
         if broker.identity.address == group.master or broker.failure:
             continue

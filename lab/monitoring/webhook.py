@@ -78,7 +78,8 @@ class WebhookSender:
         """Wait for the next request, and return its alerts and its body. Returns None when the sender is to stop."""
         with self._change:
             while True:
-                now_s, next_s = time.monotonic(), self._outbox.next_s()
+                now_s = time.monotonic()
+                next_s = self._outbox.next_s()
                 if alerts := self._outbox.next_request(now_s):
                     return alerts, self._outbox.body(alerts)
                 if self._close_s is not None and (next_s is None or next_s > self._close_s):

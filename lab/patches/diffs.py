@@ -62,14 +62,16 @@ def binary_diff(name: str, revision: Revision) -> bytes:
 
 
 def _rows(revision: Revision) -> Iterator[_Row]:
-    old, new = io.BytesIO(revision.old).readlines(), io.BytesIO(revision.new).readlines()
+    old = io.BytesIO(revision.old).readlines()
+    new = io.BytesIO(revision.new).readlines()
     at_old = at_new = 0
     for kept_old, kept_new in [*_kept_lines(revision, old, new), (len(old), len(new))]:
         yield from (_Row(_REMOVED, old[index], index, at_new) for index in range(at_old, kept_old))
         yield from (_Row(_ADDED, new[index], kept_old, index) for index in range(at_new, kept_new))
         if kept_old < len(old):
             yield _Row(_KEPT, old[kept_old], kept_old, kept_new)
-        at_old, at_new = kept_old + 1, kept_new + 1
+        at_old = kept_old + 1
+        at_new = kept_new + 1
 
 
 def _kept_lines(revision: Revision, old: Sequence[bytes], new: Sequence[bytes]) -> Iterator[tuple[int, int]]:

@@ -39,7 +39,8 @@ class Revision:
     """The new content of a file as pieces, each of which is a range of the old content or bytes that the lab adds."""
 
     def __init__(self, old: bytes, pieces: Sequence[range | bytes] = ()) -> None:
-        self.old, self.pieces = old, pieces or [range(len(old))]
+        self.old = old
+        self.pieces = pieces or [range(len(old))]
         self.new = b"".join(one if isinstance(one, bytes) else old[one.start : one.stop] for one in self.pieces)
         self._starts = [*itertools.accumulate(map(len, self.pieces[:-1]), initial=0)]
 
@@ -116,12 +117,15 @@ class Document:
     def edited(self, revision: Revision, splices: Iterable[Splice]) -> Revision:
         """Return the revision whose new content this is, with each of these replacements once."""
         pieces: list[range | bytes] = []
-        position, copied, offset = 0, 0, len(self._mark)
+        position = 0
+        copied = 0
+        offset = len(self._mark)
         for splice in sorted(set(splices)):
             offset += len(self._encoded(self.text[position : splice.start]))
             pieces += [*revision.between(copied, offset), self._encoded(splice.text)]
             offset += len(self._encoded(self.text[splice.start : splice.end]))
-            position, copied = splice.end, offset
+            position = splice.end
+            copied = offset
         return Revision(revision.old, [*pieces, *revision.between(copied, len(revision.new))])
 
     def _encoded(self, text: str) -> bytes:

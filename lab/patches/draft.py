@@ -73,7 +73,8 @@ class Draft:
 
     def change(self, wanted: Iterable[Wanted]) -> list[Outcome]:
         """Make these changes where possible. One that fails is tried again after the others, which it may need."""
-        waiting, outcomes = [*dict.fromkeys(wanted)], dict[Wanted, Outcome]()
+        waiting = [*dict.fromkeys(wanted)]
+        outcomes = dict[Wanted, Outcome]()
         while True:
             for setting in dict.fromkeys(one.setting for one in waiting):
                 alike = [one for one in waiting if one.setting == setting]
@@ -141,7 +142,8 @@ class Draft:
 
     def _changing(self, wanted: Wanted, editor: Editor) -> Changing:
         subject = self.state.subject(wanted.topic)
-        name, overrides = subject.name_of(wanted.setting), self.state.configuration.deployment.overrides
+        name = subject.name_of(wanted.setting)
+        overrides = self.state.configuration.deployment.overrides
         overridden_on = tuple(override.node for override in overrides if override.name == name)
         change = Changing(name, wanted.value, wanted.topic, subject.values, overridden_on=overridden_on)
         if wanted.topic and (description := self.state.configuration.inventory.descriptions.get(wanted.topic)):
@@ -160,7 +162,8 @@ class Draft:
         return [Holder(part, change.key, change.key) for part in parts]
 
     def _edits(self, change: Changing, editor: Editor) -> list[Splice]:
-        source, holders = self._named.source, self._holders(change)
+        source = self._named.source
+        holders = self._holders(change)
         if source is None or not holders:
             raise NotEditableError("no file for it was read")
         if is_stream(source):
@@ -176,7 +179,8 @@ class Draft:
         assert self._named.source is not None
         read = {*self.state.configuration.files}
         files = [file for file in load_listing(self._named.source).files if file.name in read]
-        shared, dumps = SourceFiles(files), set[str]()
+        shared = SourceFiles(files)
+        dumps = set[str]()
         for unwrap in product_of(self.state.plan).unwrappers():
             with contextlib.suppress(FormatError):  # a manifest that the reader takes only after mending it
                 dumps |= {name for piece in unwrap(shared) if piece.form is Form.DUMP for name in piece.sources}
@@ -209,7 +213,8 @@ class Draft:
         return kept
 
     def _by_hand(self, change: Changing, reason: str) -> list[ManualStep]:
-        assignment, holders = f"`{change.key}={change.value}`", self._holders(change)
+        assignment = f"`{change.key}={change.value}`"
+        holders = self._holders(change)
         if change.scope is Scope.CLIENT and not holders:
             return [ManualStep(StepKind.APPLICATION, f"Give the clients {assignment}.")]
         noun = self.state.configuration.inventory.noun

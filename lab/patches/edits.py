@@ -43,7 +43,8 @@ class Editor:
         resource = self._resource(holder)
         if resource is None or not any(self._editing.members(resource.text_of("kind"), change)):
             return False
-        spec, switch = resource.get("spec"), self._editing.prevents_updates
+        spec = resource.get("spec")
+        switch = self._editing.prevents_updates
         return not (spec and switch and spec.text_of(switch).lower() == "true")
 
     def edits(self, holder: Holder, change: Changing) -> list[Splice]:
@@ -76,7 +77,8 @@ class Editor:
 
     def _object(self, part: Part, change: Changing) -> Node:
         """Find a topic or a consumer by its name, since a whole export may be one line; else by one of its members."""
-        tree, topic = self._tree(part.file.place().path), change.topic
+        tree = self._tree(part.file.place().path)
+        topic = change.topic
         name = "" if topic is None else topic.name if change.scope is Scope.TOPIC else topic.consumer
         named = [one for one in tree.named.get(name, ()) if one.parent and one.parent.name in ("queues", "streams")]
         if len(named) == 1:
@@ -108,7 +110,9 @@ class Editor:
         raise NotEditableError
 
     def _added(self, holder: Holder, change: Changing) -> Splice:
-        part, editing, origin = holder.part, self._editing, holder.part.file.place()
+        part = holder.part
+        editing = self._editing
+        origin = holder.part.file.place()
         line = f"{holder.spelled}{editing.separator}{change.value}"
         if editing.has_blocks and "." in holder.spelled:
             block, _, key = holder.spelled.partition(".")
@@ -119,7 +123,8 @@ class Editor:
         if part.file.origin is None and not _is_tree(origin.path):
             return self.document(origin.path).appended(line)
         if change.scope is Scope.CLIENT:  # the YAML of Spring Boot
-            tree, path = self._tree(origin.path), holder.spelled.split(".")
+            tree = self._tree(origin.path)
+            path = holder.spelled.split(".")
             roots = [node for node in tree.nodes if node.parent is None]
             return tree.put(min(roots, key=lambda root: len(tree.find(root, path)[1])), path, typed(change.value))
         if splice := self._in_mounted_file(part, line) or self._as_variable(part, holder.key, change.value):
@@ -206,5 +211,6 @@ def _in_block(document: Document, line: int, block: str, key: str, value: str) -
     comma = "" if document.text[found.end() :].lstrip().startswith("}") else ","
     if document.text[found.end() : document.span(line)[1]].partition("#")[0].strip():
         return document.splice(found.end(), found.end(), f" {member}{comma}")
-    outer, inner = document.indent(line), document.indent(line + 1)
+    outer = document.indent(line)
+    inner = document.indent(line + 1)
     return document.below(line, inner if len(inner) > len(outer) else f"{outer}  ", member + comma * bool(found[1]))

@@ -44,9 +44,12 @@ def hunks_of_edits(edits: Iterable[Edit], names: Mapping[Path, Path]) -> tuple[H
 
 def _hunk(edit: Edit, name: Path) -> Hunk:
     """Of a line that may hold a secret, only the lab's own text is shown."""
-    document, splice = edit.document, edit.splice
-    first, last = document.line_at(splice.start), document.line_at(splice.end)
-    begin, end = document.span(first)[0], document.span(last)[1]
+    document = edit.document
+    splice = edit.splice
+    first = document.line_at(splice.start)
+    last = document.line_at(splice.end)
+    begin = document.span(first)[0]
+    end = document.span(last)[1]
     old = [document.line(number) for number in range(first, last + 1)]
     new = f"{document.text[begin : splice.start]}{splice.text}{document.text[splice.end : end]}".splitlines()
     line = _users_line(edit, begin)

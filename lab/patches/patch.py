@@ -28,7 +28,8 @@ class Patch:
         text += " (lines that may hold a secret are patched in binary form):" if self.binary_files else ":"
         applying = [ManualStep(StepKind.EDIT, text, self.command)] if self.path else []
         steps = [*applying, *self.steps]
-        counts, shown = Counter(step.kind for step in steps), []
+        counts = Counter(step.kind for step in steps)
+        shown = []
         for kind in StepKind:
             shown += [step for step in steps if step.kind is kind][:limit]
             if limit is not None and counts[kind] > limit:

@@ -93,7 +93,8 @@ class Tree:
                     with contextlib.suppress(ValueError):
                         node.text = json.loads(self.source(node))
                 return node
-            node.is_mapping, node.is_flow = isinstance(event, yaml.MappingStartEvent), bool(event.flow_style)
+            node.is_mapping = isinstance(event, yaml.MappingStartEvent)
+            node.is_flow = bool(event.flow_style)
             node.is_list = not node.is_mapping
             while not isinstance(inner := next(events), yaml.CollectionEndEvent):
                 key = build(inner, node, depth + 1) if node.is_mapping else None
@@ -146,7 +147,8 @@ class Tree:
         if not node.is_scalar or node.style in ("|", ">"):
             raise NotEditableError
         if node.style or node.text.startswith("$"):
-            text, quote = value if isinstance(value, str) else json.dumps(value), len(node.style)
+            text = value if isinstance(value, str) else json.dumps(value)
+            quote = len(node.style)
             return self.document.new_value(node.start + quote, node.end - quote, text)
         return self.document.new_value(node.start, node.end, " " * (node.start == node.end) + _inline(value, node))
 

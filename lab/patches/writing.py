@@ -78,7 +78,8 @@ def _command(root: Path, files: Collection[Path], path: Path) -> str:
 
     In a subfolder of a repository, git silently skips the files outside of it.
     """
-    here, path = Path.cwd(), path.resolve()
+    here = Path.cwd()
+    path = path.resolve()
 
     def seen_from(folder: Path, target: Path) -> str:
         is_near = target.is_relative_to(here) and (folder.is_relative_to(here) or folder == _repository(here))

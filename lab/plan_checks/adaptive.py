@@ -59,7 +59,8 @@ def outside_envelope(plan: Plan) -> Iterator[Mistake]:
         return
     plan = _with_faults_of_situations(plan, envelope)
     for number, word in enumerate(plan.nemesis.faults):
-        kind, target = family_of(word), FaultWord.parse(word).target
+        kind = family_of(word)
+        target = FaultWord.parse(word).target
         reach = envelope.reach.get(kind)
         if FaultWord.parse(word).hits_only_clients and (reach is not None or kind_of(word) != "hold"):
             continue
@@ -89,7 +90,8 @@ def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
     """Return why adaptive faults cannot draw a word that belongs to an operation; empty if they can."""
     from lab.systems import product_of
 
-    kind, effects = kind_of(word), effects_of(word)
+    kind = kind_of(word)
+    effects = effects_of(word)
     for operation, reason in envelope.refused_operations.items():
         if kind in operation.kinds:
             return reason

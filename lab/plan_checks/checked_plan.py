@@ -109,7 +109,8 @@ def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
 def _checked(
     plan: Plan, unread: Sequence[Mistake], source: Source, tables: Mapping[str, Any], *, may_start: bool = True
 ) -> CheckedPlan:
-    product, bare_times = product_of(plan), [*times_without_unit(plan, tables)]
+    product = product_of(plan)
+    bare_times = [*times_without_unit(plan, tables)]
     plan = with_masked_settings(plan, product.declared_settings())
     plan = product.with_roles(product.with_needs(plan), source)
     origins = added_by_lab(as_meant(tables), setting_tables(plan)) if tables else {}

@@ -20,7 +20,8 @@ SITE_NAME = re.compile(r"site-[a-z0-9][a-z0-9-]{0,30}")
 def wrong_sites(plan: Plan) -> Iterator[Mistake]:
     """Yield mistakes about zones: each host is in one of them at most, and their names must be usable in
     faults."""
-    rooms, topology = plan.sites.hosts, topology_of(plan)
+    rooms = plan.sites.hosts
+    topology = topology_of(plan)
     site_of: dict[str, str] = {}
     for site, hosts in rooms.items():
         place = ("sites", "hosts", site)

@@ -35,7 +35,9 @@ def why_unreachable(spec: FaultSpec, plan: Plan, topology: Topology) -> str:
     texts = [*(step.kind for step in plan.fault), *plan.nemesis.faults]
     members_change = sum(effects_of(text).has(*MEMBER_EFFECTS) for text in texts) > spec.effects.has(*MEMBER_EFFECTS)
     restarts = any(effects_of(text).has(*RESTART_EFFECTS) for text in texts)
-    rng, errors, clients = random.Random(0), [], client_reports(plan, topology)
+    rng = random.Random(0)
+    errors = []
+    clients = client_reports(plan, topology)
     for _ in range(DRAWS):
         roles = _drawn_roles(topology, clients, rng, members_change=members_change)
         if restarts:

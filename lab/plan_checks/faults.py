@@ -34,7 +34,8 @@ DECIDED_BY = tuple(("cluster", key) for key in ("mode", "system", "replicas", "p
 
 def impossible_faults(plan: Plan) -> Iterator[Mistake]:
     """Yield the mistakes in the plan's own faults, and in those that it may draw."""
-    drawn, topology = _drawn(plan), topology_of(plan)
+    drawn = _drawn(plan)
+    topology = topology_of(plan)
     ids = {fault.id for fault in drawn or ()}
     earlier: dict[str, FaultPlan] = {}
     for number in range(len(plan.fault)):

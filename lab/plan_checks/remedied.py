@@ -36,7 +36,8 @@ def _with_topology(tables: Mapping[str, Any], remedy: Remedy) -> Mapping[str, An
 
 def present_topology(plan: Plan) -> dict[str, str]:
     """Return the mode and the numbers of nodes of a plan, in the flat form of a `Remedy`."""
-    cluster, mode = plan.cluster, product_of(plan).mode(plan)
+    cluster = plan.cluster
+    mode = product_of(plan).mode(plan)
     counts = {REPLICAS: min(cluster.nodes), GROUPS: len(cluster.nodes), "namesrvs": cluster.namesrvs}
     counts |= {f"{ROLE}{role}": count for role, count in cluster.roles.items()}
     topology = {key: str(count) for key, count in counts.items()} | {MODE: mode.name if mode else cluster.mode}

@@ -44,7 +44,8 @@ def roll_remarks(plan: Plan) -> list[str]:
 def checked_change(plan: Plan, change: Change) -> Plan:
     """Return the plan of the nodes after a change, without faults. Raises PlanError if they cannot run so, and
     SetupError if their server is missing."""
-    product, calm = product_of(plan), replace(plan, fault=(), nemesis=Nemesis())
+    product = product_of(plan)
+    calm = replace(plan, fault=(), nemesis=Nemesis())
     declared = product.resolved_settings(calm).declared
     for key in change.settings:
         if declared.scope_of(key) is not Scope.SERVER:

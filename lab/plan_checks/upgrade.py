@@ -54,8 +54,11 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
     plan = plan_of_tables(calm, source)
     version = version_named(plan.cluster.system, version)
     fetch_missing(plan)  # the steps depend on the system file, which imports its client library
-    product, first = product_of(plan), first_version(plan, version)
-    load, failover_s, from_start = dict[str, Any](LOAD), None, {}
+    product = product_of(plan)
+    first = first_version(plan, version)
+    load = dict[str, Any](LOAD)
+    failover_s = None
+    from_start = {}
     try:
         plan = product.with_roles(plan, source)
         if (file := product.system_file(plan)) is not None and not file.has("consumer"):

@@ -130,7 +130,8 @@ def contradictory_clients(plan: Plan) -> Iterator[Mistake]:
         if flaw in plan.client_flaws and not pulls:
             yield Mistake(f"client flaw {flaw} affects RocketMQ's pull consumers only", ("client_flaws",))
     yield from transaction_mistakes(plan)
-    client, handling = ("load", "client"), ("load", "handling")
+    client = ("load", "client")
+    handling = ("load", "handling")
     if load.handling is not None and not load.declared.has_consumers:
         yield Mistake(
             f"load.handling is for consumers, and workload {load.workload} has none", handling, (("load", "workload"),)

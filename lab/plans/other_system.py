@@ -21,7 +21,8 @@ def for_system(source: Source, system: str | None) -> Source:
     """Return the source of a plan that is to run on ``system``: without the version, the expected verdict and the
     shipped description of its own system, and with advice for any mistake. Raises PlanError for a shipped plan with the
     other system's settings. A plan for our own nodes runs on the newest tested release of Apache RocketMQ."""
-    own, system = str(value_at(source.tables, SYSTEM) or OWN_NODES), system_named(system or "")
+    own = str(value_at(source.tables, SYSTEM) or OWN_NODES)
+    system = system_named(system or "")
     if (own, system) == (OWN_NODES, ROCKETMQ) and isinstance(cluster := source.tables.get("cluster", {}), Mapping):
         version = cluster.get("version") or ENTRIES[ROCKETMQ].newest_tested
         return replace(source, tables={**source.tables, "cluster": {**cluster, "version": version}})

@@ -204,10 +204,12 @@ def _unknown_key(key: str, value: Any, fields: list[str], place: Place) -> Mista
     tables_with_key = [plan_key.table for plan_key in plan_keys() if plan_key.name == key]
     other_table = tables_with_key[0] if tables_with_key else property_table(key)
     if meant := synonym(key, fields, OTHER_WORDS):
-        hint, meant_place = did_you_mean(meant), (*place, meant)
+        hint = did_you_mean(meant)
+        meant_place = (*place, meant)
     elif other_table is not None and other_table != table and not isinstance(value, Mapping | list):
         destination = f"into [{other_table}]" if other_table else "at the top of the file, above all tables"
-        hint, meant_place = f"; it belongs {destination}", (other_table, key) if other_table else (key,)
+        hint = f"; it belongs {destination}"
+        meant_place = (other_table, key) if other_table else (key,)
     else:
         hint = nearest(key, fields)
         meant_place = (*place, meant_word(key, fields) or key)

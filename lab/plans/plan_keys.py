@@ -66,7 +66,8 @@ def _keys(table: str, struct: Any) -> Iterator[Key]:
     for field in struct.fields:
         if struct_in(field.type) is not None:
             continue
-        schema, extra = field.type.extra_json_schema, dict(field.type.extra)
+        schema = field.type.extra_json_schema
+        extra = dict(field.type.extra)
         default = field.default if field.default_factory is NODEFAULT else field.default_factory()
         extra["is_duration"] = inspect.CustomType in value_types(field.type)
         yield Key(

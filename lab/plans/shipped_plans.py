@@ -73,7 +73,8 @@ def shipped_text(name: str) -> str:
 def render_plans(system: str = "") -> str:
     """Return the names of the shipped plans with their descriptions, under a heading for each system, or only
     those of one."""
-    width, parts = min(110, shutil.get_terminal_size().columns), []
+    width = min(110, shutil.get_terminal_size().columns)
+    parts = []
     for own, plans in plans_by_system().items():
         if plans and (system == own or system not in ENTRIES):
             remark = f" ({ENTRIES[own].remark})" if own in ENTRIES and ENTRIES[own].remark else ""

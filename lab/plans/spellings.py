@@ -34,7 +34,8 @@ def as_meant(tables: Mapping[str, Any]) -> dict[str, Any]:
 
 def source_as_meant(source: Source) -> Source:
     """Return the source of a plan with its tables `as_meant`, and a mistake for each setting that it then has twice."""
-    lines, mistakes = dict(source.lines), list(source.mistakes)
+    lines = dict(source.lines)
+    mistakes = list(source.mistakes)
     for place, line in source.lines.items():
         if len(place) > 2 and place[0] in SETTING_TABLES:
             lines.setdefault((place[0], ".".join(map(str, place[1:]))), line)

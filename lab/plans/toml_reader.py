@@ -83,7 +83,8 @@ def _decoded(data: bytes, path: Path) -> str:
     encoding = "utf-8"
     for mark, name in MARKS:
         if data.startswith(mark):
-            data, encoding = data[len(mark) :], name
+            data = data[len(mark) :]
+            encoding = name
             break
     else:
         if b"\0" in data[:2]:  # UTF-16 without a mark, since a plan begins with an ASCII character
@@ -138,7 +139,8 @@ def _repaired(text: str, toml_error: str, slips: dict[int, list[str]], name: str
             lines[number - 1] = mended
             slips.setdefault(number, []).append(problem)
             return "\n".join(lines)
-    problem, line = re.sub(r" \(at .*\)$", "", toml_error), masked_line(line)
+    problem = re.sub(r" \(at .*\)$", "", toml_error)
+    line = masked_line(line)
     if "nclosed inline table" in problem:
         problem = f"a table in braces stands in one line: {line.strip()[:80]}"
     elif "twice" in problem:

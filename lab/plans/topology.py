@@ -168,7 +168,8 @@ class Topology:
 
 def topology_of(plan: Plan) -> Topology:
     """Return the names of everything that the plan needs."""
-    cluster, load = plan.cluster, plan.load
+    cluster = plan.cluster
+    load = plan.load
     spares = min(SPARES_MAX, max(cluster.spares, _spares_needed(plan)))
     groups = []
     for letter, size in zip(ascii_lowercase, cluster.nodes, strict=False):

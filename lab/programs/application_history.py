@@ -73,7 +73,8 @@ class Handling:
 def with_other_client(cluster_meta: Mapping[str, Any], guide: ProgramGuide, habits: Sequence[str]) -> dict[str, Any]:
     """Return the description of a cluster whose messages come from programs, and not from the lab's client. No setting
     of that client is advised then, and its promise is not theirs. ``habits`` say how the programs were seen to send."""
-    claims, meta = dict(cluster_meta.get("claims", {})), {**cluster_meta, "program_habits": list(habits)}
+    claims = dict(cluster_meta.get("claims", {}))
+    meta = {**cluster_meta, "program_habits": list(habits)}
     if not guide.waits_for:
         return meta
 

@@ -15,7 +15,8 @@ class ConnectedBrokers:
     """
 
     def __init__(self, brokers_of: Callable[[str], Sequence[str]], producer: str, consumers: Sequence[str]) -> None:
-        self._brokers_of, self._producer = brokers_of, producer
+        self._brokers_of = brokers_of
+        self._producer = producer
         self._spared = list(dict.fromkeys([producer, *consumers]))
         self.target = ""
         """The broker that `choose` has found last."""

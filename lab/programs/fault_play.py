@@ -86,9 +86,11 @@ def aimed_faults(schedule: Sequence[FaultPlan], producer: Program, consumers: Se
     aimed = []
     for fault in chained(schedule):
         spec, programs = program_fault(fault.spec, producer, consumers)
-        names, action = tuple(program.name for program in programs), checked_action(spec) if programs else ""
+        names = tuple(program.name for program in programs)
+        action = checked_action(spec) if programs else ""
         if action == PARTITION:
-            spec, action = isolation_of([program.host for program in programs]), ""
+            spec = isolation_of([program.host for program in programs])
+            action = ""
         elif action:
             spec = f"{action.partition(',')[0]}:{'+'.join(names)}"
         begins_series = bool(fault.after) and fault.delay_ns >= SERIES_GAP_NS
@@ -127,7 +129,10 @@ class FaultPlay:
         producer: Program,
         consumers: Sequence[Program],
     ) -> None:
-        self._ask, self.injected, self._producer, self._consumers = ask, injected, producer, consumers
+        self._ask = ask
+        self.injected = injected
+        self._producer = producer
+        self._consumers = consumers
         self._programs_of = {fault.plan.id: fault.programs for fault in faults}
         self._by_id: dict[str, FaultTimes] = {}
         self._reported_keys = 0
@@ -148,8 +153,10 @@ class FaultPlay:
         if not half.is_healing:
             programs = self._programs_of.get(half.id, ())
             times = FaultTimes(half.id, half.spec, half.done, half.lasts, half.done_ns, None, programs, half.begun_ns)
-            times.hit, times.misses_replicas = Hit.CLIENTS if programs else Hit[half.hit], half.misses_replicas
-            times.seen, times.windows_ns = dict(half.seen), half.windows_ns
+            times.hit = Hit.CLIENTS if programs else Hit[half.hit]
+            times.misses_replicas = half.misses_replicas
+            times.seen = dict(half.seen)
+            times.windows_ns = half.windows_ns
             self._by_id[half.id] = times
             self.injected.append(times)
         elif half.id in self._by_id:

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final, NamedTuple
 
-_ESTABLISHED, _LISTENING = "01", "0A"
+_ESTABLISHED = "01"
+_LISTENING = "0A"
 _IPV4_DIGITS: Final = 8  # the last ones of an address, also if it is mapped into IPv6
 
 

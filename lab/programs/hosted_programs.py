@@ -101,7 +101,8 @@ class HostedPrograms:
     async def habits(self, request: GetHabits) -> dict[str, list[str]]:
         """Return, by kind, what the programs' connections show about the ``topics`` and the acknowledged ``keys``.
         With ``programs``, those that are known to belong to others are left out."""
-        habits_of, beginnings = self._cluster.system.abilities.habits, self.connections.beginnings()
+        habits_of = self._cluster.system.abilities.habits
+        beginnings = self.connections.beginnings()
         wanted = {"", *(request.programs or self._known)}
         habits = (
             with_program(habit, program)
@@ -130,7 +131,8 @@ class HostedPrograms:
 
     def connected_brokers(self, name: str) -> list[str]:
         """Return the brokers to which a program is connected now."""
-        cluster, pid = self._cluster, self._cluster.supervisor.running_pids().get(name)
+        cluster = self._cluster
+        pid = self._cluster.supervisor.running_pids().get(name)
         addresses = set() if pid is None else peer_addresses(pid)
         return [node for node in cluster.topology.brokers if cluster.hosts.address(node) in addresses]
 

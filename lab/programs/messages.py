@@ -148,7 +148,8 @@ class Messages:
             habits = self._habits(self.topic)
             bypass = "" if stored.messages else next(iter(habits.get("bypasses", ())), "")
             final = bypass or next(iter(habits.get("removes", ())), "")
-        self._last, self.is_never_complete = stored, bool(final)
+        self._last = stored
+        self.is_never_complete = bool(final)
         taken = single_keys(Counter(self._handled()), acknowledged) if final else Counter[str]()
         count = len(single_keys(acknowledged, {*stored, *taken}))
         incomplete = stored.acknowledged_more_often(acknowledged, taken)
@@ -269,7 +270,8 @@ class Messages:
                 if missing != last_missing:
                     if last_missing is not None:
                         self._has_vanished(answer, began, ["the missing keys keep changing"])
-                    last_missing, missing_since = missing, time.monotonic()
+                    last_missing = missing
+                    missing_since = time.monotonic()
                 if time.monotonic() >= missing_since + answer.standstill_s:
                     return stored, ""
             time.sleep(POLL_S)
@@ -348,7 +350,8 @@ class Messages:
 
 def _removed(stored: MessagesByKey, acknowledged: Iterable[str], taken: Collection[str]) -> set[str]:
     """Return the texts that have keys which are not found, all of which consumers have `taken`."""
-    known, texts = {*stored, *taken}, stored.separate(acknowledged)
+    known = {*stored, *taken}
+    texts = stored.separate(acknowledged)
     return {text for text, keys in texts.items() if is_among(text, known) and stored.missing(keys)}
 
 

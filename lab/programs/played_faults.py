@@ -43,7 +43,10 @@ class PlayedFaults(FaultRecorder):
         describe: Callable[[Record], Half],
     ) -> None:
         super().__init__(journal, cluster.folder.faults)
-        self._cluster, self._programs, self._look, self._describe = cluster, programs, look, describe
+        self._cluster = cluster
+        self._programs = programs
+        self._look = look
+        self._describe = describe
         self._producer = request.producer
         self._aimed = {fault.plan.id: fault for fault in request.faults}
         self._counts = ProgramCounts(cluster.clock.monotonic_ns, journal.start_ns)
@@ -74,7 +77,8 @@ class PlayedFaults(FaultRecorder):
         if request.stops:
             self._clock.stopped.set()
         state = PlayState(self._halves, self._failures, next(iter(self._waiting), ""), self.task.done())
-        self._halves, self._failures = [], []
+        self._halves = []
+        self._failures = []
         return state
 
     async def half(self, incident: FaultRun, action: Action, notes: Mapping[str, object] | None = None) -> Record:
@@ -130,7 +134,8 @@ class PlayedFaults(FaultRecorder):
             return self._programs.kill_at_work(aimed.programs[0], KILLS_AT_WORK.index(fault.id))
         if aimed.action:
             return self._programs.fault(aimed.action, aimed.programs)
-        connected, leaders = self._programs.connected_brokers(self._producer), self._leaders()
+        connected = self._programs.connected_brokers(self._producer)
+        leaders = self._leaders()
         node = min(connected, key=lambda broker: broker not in leaders, default="leader")
         node = self._own_nodes.target if fault.id in OF_OWN_NODE else node
         return make_fault(replace(fault, spec=with_connected(fault.spec, node)))

@@ -253,7 +253,8 @@ class Program:
         """Read the output until the program's last process has ended."""
         self._read_process()
         while self._is_supervised and (pid := self._next_pid()) is not None:
-            self.pid, self._process_ended = pid, False
+            self.pid = pid
+            self._process_ended = False
             self._note_start()
             self._read_process()
         with self._changed:
@@ -300,7 +301,8 @@ class Program:
             for line in lines:
                 self._lines.append(line)
                 if acknowledged := self._acknowledged.add(line, now_ns, cut=cut):
-                    self._lines_to_last_key, self.last_key_seen_ns = len(self._lines), None
+                    self._lines_to_last_key = len(self._lines)
+                    self.last_key_seen_ns = None
                 handled = self._handled.add(line, now_ns, cut=cut) if self.is_consumer else ()
                 if acknowledged or handled:
                     keys = Keys(t_ns=now_ns, program=self.name, acknowledged=acknowledged, handled=handled)

@@ -23,8 +23,10 @@ POLL_S: Final = 0.02
 PACKETS_PER_POLL: Final = 200
 """Limits the work under a heavy load. The kernel drops the other copies, and a connection is kept up to its gap."""
 BUFFER_BYTES: Final = 4_000_000
-ALL_PROTOCOLS, IPV4 = 0x0003, 0x0800
-SYN, ACK = 0x02, 0x10
+ALL_PROTOCOLS = 0x0003
+IPV4 = 0x0800
+SYN = 0x02
+ACK = 0x10
 
 
 @dataclass(slots=True)
@@ -79,7 +81,10 @@ class ProgramConnections:
             self._polling.cancel()
         for packets in self._sockets.values():
             packets.close()
-        self._sockets, self._directions, self._opened, self._polling = {}, {}, {}, None
+        self._sockets = {}
+        self._directions = {}
+        self._opened = {}
+        self._polling = None
 
     def add(self, packet: bytes, *, is_outgoing: bool, host: str = "") -> None:
         """Take one packet of IPv4 that was seen on a host."""

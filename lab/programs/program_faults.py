@@ -71,7 +71,8 @@ class ProgramFault:
 
     async def prove_injected(self, world: World) -> Proof:
         """Every thread of a paused program is frozen. A killed one is gone, and by the signal that was meant."""
-        holds, evidence = not self._refused, {}
+        holds = not self._refused
+        evidence = {}
         for target in self._hit:
             seen: dict[str, object] = {"pid": target.pid}
             if self.kind == "pause":
@@ -80,7 +81,8 @@ class ProgramFault:
                 seen["pid_gone"] = is_gone = target.pid is not None and await self._supervisor.gone(target.pid)
                 seen["ended_by"] = ending = self._supervisor.ending(target.node)
                 is_hit = is_gone and (ending == "SIGKILL") != self._is_graceful
-            holds, evidence[target.node] = holds and is_hit, seen
+            holds = holds and is_hit
+            evidence[target.node] = seen
         return Proof.of(holds, programs=evidence, refused=self._refused)
 
     async def heal(self, world: World) -> Done:
@@ -101,15 +103,18 @@ class ProgramFault:
     async def prove_healed(self, world: World) -> Proof:
         """A killed program has a new process, and a paused one is no longer stopped. If a program fails after that, it
         is reported like any program that fails."""
-        holds, evidence = not self._refused, {}
+        holds = not self._refused
+        evidence = {}
         for target in self._to_heal:
-            pid, incarnation = self._supervisor.pid(target.node), self._supervisor.incarnation(target.node)
+            pid = self._supervisor.pid(target.node)
+            incarnation = self._supervisor.incarnation(target.node)
             seen: dict[str, object] = {"pid": pid, "incarnation": incarnation}
             if self.kind == "pause":
                 seen["runs"] = is_healed = await poll(world, partial(self._runs, target.node), world.patience.resume_s)
             else:
                 is_healed = pid != target.pid and incarnation > target.incarnation
-            holds, evidence[target.node] = holds and is_healed, seen
+            holds = holds and is_healed
+            evidence[target.node] = seen
         return Proof.of(holds, programs=evidence, refused=self._refused)
 
     async def _runs(self, name: str) -> bool:

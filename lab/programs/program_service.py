@@ -29,7 +29,8 @@ class ProgramCounts:
     def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
         """See `Sends`. A program does not say when it begins a send, so one counts as begun when it is due after the
         longest recent pause. A window that is too short for that is opened again."""
-        opened_ns, times_ns = self._monotonic_ns(), self.acknowledged_ns
+        opened_ns = self._monotonic_ns()
+        times_ns = self.acknowledged_ns
         recent_ns = times_ns[bisect_right(times_ns, opened_ns - PACE_NS) :]
         pauses_ns = [later - earlier for earlier, later in pairwise([opened_ns - PACE_NS, *recent_ns, opened_ns])]
         due_ns = opened_ns + max(pauses_ns)

@@ -60,7 +60,8 @@ def program_fault(spec: str, producer: Program, consumers: Sequence[Program]) ->
     """
     isolation = _ISOLATION.fullmatch(spec.strip())
     action, words = (PARTITION, [isolation[1]]) if isolation else split_client_fault(spec) or ("", [])
-    everyone, consumers = list(dict.fromkeys([producer, *consumers])), list(consumers or [producer])
+    everyone = list(dict.fromkeys([producer, *consumers]))
+    consumers = list(consumers or [producer])
     named = dict.fromkeys(("client", "producer", "producers"), everyone[:1])
     named |= {"clients": everyone, "consumer": consumers[:1], "consumers": consumers}
     hit = [program for word in words for program in everyone if word == program.host or program in named.get(word, ())]

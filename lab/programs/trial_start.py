@@ -19,13 +19,19 @@ class TopicRefusedError(Exception):
 def await_first_keys(programs: FaultedPrograms, topic: str) -> None:
     """Wait until a key is acknowledged and, with consumers, one is handled. Raises ProgramError, and TopicRefusedError
     unless the programs work with a topic whose settings the user has chosen."""
-    cluster, producer, consumers = programs.cluster, programs.producer, programs.consumers
-    plan, deadline, asked = cluster.plan, time.monotonic() + START_S, time.monotonic()
+    cluster = programs.cluster
+    producer = programs.producer
+    consumers = programs.consumers
+    plan = cluster.plan
+    deadline = time.monotonic() + START_S
+    asked = time.monotonic()
     is_chosen = bool(plan.topic) or any(key.startswith("topic.") for key in plan.broker)
     while True:
         # Ends are read before keys: a short program may end between the two.
-        ended, have_ended = producer.ended, all(consumer.ended for consumer in consumers)
-        is_ready, problem = False, ""
+        ended = producer.ended
+        have_ended = all(consumer.ended for consumer in consumers)
+        is_ready = False
+        problem = ""
         if not producer.acknowledged_ns:
             if ended:
                 problem = "the program ended before anything was acknowledged"

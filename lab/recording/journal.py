@@ -58,7 +58,8 @@ class Journal:
         """Delete all events and begin anew: from now on times are counted from this moment."""
         os.ftruncate(self._fd, 0)
         self.start_ns = self.clock.monotonic_ns()
-        self.size, self._last = 0, -1
+        self.size = 0
+        self._last = -1
 
     def close(self) -> None:
         """Close the file; a second call does nothing."""

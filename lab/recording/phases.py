@@ -47,7 +47,8 @@ ENDED_PHASES: Final = "ended-phases"
 
 def own_cpu_s() -> float:
     """Return the CPU time of this process and of all its descendants, including those that have ended."""
-    total_s, this = 0.0, psutil.Process()
+    total_s = 0.0
+    this = psutil.Process()
     for process in (this, *this.children(recursive=True)):
         with contextlib.suppress(psutil.Error):
             times = process.cpu_times()
@@ -64,17 +65,20 @@ class PhaseMeter:
     def __init__(self, began_s: float, on_end: OnPhaseEnd | None = None) -> None:
         self.phases: Phases = {}
         self._on_end = on_end
-        self._last_s, self._last_cpu_s = began_s, own_cpu_s()
+        self._last_s = began_s
+        self._last_cpu_s = own_cpu_s()
 
     def end(self, phase: Phase) -> None:
         """Add all since the previous call to this phase.
 
         A process that ends after its parent takes its CPU time out of the total, so call this before nodes are stopped.
         """
-        now_s, cpu_s = time.monotonic(), own_cpu_s()
+        now_s = time.monotonic()
+        cpu_s = own_cpu_s()
         use = self.phases.get(phase, Use()) + Use(now_s - self._last_s, max(0.0, cpu_s - self._last_cpu_s))
         self.phases[phase] = Use(round(use.s, 2), round(use.cpu_s, 2))
-        self._last_s, self._last_cpu_s = now_s, cpu_s
+        self._last_s = now_s
+        self._last_cpu_s = cpu_s
         if self._on_end is not None:
             self._on_end(phase)
 

@@ -56,7 +56,8 @@ def class_tables(protocols: Mapping[str, type], values: Iterable[type], exceptio
 def _members(kind: type) -> Iterator[tuple[str, str, str]]:
     """Yield name, default and meaning of each attribute and method. The meaning is a docstring, or else the comment
     at the end of the attribute's line."""
-    source, docstrings = inspect.getsource(kind), attribute_docstrings(kind)
+    source = inspect.getsource(kind)
+    docstrings = attribute_docstrings(kind)
     (definition,) = ast.parse(source).body
     assert isinstance(definition, ast.ClassDef)
     for statement in definition.body:

@@ -137,7 +137,9 @@ class AdaptiveFaults:
         return Outset(self._envelope, self._cluster.plan.load, leader, tuple(followers), spare, name)
 
     async def _run_episodes(self) -> None:
-        goal, needs_level, is_hasty = self._warm_sends, False, True
+        goal = self._warm_sends
+        needs_level = False
+        is_hasty = True
         while (episode := self._episodes.next(self._clock.now() / 1e9, self._log_lines)) is not None:
             if effects_of(episode.steps[0].word.kind).has(Effect.CORRUPTS_STORE):
                 goal = max(goal, DAMAGE_BYTES // self._cluster.plan.load.message_bytes)
@@ -160,7 +162,8 @@ class AdaptiveFaults:
 
     async def _run_crash_episodes(self) -> None:
         """Crash nodes at their file operations, each time as soon as the cluster serves again."""
-        plan, goal = self._cluster.plan, self._warm_sends
+        plan = self._cluster.plan
+        goal = self._warm_sends
         episodes = CrashEpisodes(plan, self._envelope, plan.seed or 0)
         while await self._await_start(episode := episodes.next(), goal, episode.needs_level):
             crash, *_ = await self._run_episode(episode)
@@ -262,7 +265,8 @@ class AdaptiveFaults:
         since_ns: int,
     ) -> None:
         """Carry out a step that is due; ``key`` and ``of`` name the event at ``since_ns`` that it has waited for."""
-        clock, state = self._clock, self._state
+        clock = self._clock
+        state = self._state
         if (fault := self._aiming.aimed(step, present := state.of(group), earlier)) is None:
             return
         after, during = (of, "") if key == "after" else ("", of)
@@ -275,7 +279,8 @@ class AdaptiveFaults:
         state.hold(injected.id, fault.nodes if holds_nodes else ())
 
         def note_begin(record: Record) -> int:
-            progress.fault_id, progress.nodes = injected.id, fault.nodes or record.targets
+            progress.fault_id = injected.id
+            progress.nodes = fault.nodes or record.targets
             progress.course.begun.reach(begun_ns := self._scheduler.done_ns(record, clock))
             return begun_ns
 

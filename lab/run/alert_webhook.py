@@ -63,7 +63,8 @@ def _alert(alert: dict[str, Any]) -> tuple[str, bool, str, str] | None:
     name = next((str(fields[key]) for key in NAMES if fields.get(key)), "")
     state = alert.get("state") or alert.get("status")
     if titled := STATE_IN_TITLE.match(str(fields.get("title", ""))):
-        name, state = name.removeprefix(titled[0]), state or titled[1]
+        name = name.removeprefix(titled[0])
+        state = state or titled[1]
     if not name or not (isinstance(state, str) or "startsAt" in alert or "alertname" in fields):
         return None
     subject = fields.get("subject") or fields.get("instance")

@@ -38,7 +38,8 @@ class GroupOperator:
 
     async def open(self, group: str) -> str:
         """See `BrokerGroups`."""
-        cluster, load = self._cluster, self._cluster.plan.load
+        cluster = self._cluster
+        load = self._cluster.plan.load
         deadline = cluster.clock.monotonic() + cluster.system.declaration.start_s + cluster.plan.cluster.ready_within.s
         while True:
             leader = await self._leader(group)
@@ -62,15 +63,18 @@ class GroupOperator:
 
     async def await_consumed(self, group: str) -> str:
         """See `BrokerGroups`. All producers have new routes once the queues have not grown for `route_poll`."""
-        plan, clock = self._cluster.plan, self._cluster.clock
+        plan = self._cluster.plan
+        clock = self._cluster.clock
         quiet_s = plan.load.route_poll.s + MARGIN_S
         deadline = clock.monotonic() + 2 * quiet_s + plan.drain.consume_within.s
-        stored, since = -1, clock.monotonic()
+        stored = -1
+        since = clock.monotonic()
         while True:
             leader = await self._leader(group)
             now_stored, waiting = await self._calls.counts(leader) if leader else (-1, 0)
             if now_stored != stored or leader is None:
-                stored, since = now_stored, clock.monotonic()
+                stored = now_stored
+                since = clock.monotonic()
             is_quiet = clock.monotonic() - since >= quiet_s
             if is_quiet and not waiting:
                 consumed = ", and all are consumed" if plan.load.consumes else ""

@@ -272,13 +272,16 @@ class DrainPhase:
             limit_s = max(limits_s[name] for name in unready or limits_s)
             deadline = began + limit_s
             final_deadline = deadline + EXTENSION * self._bounds.recover_within.s
-            now, before, amounts = self._clock.monotonic(), amounts, self._unsettled_amounts(views)
+            now = self._clock.monotonic()
+            before = amounts
+            amounts = self._unsettled_amounts(views)
             last_copying = now if amounts != before else last_copying
             is_copying = bool(amounts) and now < min(last_copying + COPYING_S, deadline)
             for group in self._topology.groups:
                 lag = replication_lag(self._cluster.members(group), views[group.name])
                 if lag is not None and lag < smallest_lag.get(group.name, lag + 1):
-                    smallest_lag[group.name], last_progress = lag, now
+                    smallest_lag[group.name] = lag
+                    last_progress = now
             ready_from = {name: ready_from.get(name, now) for name in reasons_by_group if name not in unready}
             ready_since = None if unready else max(ready_from.values())
             if ready_since is not None and now - ready_since >= self._bounds.ready_for.s and not is_copying:
@@ -364,7 +367,8 @@ class DrainPhase:
             late_sentinels, late_missing = await self._clients.place_sentinels(
                 other_queues, min(short_deadline_ns, deadline_ns), self._counter
             )
-            placed, missing = (*placed, *late_sentinels), (*missing, *late_missing)
+            placed = (*placed, *late_sentinels)
+            missing = (*missing, *late_missing)
         outcome.sentinels = {}
         self._note_placed(outcome, placed)
         for queue in (*missing, *unserved_queues):
@@ -419,7 +423,8 @@ class DrainPhase:
             views = await self._cluster.views()
             any_behind = False
             for group in ready:
-                members, answers = self._cluster.members(group), views[group.name]
+                members = self._cluster.members(group)
+                answers = views[group.name]
                 if not answers.keys() >= set(members):
                     any_behind = True
                     continue

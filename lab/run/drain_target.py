@@ -53,8 +53,11 @@ class DrainTarget:
     async def revive(self) -> tuple[bool, str]:
         """Rule D3: resume, restart or replace nodes. Destroyed nodes stay out of the cluster; all others must
         answer."""
-        cluster, supervisor = self._cluster, self._cluster.supervisor
-        done, failed, started = [], [], []
+        cluster = self._cluster
+        supervisor = self._cluster.supervisor
+        done = []
+        failed = []
+        started = []
         for node in (node for node in supervisor.nodes() if node not in cluster.topology.helpers):
             state = supervisor.state(node)
             try:
@@ -176,7 +179,8 @@ class DrainTarget:
         A node that answers that it does not have the topic holds nothing. If all nodes do, the messages are proven
         lost.
         """
-        cluster, node = self._cluster, view.node
+        cluster = self._cluster
+        node = view.node
         parts = (node, "" if group is cluster.topology.group_of(node) else group.name, "" if turn == 1 else str(turn))
         name = f"{'.'.join(filter(None, parts))}.jsonl.zst"
         if view.lacks_topic:
@@ -217,7 +221,8 @@ class DrainTarget:
     async def _exits_again(self, node: str) -> bool:
         """Return whether a silent node that its supervisor has started several times ends once more without an answer.
         It is dead then."""
-        cluster, supervisor = self._cluster, self._cluster.supervisor
+        cluster = self._cluster
+        supervisor = self._cluster.supervisor
         exits = [ended for ended in supervisor.exits if ended.node == node][-FINAL_EXITS:]
         if not cluster.is_supervised(node) or sum(not ended.expected for ended in exits) < FINAL_EXITS:
             return False

@@ -27,7 +27,8 @@ def render_before_batch(plan: Plan) -> list[str]:
 
 
 def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
-    monitor, load = plan.monitor, plan.load
+    monitor = plan.monitor
+    load = plan.load
     if watched and monitor.command not in ("", OWN_MONITOR):
         frequency = "once, and it stays" if monitor.stays else f"every {monitor.every}"
         shown = monitor.command if _has_inner_command(monitor.command) else masked_text(monitor.command)

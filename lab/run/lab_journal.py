@@ -54,7 +54,8 @@ class LabJournal:
     def meta(self, value: Mapping[str, Any]) -> None:
         """Write the first event: what this run is and what its groups guarantee. That is known only when the cluster
         has started, so events are held back until then."""
-        held_back, self._before_meta = self._before_meta or [], None
+        held_back = self._before_meta or []
+        self._before_meta = None
         for f, event_value in (("meta", with_start(value, self.journal)), *held_back):
             self._write(f, event_value)
 

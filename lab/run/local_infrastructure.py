@@ -143,7 +143,8 @@ class LocalInfrastructure:
                 log_files=self._log_files if without_fuse else None,
             )
             await stores.open(self._topology.nodes)
-            self.power, self.failing_disks = stores.power, stores.failing
+            self.power = stores.power
+            self.failing_disks = stores.failing
             ignores_syncfs = any(map(stores.power.ignores_syncfs, self._topology.nodes))
             if ignores_syncfs and self._gate is None and await asyncio.to_thread(can_hold_calls):
                 await self._open_file_gate([SYNCFS])  # a power cut must know whether a node relies on this call
@@ -223,7 +224,8 @@ class LocalInfrastructure:
 
     async def _open_file_gate(self, calls: Collection[SystemCall]) -> FileGate:
         """Start the process that watches these calls of the nodes. Raises SetupError."""
-        plan, topology = self._plan, self._topology
+        plan = self._plan
+        topology = self._topology
         roles = {node: topology.role_of(node) for node in topology.nodes}
         try:
             gate = FileGate(roles, calls, crashed_at=plan.nemesis.crashed_at)

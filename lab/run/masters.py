@@ -16,11 +16,13 @@ POLL_S: Final = 0.005
 async def routed_leaders(cluster: TestCluster) -> tuple[list[View], list[str]]:
     """Return the leader of each group, and the reasons why a group has none that all running name servers name. The
     system must have the ability ``routes``."""
-    statuses, routes = await cluster.roles.ask_all(), cluster.system.abilities.routes
+    statuses = await cluster.roles.ask_all()
+    routes = cluster.system.abilities.routes
     assert routes is not None
     names = [ns for ns in cluster.topology.namesrvs if cluster.supervisor.state(ns) is NodeState.RUNNING]
     tables = await asyncio.gather(*map(routes.masters, names))
-    leaders, reasons = [], [] if names else ["no name server runs"]
+    leaders = []
+    reasons = [] if names else ["no name server runs"]
     for group in cluster.topology.groups:
         leading = _serving_masters_of(cluster, group, statuses)
         if len(leading) != 1:
@@ -52,15 +54,18 @@ class Masters:
         if cluster.system.abilities.routes is not None:
             masters, reasons = await routed_leaders(cluster)
             return [view.node for view in masters], reasons
-        views, groups = await cluster.roles.ask_all(), cluster.topology.groups
+        views = await cluster.roles.ask_all()
+        groups = cluster.topology.groups
         reasons = [one for group in groups for one in cluster.roles.reasons_not_ready(group, views[group.name], {})]
         serving = [(_serving_masters_of(cluster, group, views), group) for group in groups]
         return [leading[0].node if leading else group.nodes[0] for leading, group in serving], reasons
 
     async def create_topics(self, topics: Iterable[str], queues: int | None = None) -> None:
         """Create topics on every master, and wait until every name server knows them. Raises LeverError."""
-        cluster, deadline = self._cluster, self._cluster.clock.monotonic() + TOPIC_S
-        routes, groups = cluster.system.abilities.routes, cluster.topology.groups
+        cluster = self._cluster
+        deadline = self._cluster.clock.monotonic() + TOPIC_S
+        routes = cluster.system.abilities.routes
+        groups = cluster.topology.groups
         queues = queues or cluster.plan.load.queues
         for topic in topics:
             for group in {group.nodes: group for group in groups}.values():  # partitions share their brokers

@@ -25,7 +25,9 @@ LINUX_TCP: Final = "Downtimes include the back-off of Linux's own TCP, which may
 
 def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[str, Any]:
     """Return the value of the meta event for a cluster that has started. The plan's gates overrule the system's."""
-    plan, topology, declaration = cluster.plan, cluster.topology, cluster.system.declaration
+    plan = cluster.plan
+    topology = cluster.topology
+    declaration = cluster.system.declaration
     workload = plan.load.declared
     replicas = {group.name: cluster.roles.replicas(group) for group in topology.groups}
     fields = cluster.system.description(replicas)

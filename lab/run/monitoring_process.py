@@ -203,7 +203,8 @@ class MonitoringProcess:
             raise SetupError(
                 f"--monitor {without_tokens(shlex.quote(self._monitor.command))} cannot be run: {text[:TEXT_MAX]}"
             )
-        lines, alarm = text.splitlines(), self._monitor.alarm
+        lines = text.splitlines()
+        alarm = self._monitor.alarm
         alarms = [*self._messages, *(line for line in lines if alarm and alarm in line)]
         is_firing = bool(alarms) or process.returncode != 0
         self._record_alert(CHECK, is_firing, "\n".join(alarms) or text or f"exit code {process.returncode}", CHECK)

@@ -41,7 +41,8 @@ class NodeWatch:
             if views is None:
                 led.setdefault(node, {})
                 return None
-            incarnation, before = self._cluster.supervisor.incarnation(node), led.get(node)
+            incarnation = self._cluster.supervisor.incarnation(node)
+            before = led.get(node)
             led[node] = {name: (incarnation, view.term or 0) for name, view in views.items() if view.leads}
             for name, leadership in led[node].items():
                 if before is not None and before.get(name) != leadership and group in ("", name):
@@ -52,7 +53,8 @@ class NodeWatch:
 
     async def lagging(self, lag: Lag, nodes: Collection[str]) -> Sighting:
         """See `Watch`. All brokers are asked, since a replica is compared with its leader."""
-        progress, now = self._roles.progress, self._cluster.clock.monotonic
+        progress = self._roles.progress
+        now = self._cluster.clock.monotonic
         since_s = now()
         watched = [node for node in self._brokers() if not nodes or node in nodes]
 

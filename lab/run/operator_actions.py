@@ -54,7 +54,8 @@ class Operator:
             return [step for node in self._roles.destroyed() for step in await self._replace(node, returning)]
 
     async def _replace(self, node: str, returning: Collection[str]) -> Sequence[str]:
-        system, supervisor = self._cluster.system, self._cluster.supervisor
+        system = self._cluster.system
+        supervisor = self._cluster.supervisor
         group = self._cluster.topology.group_of(node)
         is_replaced = node in self._spares and node not in self.unreplaced
         if group is None or is_replaced or supervisor.destroyed_by(node) in returning:

@@ -56,7 +56,8 @@ class Overtime:
         if effects.has(Effect.STOPS_LOAD):
             self._deadline_ns = deadline_ns if self._deadline_ns else 0
         elif restarts_nodes(effects) or self._recover_s is not None:
-            self._at_restart, self._deadline_ns = self._acknowledged(), deadline_ns
+            self._at_restart = self._acknowledged()
+            self._deadline_ns = deadline_ns
             self._counted_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
 
     async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int, waits: Waits | None = None) -> None:

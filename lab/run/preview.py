@@ -37,7 +37,8 @@ def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool 
 
     If this machine lacks a release or a program that the plan needs, the preview says so.
     """
-    missing, remarks = "", list[str]()
+    missing = ""
+    remarks = list[str]()
     plan = None
     try:
         checked = check_tables(tables, source, may_start=False)
@@ -88,7 +89,8 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
 
 def room_mb(plan: Plan) -> tuple[int, int]:
     """Estimate the size of the run's folder in megabytes: at most, and after its journals were removed."""
-    topology, seconds = topology_of(plan), plan.time_limit.s + (plan.aging.within.s if plan.aging.is_wanted else 0)
+    topology = topology_of(plan)
+    seconds = plan.time_limit.s + (plan.aging.within.s if plan.aging.is_wanted else 0)
     messages = plan.load.rate * seconds
     replicas = max(len(group.nodes) for group in topology.groups)
     nodes = len(topology.brokers) + len(topology.namesrvs) + sum(map(len, topology.others.values()))
@@ -99,7 +101,8 @@ def room_mb(plan: Plan) -> tuple[int, int]:
 
 
 def _render_topology(plan: Plan) -> Iterator[str]:
-    topology, load = topology_of(plan), plan.load
+    topology = topology_of(plan)
+    load = plan.load
     if product_of(plan).survey is not None and not plan.cluster.services:
         return
     if topology.namesrvs:

@@ -37,7 +37,8 @@ class ReplicaProgress:
                 continue
             if not end and view.leader == "":  # many nodes tell no end while they know no leader
                 continue
-            before, ends = answers.get(group), self._leader_ends.setdefault(group, deque())
+            before = answers.get(group)
+            ends = self._leader_ends.setdefault(group, deque())
             if view.leads and (view.term or 0) >= self._terms.get(group, 0):
                 self._terms[group] = view.term or 0
                 ends.append((now_s, end))

@@ -96,7 +96,8 @@ class NodeRestarts:
 
     def change(self, node: str, change: Change) -> None:
         """See `Restarts`."""
-        plans, previous = self._plans.setdefault(node, [self._cluster.plan]), self.version(node)
+        plans = self._plans.setdefault(node, [self._cluster.plan])
+        previous = self.version(node)
         try:
             plan = product_of(plans[-1]).changed(plans[-1], change)
             self._declare(node, plan)
@@ -121,7 +122,8 @@ class NodeRestarts:
         """See `Restarts`."""
         reported = await self._changes().reported(node, change)
         self._untried.pop(node, None)
-        group, state = self._cluster.topology.group_of(node), self._cluster.supervisor.state
+        group = self._cluster.topology.group_of(node)
+        state = self._cluster.supervisor.state
         for spare in (spare for spare in (group.spares if group else ()) if state(spare) is NodeState.ABSENT):
             self._plans[spare] = self._plans[node][-1:]  # a node that is added later runs as the others do
             self._changes().use(spare, self._plans[node][-1])
@@ -145,7 +147,8 @@ class NodeRestarts:
 
     async def finalize(self, node: str) -> Mapping[str, str]:
         """See `Restarts`."""
-        before, raised = await self.features(node), await self._features().finalize(node)
+        before = await self.features(node)
+        raised = await self._features().finalize(node)
         if not raised.items() <= before.items():
             self._closed_versions = self._left_versions - set(map(self.version, self._cluster.topology.nodes))
         return raised
@@ -169,8 +172,10 @@ class NodeRestarts:
 
     async def obstacles(self, goals: dict[str, int]) -> list[str]:
         """See `Restarts`."""
-        cluster, roles = self._cluster, self._roles
-        topology, declaration = cluster.topology, cluster.system.declaration
+        cluster = self._cluster
+        roles = self._roles
+        topology = cluster.topology
+        declaration = cluster.system.declaration
         others = [node for node in topology.nodes if node not in (*topology.brokers, *topology.spares)]
         views, routed, ports = await asyncio.gather(
             roles.ask_all(),
@@ -189,11 +194,13 @@ class NodeRestarts:
 
     async def hand_over(self, node: str, successors: Sequence[str]) -> str:
         """See `Restarts`."""
-        cluster, group = self._cluster, self._cluster.topology.group_of(node)
+        cluster = self._cluster
+        group = self._cluster.topology.group_of(node)
         if cluster.system.declaration.hands_over_at_exit:
             return ""
         is_refused = any(kind in cluster.system.declaration.refused_faults for kind in kinds_with(Need.HAND_OVER))
-        members, step_down = None if is_refused else self._members, cluster.system.abilities.step_down
+        members = None if is_refused else self._members
+        step_down = cluster.system.abilities.step_down
         if group is None or (members is None and step_down is None) or not await self._leads(node):
             return ""
         others = [other for other in self._roles.members(group) if other != node]
@@ -246,7 +253,8 @@ class NodeRestarts:
 
     async def restore_topic(self, node: str) -> None:
         """See `Restarts`. If that fails, the run's sends show it."""
-        cluster, load = self._cluster, self._cluster.plan.load
+        cluster = self._cluster
+        load = self._cluster.plan.load
         deadline = cluster.clock.monotonic() + self.recover_s
         while await create_load_topics(cluster.system, node, load):
             if cluster.clock.monotonic() >= deadline:
@@ -255,7 +263,8 @@ class NodeRestarts:
 
     async def restore_emptied_groups(self, nodes: Sequence[str]) -> None:
         """See `Restarts`."""
-        cluster, emptied = self._cluster, set(filter(self.is_ephemeral, nodes))
+        cluster = self._cluster
+        emptied = set(filter(self.is_ephemeral, nodes))
         deadline = cluster.clock.monotonic() + self.recover_s
         for members in dict.fromkeys(group.nodes for group in cluster.topology.groups):
             while emptied.issuperset(members) and cluster.clock.monotonic() < deadline:
@@ -344,7 +353,8 @@ class NodeRestarts:
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
         """See `Restarts`."""
-        cluster, supervisor = self._cluster, self._cluster.supervisor
+        cluster = self._cluster
+        supervisor = self._cluster.supervisor
         if node not in cluster.topology.nodes:
             return f"{node} does not answer"
         previous, change = self._untried.get(node, ("", Change()))

@@ -47,7 +47,8 @@ class Roles:
     def replicas(self, group: Group) -> tuple[str, ...]:
         """Return the brokers that held a group when the cluster had started, and those that its leader has named since
         `expect_more_replicas`."""
-        first, grown = self._replicas.get(group.name, group.nodes), (self._grown_replicas or {}).get(group.name)
+        first = self._replicas.get(group.name, group.nodes)
+        grown = (self._grown_replicas or {}).get(group.name)
         return tuple(node for node in group.nodes if node in (*first, *grown)) if grown else first
 
     def expect_more_replicas(self) -> None:
@@ -115,7 +116,8 @@ class Roles:
 
     async def ask_all(self) -> dict[str, dict[str, View]]:
         """Return for each group the view of every broker that answers; all are asked at the same time."""
-        topology, running = self._cluster.topology, self._cluster.supervisor.running_pids()
+        topology = self._cluster.topology
+        running = self._cluster.supervisor.running_pids()
         brokers = dict.fromkeys(node for group in topology.groups for node in (*group.nodes, *group.spares))
         answers = await self._answers([node for node in brokers if node in running and node not in self.left])
         return {
@@ -125,7 +127,8 @@ class Roles:
 
     async def routed_leaders(self) -> RoutedLeaders:
         """Return the leaders that each name server reports; nothing in a system without routes."""
-        routes, names = self._cluster.system.abilities.routes, self._cluster.topology.namesrvs
+        routes = self._cluster.system.abilities.routes
+        names = self._cluster.topology.namesrvs
         return (
             {} if routes is None else dict(zip(names, await asyncio.gather(*map(routes.masters, names)), strict=True))
         )
@@ -138,7 +141,8 @@ class Roles:
 
     async def reports(self) -> Mapping[str, RoleReport]:
         """Return every node and client host with its role, as the nodes themselves report it."""
-        topology, supervisor = self._cluster.topology, self._cluster.supervisor
+        topology = self._cluster.topology
+        supervisor = self._cluster.supervisor
         observed = {role.name for role in self._cluster.system.declaration.roles if role.is_observed}
         brokers = dict.fromkeys(node for group in topology.groups for node in (*group.nodes, *group.spares))
         others = [node for node in topology.nodes if node not in brokers and node not in topology.namesrvs]
@@ -155,12 +159,17 @@ class Roles:
         running = supervisor.running_pids()
         reports: dict[str, RoleReport] = {}
         for node in nodes:
-            kind, parts = topology.role_of(node), controllers.get(node) or self._parts(node)
-            role, group, epoch = Role.OTHER if kind in topology.others else KNOWN_ROLES.get(kind, Role.OTHER), "", None
+            kind = topology.role_of(node)
+            parts = controllers.get(node) or self._parts(node)
+            role = Role.OTHER if kind in topology.others else KNOWN_ROLES.get(kind, Role.OTHER)
+            group = ""
+            epoch = None
             if node in brokers:
                 groups = [group.name for group in topology.aimed_groups if node in (*group.nodes, *group.spares)]
                 first = min(parts, key=lambda part: part.role is not Role.MASTER, default=Part("", Role.UNKNOWN))
-                role, group, epoch = first.role, groups[0] if len(groups) == 1 else kind, first.epoch
+                role = first.role
+                group = groups[0] if len(groups) == 1 else kind
+                epoch = first.epoch
             reports[node] = RoleReport(
                 node, node, group, role, epoch,
                 alive=node in (answers if kind in observed else running),
@@ -175,7 +184,8 @@ class Roles:
                 hosted=topology.hosted_part(leads=self.leads_hosted_role(node)) if node in brokers else None,
             )  # fmt: skip
         for client in client_reports(self._cluster.plan, topology):
-            state, received = self.client_state(client.node), self.client_received(client.node)
+            state = self.client_state(client.node)
+            received = self.client_received(client.node)
             reports[client.node] = replace(
                 client, alive=state is NodeState.RUNNING, running=state is not NodeState.DEAD, received=received
             )

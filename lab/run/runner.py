@@ -54,7 +54,8 @@ def run_plan(
     """
     began = time.monotonic() if began is None else began
     run = record_plan(checked, out, show, began=began, infrastructure_of=infrastructure_of, on_phase_end=on_phase_end)
-    plan, folder = checked.plan, run.folder
+    plan = checked.plan
+    folder = run.folder
     from lab.finished_runs.index_page import write_index  # imported late, because the templates would delay the start
 
     verdict = judge_recording(folder, run.recording.sizes, plan.judge.remove, run.show, own_model(plan))

@@ -56,7 +56,8 @@ class SteadyCounts:
         if now_ns < self._from_ns:
             self._marks = counts
         elif all(count > self._marks.get(group, 0) for group, count in counts.items()):
-            self._marks, self._last_ns = counts, now_ns
+            self._marks = counts
+            self._last_ns = now_ns
             self._first_ns = now_ns if self._first_ns is None else self._first_ns
         return self._first_ns is not None and self._last_ns - self._first_ns >= length_ns
 
@@ -90,7 +91,8 @@ class ServiceWatch:
     async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
         """See `Service`."""
         deadline_ns = clock.now() + longest_ns
-        sends, deliveries = self._sends(clock), self._deliveries(clock)
+        sends = self._sends(clock)
+        deliveries = self._deliveries(clock)
 
         def serves() -> bool:
             if self._is_idle():
@@ -105,7 +107,8 @@ class ServiceWatch:
 
     def leaders(self) -> frozenset[tuple[str, str]]:
         """See `Service`."""
-        roles, hosted_role = self._cluster.roles, self._cluster.topology.hosted_role
+        roles = self._cluster.roles
+        hosted_role = self._cluster.topology.hosted_role
         of_groups = {(name, node) for node, views in roles.last.items() for name, view in views.items() if view.leads}
         return frozenset(of_groups | {(hosted_role, node) for node in roles.last if roles.leads_hosted_role(node)})
 
@@ -130,7 +133,8 @@ class ServiceWatch:
             return seen
         if seen and self.resuming_ns is not None:
             deadline_ns = min(deadline_ns, clock.now() + self.resuming_ns)
-        sends, detours = self._sends(clock), self._detours(clock)
+        sends = self._sends(clock)
+        detours = self._detours(clock)
         shortest_ns = 0 if until == FAILOVER else clock.now() + SERVING.ns
 
         def is_led_while_idle() -> bool:
@@ -200,7 +204,8 @@ class ServiceWatch:
         longest_s = min(max(cluster.system.declaration.recover_s, cluster.plan.drain.recover_within.s), LONGEST_S)
         if cluster.plan.load.routing == AS_JAVA:
             longest_s += cluster.plan.load.route_poll.s
-        sends, deliveries = self._sends(clock), self._deliveries(clock)
+        sends = self._sends(clock)
+        deliveries = self._deliveries(clock)
 
         def serves() -> bool:
             deliveries()  # takes in the counts
@@ -260,7 +265,8 @@ class ServiceWatch:
         if until == DISK_USE:
             await disks.await_use(clock, deadline_ns)
         elif await disks.await_lack_of_room(clock, self._disturbance(clock, leaders), deadline_ns):
-            claims, end_ns = self._claims(), clock.now() + 2 * SERVING.ns
+            claims = self._claims()
+            end_ns = clock.now() + 2 * SERVING.ns
             if claims.fails_over:
                 end_ns += int(claims.election_s * 1e9)
                 seen = await self.reaction(clock, FAILOVER, record, leaders, min(end_ns, deadline_ns))
@@ -287,7 +293,8 @@ class ServiceWatch:
     def _no_failures(self, clock: LoadClock, length_ns: int = SERVING.ns) -> Callable[[], bool]:
         """Return a test of whether no send has failed for long enough. Some producers may still ask the old leader
         while the others have found the new one."""
-        failures, since_ns = -1, 0
+        failures = -1
+        since_ns = 0
 
         def holds() -> bool:
             nonlocal failures, since_ns
@@ -344,7 +351,8 @@ class ServiceWatch:
 
     def _behind(self) -> Collection[str]:
         """Return the replicas that hold less than their leader held a second ago."""
-        cluster, now_s = self._cluster, self._cluster.clock.monotonic()
+        cluster = self._cluster
+        now_s = self._cluster.clock.monotonic()
         return [
             node for node in cluster.topology.brokers if cluster.roles.progress.lag_of(node, Lag.BEHIND, now_s, now_s)
         ]

@@ -30,7 +30,8 @@ class ClusterStartup:
     async def start_nodes(self, roles: Sequence[NodeRole], *meanwhile: Callable[[], Awaitable[None]]) -> None:
         """Start the nodes of these roles, each role as soon as those before it answer, and wait until all answer.
         ``meanwhile`` is done while the first ones start. Raises NodeNotReadyError and LeverError."""
-        cluster, waiting = self._cluster, list(roles)
+        cluster = self._cluster
+        waiting = list(roles)
         if roles and (start := cluster.system.abilities.start) is not None:
             self.retried |= set(cluster.topology.nodes)
             await asyncio.gather(*(work() for work in meanwhile), start(cluster.supervisor))
@@ -68,13 +69,17 @@ class ClusterStartup:
 
     async def until_ready(self) -> None:
         """Wait until all groups are Ready in the sense of the drain, name servers included."""
-        roles, groups = self._roles, self._cluster.topology.groups
-        replicas, grown = [group.nodes for group in groups], self.clock.monotonic()
+        roles = self._roles
+        groups = self._cluster.topology.groups
+        replicas = [group.nodes for group in groups]
+        grown = self.clock.monotonic()
         while True:
-            views, routed = await roles.ask_all(), await roles.routed_leaders()
+            views = await roles.ask_all()
+            routed = await roles.routed_leaders()
             for group in groups:
                 roles.learn_replicas(group, views[group.name])
-            before, replicas = replicas, [roles.replicas(group) for group in groups]
+            before = replicas
+            replicas = [roles.replicas(group) for group in groups]
             grown = grown if replicas == before else self.clock.monotonic()
             reasons = [
                 reason for group in groups for reason in roles.reasons_not_ready(group, views[group.name], routed)

@@ -36,7 +36,8 @@ class StatusPoller:
 
     def start(self) -> None:
         """Start all polling tasks."""
-        topology, system = self._cluster.topology, self._cluster.system
+        topology = self._cluster.topology
+        system = self._cluster.system
         observed = {role.name for role in system.declaration.roles if role.is_observed}
         for node in (node for node in topology.nodes if topology.role_of(node) in observed):
             self._loop(partial(self._poll_status, node), STATUS_EVERY_S)
@@ -52,7 +53,8 @@ class StatusPoller:
     async def stop(self) -> None:
         """End all tasks without waiting for outstanding answers. Raises the error that ended one of them before, for
         example that of a full disk."""
-        tasks, self._tasks = self._tasks, []
+        tasks = self._tasks
+        self._tasks = []
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -79,12 +81,14 @@ class StatusPoller:
         cluster = self._cluster
         if cluster.supervisor.state(node) is NodeState.ABSENT:
             return
-        asked_ns, incarnation = self._now_ns(), cluster.supervisor.incarnation(node)
+        asked_ns = self._now_ns()
+        incarnation = cluster.supervisor.incarnation(node)
         views = await cluster.roles.ask(node) if node in cluster.supervisor.running_pids() else None
         if cluster.supervisor.incarnation(node) != incarnation:
             return  # restarted meanwhile, so it is unknown which incarnation answered
         topology = cluster.topology
-        starved_ns, used_ns = cluster.supervisor.starved_ns(node), cluster.supervisor.used_ns(node)
+        starved_ns = cluster.supervisor.starved_ns(node)
+        used_ns = cluster.supervisor.used_ns(node)
         groups = [group.name for group in topology.groups if node in (*cluster.roles.replicas(group), *group.spares)]
         for name in groups or [topology.role_of(node)]:
             view = None if views is None else views.get(name) or View(node, False, True, event={"role": name})
@@ -108,7 +112,8 @@ class StatusPoller:
 
     async def _poll_route(self, routes: Routes, namesrv: str, asker: str | None) -> None:
         cluster = self._cluster
-        asked_ns, incarnation = self._now_ns(), cluster.supervisor.incarnation(namesrv)
+        asked_ns = self._now_ns()
+        incarnation = cluster.supervisor.incarnation(namesrv)
         running = namesrv in cluster.supervisor.running_pids()
         groups = await routes.route(namesrv, cluster.plan.load.topic, asker) if running else None
         if cluster.supervisor.incarnation(namesrv) != incarnation:

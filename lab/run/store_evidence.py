@@ -123,7 +123,8 @@ async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe |
         elif binary_files:  # the store may hold only their index
             how = f"they may be compressed in {binary_files[0]}"
         else:
-            with_messages, how = candidates, "they could not be read after all stores were emptied"
+            with_messages = candidates
+            how = "they could not be read after all stores were emptied"
     return {
         "with_messages": [*with_messages, *dead_with_messages],
         "with_data": [*with_data, *dead_with_data],
@@ -245,7 +246,8 @@ async def _is_readable(cluster: TestCluster, probe: Probe) -> bool:
     system = cluster.system
     deadline = cluster.clock.monotonic() + system.declaration.start_s
     while cluster.supervisor.running_pids() and cluster.clock.monotonic() < deadline:
-        answers, groups = await cluster.roles.ask_all(), cluster.topology.groups
+        answers = await cluster.roles.ask_all()
+        groups = cluster.topology.groups
         views = [answers[group.name].get(node) for group in groups for node in cluster.members(group)]
         if all(view is not None and view.lacks_topic for view in views):
             return False

@@ -143,8 +143,10 @@ class TestCluster:
 
     def world(self, now_ns: Callable[[], int]) -> World:
         """Return what the nemesis acts on; ``now_ns`` is the clock of the history."""
-        infrastructure, active_faults = self.infrastructure, self._active_faults
-        election_logs, group_calls = self.system.abilities.election_logs, self.system.abilities.group_calls
+        infrastructure = self.infrastructure
+        active_faults = self._active_faults
+        election_logs = self.system.abilities.election_logs
+        group_calls = self.system.abilities.group_calls
         patience = self.system.declaration.patience
         active_faults.worsen(ZONES, self._zone_links())
         return World(
@@ -209,7 +211,9 @@ class TestCluster:
             await self._open(on_started)
 
     async def _open(self, on_started: Callable[[], None]) -> None:
-        infrastructure, startup, roles = self.infrastructure, self._startup, self.system.declaration.roles
+        infrastructure = self.infrastructure
+        startup = self._startup
+        roles = self.system.declaration.roles
         await infrastructure.open(lambda ended: self._exited(ended))
         self.system.store_of = self._store_of
         try:

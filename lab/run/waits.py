@@ -20,7 +20,8 @@ class Waits:
         """Take note of what is missing, and of the time of the monotonic clock at which the wait will end at last."""
         if not self._missing:
             self._since_ns = self._clock.monotonic_ns()
-        self._missing, self._deadline_ns = missing, deadline_ns
+        self._missing = missing
+        self._deadline_ns = deadline_ns
 
     def end(self) -> None:
         """Take note that the wait is over."""

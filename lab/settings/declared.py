@@ -142,8 +142,10 @@ class Declarations:
         narrower_keys: Callable[[str], Sequence[str]] = lambda key: (),
         topic_kind: Callable[[Values], TopicKind] | None = None,
     ) -> None:
-        self.version, self.usual_key = version, usual_key
-        self.narrower_keys, self.topic_kind = narrower_keys, topic_kind
+        self.version = version
+        self.usual_key = usual_key
+        self.narrower_keys = narrower_keys
+        self.topic_kind = topic_kind
         self._settings = settings
         self._by_key: dict[str, Setting] = {}
         self._overriding: dict[str, Setting] = {}

@@ -26,7 +26,8 @@ def differences(settings: Resolved, reported: Mapping[str, object], role: str = 
     for key in sorted(reported, key=str):
         if not isinstance(key, str) or not (key in settings.declared or settings.is_given(key)):
             continue
-        setting, expected = settings.declared[key], settings.value(key, role)
+        setting = settings.declared[key]
+        expected = settings.value(key, role)
         text = None if reported[key] is None else property_text(reported[key])
         if expected is None:
             is_confirmed = not text or not setting.deciding

@@ -219,7 +219,8 @@ class Resolved:
 
 def _precedence(setting: Setting, assignment: Assignment) -> tuple[bool, Layer, bool, int]:
     """Return a sort key, by which the assignment that counts is the greatest."""
-    layer, keys = assignment.origin.layer, setting.keys
+    layer = assignment.origin.layer
+    keys = setting.keys
     position = keys.index(assignment.key) if assignment.key in keys else len(keys)
     is_in_plan = assignment.slot is not None
     return is_in_plan, layer, bool(assignment.role), 0 if layer is Layer.OPTION else -position

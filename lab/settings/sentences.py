@@ -56,7 +56,8 @@ def shown_settings(settings: Resolved) -> tuple[ShownSetting, ...]:
     """Return the `Resolved.listed` values for a result."""
     shown = []
     for value in settings.listed():
-        setting, text = settings.declared[value.key], shown_text(settings, value.key, value.text)
+        setting = settings.declared[value.key]
+        text = shown_text(settings, value.key, value.text)
         is_deciding = setting.deciding and settings.applies(setting.name)
         shown.append(ShownSetting(setting.name, text, value.origin, value.role, is_deciding))
     return tuple(shown)

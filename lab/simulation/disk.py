@@ -141,7 +141,8 @@ class Volume:
 
     def changed(self) -> None:
         """Tell those who wait for the disk that its failures have changed."""
-        waiting, self.on_change = self.on_change, []
+        waiting = self.on_change
+        self.on_change = []
         for wake in waiting:
             wake()
 
@@ -273,7 +274,8 @@ class SimulatedFile:
 
     def fsync(self) -> None:
         """See ``nodes.store.disk.File``."""
-        inode, version = self.inode, self.inode.version
+        inode = self.inode
+        version = self.inode.version
         self._disk.sync_blocking(self.path, lambda: inode.sync(version))
 
     def close(self) -> None:
@@ -409,7 +411,8 @@ class ProcessDisk(ComposedOperations):
 
     def rename(self, source: str, target: str) -> None:
         """See ``nodes.store.disk.Disk``."""
-        old, new = self._folder(_folder_name(source)), self._folder(_folder_name(target))
+        old = self._folder(_folder_name(source))
+        new = self._folder(_folder_name(target))
         if _own_name(source) not in old.seen:
             raise _error(errno.ENOENT, source)
         self.begin_write(source, needs_space=False)

@@ -52,8 +52,10 @@ class SimulatedPower:
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
         """See ``nemesis.world.Disks``. Names that were not synced are lost in every crash state."""
-        volume, ranks = self._volumes[node], itertools.count()
-        canary, self._damaged_bytes[node] = volume.find(UNSYNCED), 0
+        volume = self._volumes[node]
+        ranks = itertools.count()
+        canary = volume.find(UNSYNCED)
+        self._damaged_bytes[node] = 0
 
         def surviving(inode: Inode) -> bytes | bytearray:
             lost = None if tail is Tail.GONE or inode is canary else _lost_range(inode)
@@ -94,7 +96,8 @@ class SimulatedPower:
 
 def _lost_range(inode: Inode) -> tuple[int, int] | None:
     """Return the range from the first to after the last byte that is not on stable storage; None if there is none."""
-    seen, stable = inode.seen, inode.stable.ljust(len(inode.seen), b"\0")
+    seen = inode.seen
+    stable = inode.stable.ljust(len(inode.seen), b"\0")
     begin = min((offset for offset, data in inode.changes if data), default=len(seen))
     differing = [position for position in range(begin, len(seen)) if seen[position] != stable[position]]
     return (differing[0], differing[-1] + 1) if differing else None
@@ -137,7 +140,8 @@ async def _probe(volume: Volume) -> DiskProbe:
         changed = asyncio.Event()
         volume.on_change.append(changed.set)
         await changed.wait()
-    step, took_s = "write", volume.sync_s()
+    step = "write"
+    took_s = volume.sync_s()
     try:
         volume.check_write("", needs_space=True)
         step = "sync"

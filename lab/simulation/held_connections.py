@@ -20,7 +20,8 @@ class SimulatedProbe(asyncio.Protocol):
     old: Connection
 
     def __init__(self, sender: HostLoop, receiver: HostLoop) -> None:
-        self._sender, self._receiver = sender, receiver
+        self._sender = sender
+        self._receiver = receiver
         self._received = b""
         self._sending: asyncio.Future[None] | None = None
         self.address = ("", 0)

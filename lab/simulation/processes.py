@@ -122,7 +122,8 @@ class SimulatedProcesses(NodeTable[_Process]):
 
     async def _serve(self, spec: NodeSpec, process: _Process) -> None:
         option = spec.argv.index("-c", spec.argv.index("--log") - 2)
-        kind, path = spec.argv[option - 1], Path(spec.argv[option + 1])
+        kind = spec.argv[option - 1]
+        path = Path(spec.argv[option + 1])
         disk = ProcessDisk(self._hosts.volumes[spec.host], process.loop, self._hosts.kernel, path)
         if kind == "namesrv":
             server = NameServer(load_namesrv(path, {"rocketmqHome": STORE}).config, process.log, disk)
@@ -149,7 +150,8 @@ class SimulatedProcesses(NodeTable[_Process]):
 
     async def ready(self, node: str, timeout_s: float) -> None:
         """Wait until the node answers on its port. Raises NodeNotReadyError."""
-        spec, deadline = self.spec(node), self._scheduler.now + timeout_s
+        spec = self.spec(node)
+        deadline = self._scheduler.now + timeout_s
         while await self.port(node, spec.ping_s) is not PortState.ANSWERS:
             if not self.runs(node) or self._scheduler.now >= deadline:
                 problem = f"did not answer within {timeout_s:g} s" if self.runs(node) else "ended before it was ready"
@@ -208,7 +210,8 @@ class SimulatedProcesses(NodeTable[_Process]):
 
     async def port(self, node: str, timeout_s: float) -> PortState:
         """Send the node's ping request to its port, from inside its host."""
-        spec, loop = self.spec(node), asyncio.get_running_loop()
+        spec = self.spec(node)
+        loop = asyncio.get_running_loop()
         sock: Any = Socket(spec.host)
         try:
             async with asyncio.timeout(timeout_s):
@@ -232,7 +235,8 @@ class SimulatedProcesses(NodeTable[_Process]):
     def kill_now(self, node: str, fault_id: str | None) -> str:
         """Kill the node at this instant. Raises LeverError if it does not run."""
         process = self._running(node)
-        process.is_end_expected, process.fault = True, fault_id
+        process.is_end_expected = True
+        process.fault = fault_id
         self._end(node, process, None)
         return f"SIGKILL {node} pid {process.pid}"
 
@@ -247,7 +251,8 @@ class SimulatedProcesses(NodeTable[_Process]):
     ) -> str:
         """Ask the node to end, and kill it after ``grace_s``."""
         process = self._running(node)
-        process.is_end_expected, process.fault = True, fault_id
+        process.is_end_expected = True
+        process.fault = fault_id
         process.loop.call_soon(lambda: process.log.event("stop-asked", signal=by.name))
         process.loop.call_soon(process.stop.set)
         try:
@@ -306,7 +311,8 @@ class SimulatedProcesses(NodeTable[_Process]):
             return
         process.loop.kill()
         process.log.close()
-        by, now_ns = "SIGKILL" if code is None else None, self._scheduler.monotonic_ns()
+        by = "SIGKILL" if code is None else None
+        now_ns = self._scheduler.monotonic_ns()
         ended = NodeExit(
             node, process.pid, process.incarnation, code, by, process.is_end_expected, process.fault, now_ns
         )

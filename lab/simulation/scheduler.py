@@ -59,7 +59,8 @@ class Handle:
 
     def cancel(self) -> None:
         """Prevent the call."""
-        self.callback, self.args = None, ()
+        self.callback = None
+        self.args = ()
 
     def cancelled(self) -> bool:
         """Return whether `cancel` was called."""
@@ -125,7 +126,9 @@ class Scheduler:
         self.loops.clear()
 
     def _run_until(self, task: asyncio.Future[Any]) -> None:
-        ready, timers, set_running_loop = self.ready, self.timers, asyncio._set_running_loop
+        ready = self.ready
+        timers = self.timers
+        set_running_loop = asyncio._set_running_loop
         current: ProcessLoop | None = None
         at_this_instant = 0
         while True:
@@ -144,10 +147,12 @@ class Scheduler:
                 at_s, _, handle = heappop(timers)
                 if handle.callback is None:
                     continue
-                self.now, at_this_instant = at_s, 0
+                self.now = at_s
+                at_this_instant = 0
             else:
                 raise LabBugError("all processes of the simulation wait for ever")
-            callback, loop = handle.callback, handle.loop
+            callback = handle.callback
+            loop = handle.loop
             if callback is None:
                 continue
             if loop.stopped_by:
@@ -250,7 +255,8 @@ class ProcessLoop(asyncio.AbstractEventLoop):
 
     def call_at(self, when: float, callback: Callable[..., object], *args: Any, context: Context | None = None) -> Any:  # type: ignore[override]
         """Call at a virtual time."""
-        scheduler, handle = self.scheduler, Handle(self, callback, args, context)
+        scheduler = self.scheduler
+        handle = Handle(self, callback, args, context)
         earliest = scheduler.now + RESOLUTION_S
         handle.at_s = at_s = when if when > earliest else earliest
         scheduler.timers_made += 1

@@ -54,12 +54,14 @@ class Tcp:
 
     async def connect(self, loop: HostLoop, source: str, address: Address) -> Connection:
         """Open a connection from the host `source`. Waits for ever while packets are lost. Raises OSError."""
-        network, port = self.network, int(address[1])
+        network = self.network
+        port = int(address[1])
         target = source if address[0] == "127.0.0.1" else network.host_at.get(address[0])
         if target is None:
             raise OSError(errno.EHOSTUNREACH, os.strerror(errno.EHOSTUNREACH))
         while True:
-            there_s, back_s = network.transit_s((source, target)), network.transit_s((target, source))
+            there_s = network.transit_s((source, target))
+            back_s = network.transit_s((target, source))
             if there_s is not None and back_s is not None:
                 break
             await asyncio.sleep(RETRANSMIT_MAX_S)
@@ -67,7 +69,8 @@ class Tcp:
         listener = self.listeners.get((target, port))
         if listener is None:
             raise ConnectionRefusedError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
-        near_address, far_address = (network.address_of[source], self.free_port()), (network.address_of[target], port)
+        near_address = (network.address_of[source], self.free_port())
+        far_address = (network.address_of[target], port)
         near = Connection(loop, (source, target), near_address, far_address)
         far = Connection(listener.loop, (target, source), far_address, near_address)
         near.peer, far.peer = far, near
@@ -170,7 +173,8 @@ class Connection:
         self._loop = loop
         self._network = loop.tcp.network
         self._scheduler = loop.scheduler
-        self._pair, self._back = pair, (pair[1], pair[0])
+        self._pair = pair
+        self._back = (pair[1], pair[0])
         self.holds: set[str] = set()  # the faults that drop the packets of this end
         self._was_held = False  # its kernel does not give it up when it is closed
         self._protocol: Any = None
@@ -248,13 +252,15 @@ class Connection:
 
     def _tell_end(self, error: Exception | None) -> None:
         self.close_socket()
-        protocol, self._protocol = self._protocol, None
+        protocol = self._protocol
+        self._protocol = None
         if protocol is not None:
             protocol.connection_lost(error)
 
     def _deliver(self) -> None:
         """Pass everything that has arrived to the protocol."""
-        inbox, now = self._inbox, self._scheduler.now
+        inbox = self._inbox
+        now = self._scheduler.now
         if self._closing or self._protocol is None:
             return
         pieces: list[bytes] = []
@@ -350,7 +356,9 @@ class Connection:
 
     def _transmit(self, segment: bytes | Ending, after_s: float = 0.0) -> bool:
         """Put a segment on the network; return whether it arrives."""
-        network, peer, now = self._network, self.peer, self._scheduler.now
+        network = self._network
+        peer = self.peer
+        now = self._scheduler.now
         if self.holds:
             return False
         if self._back in network.lost_pairs and segment is not Ending.RESET:

@@ -115,10 +115,12 @@ class SimulatedWorkers(WorkerPool):
 
     def _run(self, spec: WorkerSpec) -> None:
         loop = self._hosts.new_process(spec.host, self._report)
-        lab_end, worker_end = _Pipe(self._lab), _Pipe(loop)
+        lab_end = _Pipe(self._lab)
+        worker_end = _Pipe(loop)
         lab_end.other, worker_end.other = worker_end, lab_end
         pipe = self._pipes[spec.host] = cast(Connection, lab_end)
         worker = Worker(replace(spec, client_clock=self._hosts.clocks[spec.host]), cast(Connection, worker_end))
-        lab_end.on_readable, worker_end.on_readable = partial(self._receive, spec.host, pipe), worker.receive
+        lab_end.on_readable = partial(self._receive, spec.host, pipe)
+        worker_end.on_readable = worker.receive
         self.processes[spec.host] = _Process(next(self._pids), loop, worker)
         loop.create_task(worker.serve())

@@ -82,7 +82,8 @@ def published_releases(system: str, like: str) -> list[str]:
 
     They come from the registry if `may_fetch`, and else from its last answer. Raises SetupError.
     """
-    download, fetches = product_named(system).download(), _fetches.get()
+    download = product_named(system).download()
+    fetches = _fetches.get()
     assert download is not None
     relative = "".join(re.findall(r"^([a-z]+)-", like))  # of a version such as redis-7.2.11
     last_answer = cache_root() / "releases" / f"{relative or system}.txt"
@@ -99,7 +100,8 @@ def published_releases(system: str, like: str) -> list[str]:
 
 
 def _obtain(needed: Needed) -> bool:
-    download, fetches = product_named(needed.system).download(), _fetches.get()
+    download = product_named(needed.system).download()
+    fetches = _fetches.get()
     if download is None or download.is_complete(needed.version, needed.parts):
         return True
     if fetches is None:

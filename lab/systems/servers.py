@@ -42,19 +42,23 @@ class ShippedDownload(Download):
 
     def __init__(self, system: str) -> None:
         self._system = system
-        self.default_version, self.origin, self.parts = _KNOWN[system].default_version, _KNOWN[system].origin, ()
+        self.default_version = _KNOWN[system].default_version
+        self.origin = _KNOWN[system].origin
+        self.parts = ()
 
     def fetch(self, version: str, parts: Sequence[str]) -> Path:
         return download(*self._system_and_version(version))
 
     def is_complete(self, version: str, parts: Sequence[str]) -> bool:
         system, version = self._system_and_version(version)
-        server, folder = _KNOWN[system], _folder(system, version)
+        server = _KNOWN[system]
+        folder = _folder(system, version)
         is_installed = not version and any(map(shutil.which, server.installed_programs))
         return (is_installed or folder.is_dir()) and has_client_library(system) and not _lacks_java(server, folder.name)
 
     def version_named(self, text: str) -> str:
-        recognize, path = _KNOWN[self._system].recognize, Path(os.path.expanduser(text))
+        recognize = _KNOWN[self._system].recognize
+        path = Path(os.path.expanduser(text))
         if recognize is None or os.sep not in text:
             return text
         if not path.exists():
@@ -105,7 +109,8 @@ def has_client_library(system: str) -> bool:
 def download(system: str, version: str = "") -> Path:
     """Download a server and its client library unless they are there, and return the server's folder. Raises PlanError
     and SetupError."""
-    server, folder = _KNOWN[system], _folder(system, version)
+    server = _KNOWN[system]
+    folder = _folder(system, version)
     if not folder.is_dir():
         fill_cache(folder, partial(server.download, folder.name))
     if _lacks_java(server, folder.name):

@@ -96,7 +96,8 @@ class NodesAndWorkers:
             tally = Tally()
             if last := self._pool.progress.get(node):
                 tally = Tally(last.ok, last.fail, last.info, last.weak, last.polled, last.skipped, last.first_ack_ns)
-                tally.acknowledged, tally.received = dict(last.acknowledged), dict(last.received)
+                tally.acknowledged = dict(last.acknowledged)
+                tally.received = dict(last.received)
                 tally.refusals = last.refusals
                 tally.rejected = last.rejected
             try:
@@ -139,7 +140,9 @@ class NodesAndWorkers:
 
     async def _complete_journal(self, spec: WorkerSpec, fault_id: str) -> int:
         """End the open operations of a killed worker in its journal; return their number."""
-        host, path, threads = spec.host, spec.folder.journal(spec.host), len(spec.threads)
+        host = spec.host
+        path = spec.folder.journal(spec.host)
+        threads = len(spec.threads)
         remains = await asyncio.to_thread(read_remains, path, self._journal_sizes[host])
         with contextlib.closing(Journal(path, spec.start_ns, spec.clock)) as journal:
             for invocation in remains.open_invocations:

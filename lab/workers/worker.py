@@ -140,7 +140,8 @@ class Worker:
             clock=spec.client_clock,
         )
         if spec.restart is not None:
-            context.first_process, context.tally = spec.restart.first_process, spec.restart.tally
+            context.first_process = spec.restart.first_process
+            context.tally = spec.restart.tally
         self._threads = spec.threads.on(spec.host)
         host = Host(
             context, self._threads, spec.folder.client(spec.host), self._spawn, self._report_crash, spec.overtime_ns

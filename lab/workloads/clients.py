@@ -88,7 +88,8 @@ class Clients(ABC):
 
     def load(self, clocks: Clocks) -> list[Work]:
         """Return the work of all threads that end with the load."""
-        plan, seed = self.context.plan, self.context.seed
+        plan = self.context.plan
+        seed = self.context.seed
         work: list[Work] = []
         for thread in self.threads:
             if thread.kind is Kind.SEND:

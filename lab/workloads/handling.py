@@ -15,7 +15,8 @@ async def handle(
     """Work on messages for the plan's handling time, and record that as one operation. Return whether the work has
     ended; it is given up when the clock is stopped. With ``fails``, it ends without success."""
     load = process.context.plan.load
-    value, extras = {queue: entries}, {"group": process.group, "reconsume": 0}
+    value = {queue: entries}
+    extras = {"group": process.group, "reconsume": 0}
     process.invoke("handle", value, **extras)
     work_s = max(load.handling_s * len(entries), _lacking_lag_s(process.context.plan, clock, entries))
     has_ended = not work_s or await clock.rest(work_s)

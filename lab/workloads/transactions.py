@@ -169,7 +169,8 @@ class TransactionLoop:
             await asyncio.wait((self._preparing,), timeout=RETRY_PAUSE_S)
         if not self._preparing.done():
             raise TimeoutError
-        preparation, self._preparing = self._preparing, None
+        preparation = self._preparing
+        self._preparing = None
         return preparation.result()
 
     async def _prepare(self) -> list[int] | None:
@@ -183,7 +184,8 @@ class TransactionLoop:
             self._complete(message, "send", "fail", error)
 
     def _messages(self, op: Op) -> list[_Message]:
-        queues, first = self._queues, self._queues.index(op.queue)
+        queues = self._queues
+        first = self._queues.index(op.queue)
         return [
             _Message(one, queues[(first + n) % len(queues)], value_of(self._context.run, one.thread, op.counter))
             for n, one in enumerate(self._processes)
@@ -192,24 +194,29 @@ class TransactionLoop:
     async def _inputs(self) -> list[int]:
         """Return the positions of the inputs for the next transaction; none if all are processed."""
         if self._unprocessed is None:
-            self._next_input, self._unprocessed = await self._transactor.progress(), []
+            self._next_input = await self._transactor.progress()
+            self._unprocessed = []
         if not self._unprocessed:
             self._unprocessed = await self._transactor.inputs(self._next_input)
         if self._shows(ClientFlaw.SKIP_INPUT):  # planted: SKIP_INPUT
             del self._unprocessed[:1]
-        inputs, self._unprocessed = self._unprocessed[: len(self._processes)], self._unprocessed[len(self._processes) :]
+        inputs = self._unprocessed[: len(self._processes)]
+        self._unprocessed = self._unprocessed[len(self._processes) :]
         self._next_input = inputs[-1] + 1 if inputs else self._next_input
         return inputs
 
     async def _transact(self, op: Op, inputs: list[int] | None, clock: LoadClock, intended_ns: int) -> None:
         """Carry out one transaction, and record how it ended."""
-        context, transactor = self._context, self._transactor
+        context = self._context
+        transactor = self._transactor
         messages = self._messages(op) if inputs is None else self._messages(op)[: len(inputs)]
         f = "rollback" if inputs is None and self._rng.random() < ABORT_SHARE else "send"
         together = {"name": transactor.name, "values": [message.value for message in messages]}
         context.journal.write(LAB, "info", "transaction", together if inputs is None else together | {"inputs": inputs})
         tears = f == "send" and self._shows(ClientFlaw.COMMIT_HALF)
-        asked_commit, kind, error = tears, "ok", {}
+        asked_commit = tears
+        kind = "ok"
+        error = {}
         is_refusal = False
         try:
             for message in messages:

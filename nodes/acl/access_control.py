@@ -65,7 +65,8 @@ class AccessControl:
         """Read the account files again if they have changed since they were read, but not since the last call: then
         somebody may still be writing them."""
         stamp = await asyncio.to_thread(self._files_stamp)
-        settled, self._seen = stamp == self._seen, stamp
+        settled = stamp == self._seen
+        self._seen = stamp
         if settled and stamp != self._read_at:
             self._read_at = stamp
             self._apply(await asyncio.to_thread(self._read))

@@ -148,7 +148,8 @@ def _read_yaml(path: Path) -> Any:
 
 
 def _parse_account(entry: Mapping[str, Any], remarks: list[str]) -> Account:
-    key, secret = _text(entry.get("accessKey")), _text(entry.get("secretKey"))
+    key = _text(entry.get("accessKey"))
+    secret = _text(entry.get("secretKey"))
     if len(key) < _KEY_MIN or len(secret) < _KEY_MIN:
         raise ValueError(f"accessKey and secretKey need {_KEY_MIN} characters or more")
     with _within("whiteRemoteAddress"):

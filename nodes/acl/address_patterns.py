@@ -77,9 +77,14 @@ def _parse_ranges(text: str) -> Pattern:
             parts += ["0"] * (8 - len(parts) - len(last_parts)) + last_parts
         elif parts[-1] == "*":
             parts += ["*"] * (8 - len(parts))
-        size, base, top = 8, 16, 0xFFFF
+        size = 8
+        base = 16
+        top = 0xFFFF
     else:
-        parts, size, base, top = text.split("."), 4, 10, 255
+        parts = text.split(".")
+        size = 4
+        base = 10
+        top = 255
     if len(parts) != size:
         raise ValueError(f"is no address: it has {len(parts)} parts instead of {size}")
     return tuple(_parse_part(part.strip(), base, top) for part in parts)
@@ -90,9 +95,11 @@ def _parse_part(part: str, base: int, top: int) -> tuple[int, int]:
         return 0, top
     first, _, last = part.partition("-")
     try:
-        least, most = int(first, base), int(last or first, base)
+        least = int(first, base)
+        most = int(last or first, base)
     except ValueError:
-        least, most = top, 0
+        least = top
+        most = 0
     if not 0 <= least <= most <= top:
         raise ValueError("is no address: a part of it is neither a number nor a range")
     return least, most

@@ -59,7 +59,8 @@ def required_rights(command: Command) -> dict[str, Right]:
 
     A missing field requires no right, since the request will be refused for lack of it anyway.
     """
-    ext, code = command.ext, command.code
+    ext = command.ext
+    code = command.code
     topics: list[str | None] = []
     groups: list[str | None] = []
     if code == RequestCode.SEND_MESSAGE:
@@ -73,11 +74,13 @@ def required_rights(command: Command) -> dict[str, Right]:
             acks = decode_batch_ack(command.body)
         except ValueError as error:
             raise BodyError(str(error)) from None
-        topics, groups = [ack.topic for ack in acks], [ack.group for ack in acks]
+        topics = [ack.topic for ack in acks]
+        groups = [ack.group for ack in acks]
     elif code == RequestCode.CONSUMER_SEND_MSG_BACK:
         groups = [ext.get("group")]
     elif code in _CONSUMING:
-        topics, groups = [ext.get("topic")], [ext.get("consumerGroup")]
+        topics = [ext.get("topic")]
+        groups = [ext.get("consumerGroup")]
     elif code == RequestCode.QUERY_MESSAGE:
         topics = [ext.get("topic")]
     elif code in (RequestCode.UNREGISTER_CLIENT, RequestCode.GET_CONSUMER_LIST_BY_GROUP):

@@ -128,7 +128,8 @@ class Broker:
 
         Returns the port. Raises the error that makes a start impossible.
         """
-        config, log = self.config, self.log
+        config = self.config
+        log = self.log
         if config.flaws:
             log.warning("flaws-planted", flaws=sorted(flaw.value for flaw in config.flaws))
         store = make_store(self._disk, store_config(config), self._clock, log, config.flaws)
@@ -157,7 +158,8 @@ class Broker:
         self.store.close()
 
     async def _assemble(self, store: MessageStore) -> int:
-        config, log = self.config, self.log
+        config = self.config
+        log = self.log
         self._handlers: dict[int, Handler] = {}
         handle: Handler = self._handle
         access = None
@@ -274,13 +276,15 @@ class Broker:
 
     def _request_table(self) -> dict[int, Handler]:
         """Return the handler of each request code."""
-        core, pops = self.core, self.delivery.pops
-        send, offsets, query = SendProcessor(core, self.delivery), OffsetProcessor(core, pops), QueryProcessor(core)
-        topics, lab = TopicAdmin(core, pops), LabProcessor(core, self.roles, self.delivery, self._count_requests)
-        groups, maintenance = (
-            GroupAdmin(core, pops, self.statistics.consumed_rate),
-            MaintenanceAdmin(core, self.roles.replicas),
-        )
+        core = self.core
+        pops = self.delivery.pops
+        send = SendProcessor(core, self.delivery)
+        offsets = OffsetProcessor(core, pops)
+        query = QueryProcessor(core)
+        topics = TopicAdmin(core, pops)
+        lab = LabProcessor(core, self.roles, self.delivery, self._count_requests)
+        groups = GroupAdmin(core, pops, self.statistics.consumed_rate)
+        maintenance = MaintenanceAdmin(core, self.roles.replicas)
         code = RequestCode
         table: dict[RequestCode, Handler] = {
             code.SEND_MESSAGE: send.send_v1,
@@ -395,10 +399,8 @@ class Broker:
             await self.store.checkpoint()
 
     async def _verify(self) -> None:
-        grown_bytes, self._end_at_verification = (
-            self.store.written_end - self._end_at_verification,
-            self.store.written_end,
-        )
+        grown_bytes = self.store.written_end - self._end_at_verification
+        self._end_at_verification = self.store.written_end
         for _ in range(1 if grown_bytes > _VERIFY_BUSY_BYTES else _VERIFY_STEPS):
             if self.store.verify_some():
                 await asyncio.sleep(self.verification_pause_s)

@@ -130,7 +130,9 @@ def _decompress(body: bytes, sys_flag: int) -> tuple[bytes, str]:
 def from_stored(stored: StoredMessage, broker_name: str) -> Message:
     """Turn a stored record into a message: decompress the body, and restore the original topic of a retried message."""
     properties = stored.properties
-    body, body_error, sys_flag = stored.body, "", stored.sys_flag
+    body = stored.body
+    body_error = ""
+    sys_flag = stored.sys_flag
     if sys_flag & SYS_COMPRESSED:
         body, body_error = _decompress(body, sys_flag)
         if not body_error:

@@ -411,7 +411,8 @@ def read_settings(answer: Command) -> dict[str, str]:
 def read_cluster_info(answer: Command, address: str) -> ClusterInfo:
     """Decode a name server's table of clusters and brokers. Raises CommandFailed."""
     value = read_object(answer, "cluster info", address)
-    clusters, groups = value.get("clusterAddrTable") or {}, value.get("brokerAddrTable") or {}
+    clusters = value.get("clusterAddrTable") or {}
+    groups = value.get("brokerAddrTable") or {}
     with parsing_answer("cluster info", address):
         return ClusterInfo(
             {str(cluster): tuple(sorted(map(str, names))) for cluster, names in clusters.items()},

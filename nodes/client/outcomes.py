@@ -57,7 +57,9 @@ SEND_STATUS: Final[dict[int, SendStatus]] = {
 }
 """The answers that say the message is stored, and how well (RocketMQ SendStatus)."""
 
-_OK, _FAIL, _INFO = Outcome.OK, Outcome.FAIL, Outcome.INFO
+_OK = Outcome.OK
+_FAIL = Outcome.FAIL
+_INFO = Outcome.INFO
 
 WRITE_OUTCOMES: Final[dict[int, Outcome]] = {
     # Stored. The first confirms the configured flush and copies, the other three do not.

@@ -303,7 +303,8 @@ class Producer:
             if isinstance(result, SendResult):
                 if result.status is SendStatus.SEND_OK or not self._config.retry_another_broker_when_not_store_ok:
                     return result
-                weak_result, attempts = result, result.attempts
+                weak_result = result
+                attempts = result.attempts
                 should_retry = queue is None and has_other_group(
                     self.client, prepared.topic, _groups_with_message(attempts)
                 )
@@ -432,7 +433,8 @@ class Producer:
             if code not in (LocalCode.NO_NAME_SERVER, LocalCode.CLOSED):
                 code = LocalCode.NO_ROUTE
         except TimeoutError:
-            code, reason = LocalCode.NO_NAME_SERVER, "no name server answered with a route before the timeout"
+            code = LocalCode.NO_NAME_SERVER
+            reason = "no name server answered with a route before the timeout"
         broker_name, queue_id = (chosen.broker_name, chosen.queue_id) if chosen is not None else ("", -1)
         return Attempt("", broker_name, queue_id, Outcome.FAIL, code, reason, started_s, loop.time())
 

@@ -97,7 +97,9 @@ class QueueReader:
         self, assigned: AssignedQueue, subscription: Subscription, offset: int, epoch: int | None
     ) -> tuple[PullResult | None, float]:
         """Pull once. Returns the result, or None and how long to pause before the next pull."""
-        client, config, queue = self._client, self._config, assigned.queue
+        client = self._client
+        config = self._config
+        queue = assigned.queue
         broker = client.reader(queue.broker_name, assigned.suggested_broker_id)
         if broker is None:
             client.queries.refresh_broker(queue.broker_name, queue.topic)

@@ -220,7 +220,8 @@ class Routes:
         changed = self._topics.get(topic) != route or provisional != (topic in self._provisional)
         for name, addresses in sorted(route.brokers.items()):
             known = self._brokers.get(name, {})
-            old, new = known.get(MASTER_ID), addresses.get(MASTER_ID)
+            old = known.get(MASTER_ID)
+            new = addresses.get(MASTER_ID)
             if old is not None and new is not None and old != new:
                 moves.append(MasterMove(name, old, new))
             if known != addresses:

@@ -123,7 +123,8 @@ def topic_list(name_servers: str, clusters: bool) -> None:
 
     async def table_rows(admin: AdminClient, topic: str) -> list[tuple[str, str, str]]:
         try:
-            route, groups = await admin.topic_route(topic), await groups_of(admin, topic)
+            route = await admin.topic_route(topic)
+            groups = await groups_of(admin, topic)
         except CommandFailed:
             return []  # no broker has the topic now
         clusters_of_topic = sorted(set(route.cluster_of.values()))
@@ -264,7 +265,8 @@ async def _group_row(admin: AdminClient, group: str) -> tables.GroupRow:
         lag = sum(row.lag for row in await admin.consume_stats(group))
     except CommandFailed:
         lag = 0
-    rate, group_row = 0.0, tables.GroupRow(group, lag=lag)
+    rate = 0.0
+    group_row = tables.GroupRow(group, lag=lag)
     try:
         route = await admin.topic_route(RETRY_PREFIX + group)
         for addresses in route.brokers.values():

@@ -265,7 +265,8 @@ def check_send(name_servers: str, topic: str, amount: int, size: int) -> None:
     """Send messages one after the other, and print how long each took in milliseconds."""
 
     async def task(admin: AdminClient) -> list[tuple[str, object, str, int]]:
-        producer, loop = Producer(admin.client, _PRODUCER_GROUP), asyncio.get_running_loop()
+        producer = Producer(admin.client, _PRODUCER_GROUP)
+        loop = asyncio.get_running_loop()
         rows: list[tuple[str, object, str, int]] = []
         try:
             for _ in range(amount):

@@ -72,7 +72,8 @@ def address_of(text: str, info: ClusterInfo | None) -> str:
         return text
     name, colon, number = text.rpartition(":")
     if not colon:
-        name, number = text, str(MASTER_ID)
+        name = text
+        number = str(MASTER_ID)
     if name in info.brokers and number.isdigit():
         address = info.brokers[name].get(int(number))
         if address is None:

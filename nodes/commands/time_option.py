@@ -26,7 +26,9 @@ def parse_time(ctx: click.Context, param: click.Parameter, value: str | None) ->
     try:
         if match is None:
             raise ValueError
-        day, clock, millis = match[1], match[2] or "00:00:00", (match[3] or "0").ljust(3, "0")
+        day = match[1]
+        clock = match[2] or "00:00:00"
+        millis = (match[3] or "0").ljust(3, "0")
         return int(datetime.fromisoformat(f"{day}T{clock}").astimezone().timestamp() * 1000) + int(millis)
     except ValueError:
         message = f"{value!r} is not now, milliseconds, or like 2026-12-01#08:00:00:000"

@@ -77,7 +77,8 @@ def topic_clusters(name_servers: str, topic: str) -> None:
     """List the clusters that a topic is in."""
 
     async def task(admin: AdminClient) -> list[str]:
-        route, info = await admin.topic_route(topic), await admin.cluster_info()
+        route = await admin.topic_route(topic)
+        info = await admin.cluster_info()
         return [cluster for cluster in sorted(info.clusters) if set(info.clusters[cluster]) & set(route.brokers)]
 
     for cluster in run_admin(name_servers, task):

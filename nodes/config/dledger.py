@@ -130,7 +130,8 @@ def timers_for(heartbeat_ms: int | None, leak: int, elect_min_ms: int | None, el
 
 def contradictions(values: Mapping[str, object], listen_port: int) -> list[str]:
     """The mistakes in the attributes of a broker in DLedger mode, as sentences that also say how to correct them."""
-    peers, self_id = values.get("dledger_peers"), values.get("dledger_self_id")
+    peers = values.get("dledger_peers")
+    self_id = values.get("dledger_self_id")
     mistakes = []
     if not isinstance(peers, tuple) or not peers:
         mistakes.append(

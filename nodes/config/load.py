@@ -83,7 +83,8 @@ def load_namesrv(
 
 def _prepare_role(parser: SettingsParser) -> None:
     values = parser.values
-    role, broker_id = values.get("broker_role", BrokerRole.ASYNC_MASTER), values.get("broker_id", 0)
+    role = values.get("broker_role", BrokerRole.ASYNC_MASTER)
+    broker_id = values.get("broker_id", 0)
     if role.is_master and broker_id != 0:
         parser.warnings.append(f"brokerRole is {role}, so brokerId {broker_id} is read as 0")
         values["broker_id"] = 0
@@ -111,7 +112,8 @@ def _check_ratios(parser: SettingsParser) -> None:
 def _prepare_member(parser: SettingsParser) -> None:
     """Check and complete the settings of a member of a Raft group: the group decides its role, and dLegerPeers its
     address."""
-    values, warnings = parser.values, parser.warnings
+    values = parser.values
+    warnings = parser.warnings
     for attribute, message in forbidden_attributes(values):
         if parser.as_rocketmq:
             values.pop(attribute)
@@ -162,7 +164,8 @@ def _host_name() -> str:
 
 def _set_addresses(parser: SettingsParser) -> None:
     """Set the address on which the broker listens, and the address that it announces to clients and slaves."""
-    values, warnings = parser.values, parser.warnings
+    values = parser.values
+    warnings = parser.warnings
     bind_address = values.get("bind_address", "")
     if not parser.as_rocketmq:
         if "broker_ip1" in values:

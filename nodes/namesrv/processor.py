@@ -227,7 +227,8 @@ class Processor:
 
     def _query_data_version(self, connection: Connection, request: Command) -> Command:
         ext = request.ext
-        cluster, address = _required_field(ext, "clusterName"), _required_field(ext, "brokerAddr")
+        cluster = _required_field(ext, "clusterName")
+        address = _required_field(ext, "brokerAddr")
         known = self._routes.data_version(cluster, address)
         is_changed = known is None or known != decode_data_version(request.body)
         self._routes.touch(cluster, address, self._now_ms())
@@ -259,7 +260,8 @@ class Processor:
         return request.reply(body=answers.cluster_info(self._routes))
 
     def _member_group(self, connection: Connection, request: Command) -> Command:
-        cluster, name = _required_field(request.ext, "clusterName"), _required_field(request.ext, "brokerName")
+        cluster = _required_field(request.ext, "clusterName")
+        name = _required_field(request.ext, "brokerName")
         return request.reply(body=answers.member_group(cluster, name, self._routes.group(name)))
 
     def _wipe_write_perm(self, connection: Connection, request: Command) -> Command:
@@ -334,7 +336,8 @@ class Processor:
         )
 
     def _delete_kv(self, connection: Connection, request: Command) -> Command | None:
-        namespace, key = _required_field(request.ext, "namespace"), _required_field(request.ext, "key")
+        namespace = _required_field(request.ext, "namespace")
+        key = _required_field(request.ext, "key")
         return self._answer_when_saved(connection, request, self._kv.delete(namespace, key))
 
     def _answer_when_saved(
@@ -359,7 +362,8 @@ class Processor:
         return None
 
     def _get_kv(self, connection: Connection, request: Command) -> Command:
-        namespace, key = _required_field(request.ext, "namespace"), _required_field(request.ext, "key")
+        namespace = _required_field(request.ext, "namespace")
+        key = _required_field(request.ext, "key")
         value = self._kv.get(namespace, key)
         if value is None:
             return request.reply(_NOT_FOUND, f"No config item, Namespace: {namespace} Key: {key}")

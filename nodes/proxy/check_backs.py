@@ -158,8 +158,10 @@ class CheckBacks:
         if broker_name not in self._announcements:
             remoting = RemotingClient(on_request=partial(self._on_request, broker_name), connect_timeout_s=_ASK_S)
             self._announcements[broker_name] = _Announcement(remoting)
-        last, client = self._announcements[broker_name], self._brokers.client
-        address, now_s = client.routes.master(broker_name), self._brokers.now_s()
+        last = self._announcements[broker_name]
+        client = self._brokers.client
+        address = client.routes.master(broker_name)
+        now_s = self._brokers.now_s()
         if address != last.address or not last.remoting.connected(last.address):
             last.remoting.disconnect(last.address)
             last.topics = frozenset()
@@ -177,7 +179,8 @@ class CheckBacks:
             last.remoting.disconnect(address)
             return
         if answer.code == ResponseCode.SUCCESS:
-            last.topics, last.sent_s = topics, now_s
+            last.topics = topics
+            last.sent_s = now_s
 
     def _on_request(self, broker_name: str, connection: Connection, command: Command) -> None:
         """Hand a check-back to the producer of its topic that was asked least recently, or return it."""

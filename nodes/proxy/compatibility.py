@@ -60,7 +60,8 @@ class Compatibility:
     def check_send(self, messages: Sequence[Proto]) -> None:
         """Check the messages of one call, before the first of them is sent."""
         for message in messages:
-            topic, first_topic = message.topic.name, messages[0].topic.name
+            topic = message.topic.name
+            first_topic = messages[0].topic.name
             self.check_topic(topic)
             if topic != first_topic:
                 self._differs(Difference.MIXED_BATCH, f"a send to {first_topic} and {topic}", Code.MESSAGE_CORRUPTED)
@@ -68,8 +69,10 @@ class Compatibility:
 
     def checked_poll_s(self, group: str, asked_s: float, deadline_s: float) -> float:
         """Return how long a receive waits for messages if its client asks for ``asked_s``."""
-        least_s, most_s = self._config.poll_min_ms / 1000, self._config.poll_max_ms / 1000
-        least_s, asked_s = min(least_s, most_s), min(asked_s, most_s)
+        least_s = self._config.poll_min_ms / 1000
+        most_s = self._config.poll_max_ms / 1000
+        least_s = min(least_s, most_s)
+        asked_s = min(asked_s, most_s)
         if deadline_s - self._now_s() < least_s + _POLL_ANSWER_S:
             self._differs(Difference.SHORT_POLL, f"a short receive of the group {group}", Code.ILLEGAL_POLLING_TIME)
         elif asked_s < least_s:
@@ -78,7 +81,8 @@ class Compatibility:
 
     def expect_decision(self, transaction_id: str) -> None:
         """Note that a producer has learnt of a half message here, from the answer to its send or from a check-back."""
-        now_s, transactions = self._now_s(), self._transactions
+        now_s = self._now_s()
+        transactions = self._transactions
         while transactions and (len(transactions) >= _TRANSACTIONS_MAX or next(iter(transactions.values()))[0] < now_s):
             transactions.popitem(last=False)
         _, decisions = transactions.pop(transaction_id, (0.0, 0))
@@ -95,7 +99,8 @@ class Compatibility:
             self._transactions[transaction_id] = (until_s, decisions - 1)
 
     def _check_message(self, message: Proto) -> None:
-        system, topic = message.system_properties, message.topic.name
+        system = message.system_properties
+        topic = message.topic.name
         texts = [(system.tag, "the tag", Code.ILLEGAL_MESSAGE_TAG)]
         texts += [(key, "a key", Code.ILLEGAL_MESSAGE_KEY) for key in system.keys]
         texts.append((system.message_group, "the message group", Code.ILLEGAL_MESSAGE_GROUP))

@@ -77,7 +77,8 @@ def load_proxy(
     texts = {**defaults, **({} if file is None else _read_file(file)), **(overrides or {})}
     fields = {field.metadata["key"]: field for field in dataclasses.fields(ProxyConfig)}
     values: dict[str, Any] = {}
-    mistakes, without_effect = [], []
+    mistakes = []
+    without_effect = []
     for key, text in texts.items():
         if key in fields:
             try:

@@ -102,7 +102,8 @@ class Deliveries:
 
     def checked_invisible_ms(self, duration: Proto, least_ms: int) -> int:
         """Return an invisible time that a client asks for. Raises Refusal if it is out of bounds."""
-        invisible_ms, most_ms = milliseconds_of(duration), self._config.invisible_max_ms
+        invisible_ms = milliseconds_of(duration)
+        most_ms = self._config.invisible_max_ms
         if not least_ms <= invisible_ms <= most_ms:
             raise Refusal(Code.ILLEGAL_INVISIBLE_TIME, f"the invisible time must be from {least_ms} to {most_ms} ms")
         return invisible_ms

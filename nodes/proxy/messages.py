@@ -153,7 +153,8 @@ def to_client(stored: StoredMessage, topic: Proto) -> Proto:
     system.store_host = decoded.store_host
     _set_time(system.born_timestamp, stored.born_timestamp)
     _set_time(system.store_timestamp, stored.store_timestamp)
-    system.queue_id, system.queue_offset = stored.queue_id, stored.queue_offset
+    system.queue_id = stored.queue_id
+    system.queue_offset = stored.queue_offset
     for key, field in ((TAGS, "tag"), (_MESSAGE_GROUP, "message_group"), (_TRACE_CONTEXT, "trace_context")):
         if key in properties:
             setattr(system, field, properties[key])

@@ -36,7 +36,8 @@ class Proxy:
         self.deliveries = Deliveries(config, brokers, self._check_backs.sessions, log)
         self.receiving = Receiving(config, brokers, self.deliveries, compatibility)
         self.telemetry = Telemetry(config, brokers, self._check_backs, self.deliveries, compatibility)
-        routing, sending = Routing(brokers, compatibility), Sending(config, brokers, self._check_backs, compatibility)
+        routing = Routing(brokers, compatibility)
+        sending = Sending(config, brokers, self._check_backs, compatibility)
         self.calls: Mapping[str, Serve] = {
             "QueryRoute": routing.query_route,
             "QueryAssignment": routing.query_assignment,

@@ -58,7 +58,9 @@ class Receiving:
 
     async def receive(self, call: Proto, client_id: str, deadline_s: float) -> list[Proto]:
         """Return the responses of one call: a status, and the messages that came within its long poll."""
-        brokers, config, topic = self._brokers, self._config, call.message_queue.topic.name
+        brokers = self._brokers
+        config = self._config
+        topic = call.message_queue.topic.name
         if call.batch_size < 1:
             raise Refusal(Code.BAD_REQUEST, "the batch size must be 1 at least")
         invisible_ms = config.renewed_invisible_ms
@@ -105,8 +107,10 @@ class Receiving:
         self, call: Proto, group: GroupSettings, invisible_ms: int, hold_s: float, deadline_s: float
     ) -> _Popped:
         """Send one POP_MESSAGE, and return the messages that are meant for the consumer."""
-        brokers, queue = self._brokers, call.message_queue
-        topic, broker_name = queue.topic.name, queue.broker.name
+        brokers = self._brokers
+        queue = call.message_queue
+        topic = queue.topic.name
+        broker_name = queue.broker.name
         await brokers.check_broker(broker_name, topic)
         is_sql = call.filter_expression.type == _SQL
         expression = call.filter_expression.expression
@@ -142,7 +146,8 @@ class Receiving:
         answered_ms = now_ms()
         for stored, given in decode_popped(answer.ext, answer.body, broker_name):
             receipt = on_own_clock(given, answered_ms)
-            delivery, message = Delivery(call.group.name, topic, receipt), to_client(stored, queue.topic)
+            delivery = Delivery(call.group.name, topic, receipt)
+            message = to_client(stored, queue.topic)
             system = message.system_properties
             with contextlib.suppress(Refusal):  # the message comes again, and is treated in the same way
                 if tags is not None and stored.properties.get(TAGS) not in tags:  # brokers compare hashes of tags
@@ -150,7 +155,8 @@ class Receiving:
                 elif stored.reconsume_times > group.retry_max_times and not is_dead_letter_topic(topic):
                     await self._deliveries.make_dead_letter(delivery, system.message_id, deadline_s)
                 else:
-                    system.receipt_handle, system.delivery_attempt = receipt.encode(), stored.reconsume_times + 1
+                    system.receipt_handle = receipt.encode()
+                    system.delivery_attempt = stored.reconsume_times + 1
                     system.invisible_duration.FromMilliseconds(invisible_ms)
                     received.append((delivery, message))
         return _Popped(received)

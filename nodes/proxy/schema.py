@@ -127,7 +127,8 @@ def _add_field(message: Proto, declaration: str) -> None:
         field.type = field.TYPE_MESSAGE
         field.type_name = f".{'google.protobuf' if type_name in _WELL_KNOWN else PACKAGE}.{type_name}"
     if marked_type.startswith("?"):
-        field.proto3_optional, field.oneof_index = True, len(message.oneof_decl)
+        field.proto3_optional = True
+        field.oneof_index = len(message.oneof_decl)
         message.oneof_decl.add(name=f"_{name}")
 
 

@@ -72,13 +72,15 @@ class Sending:
 
     async def recall(self, call: Proto, client_id: str, deadline_s: float) -> Proto:
         """Withdraw a delayed message that is not due yet."""
-        handle, topic = recall_handle_of(call.recall_handle), call.topic.name
+        handle = recall_handle_of(call.recall_handle)
+        topic = call.topic.name
         ext = handle.recall_fields(topic) | {"topic": topic}
         answer = await self._brokers.call_ok(handle.broker_name, topic, RequestCode.RECALL_MESSAGE, ext, deadline_s)
         return pb.RecallMessageResponse(status=OK, message_id=answer.ext.get("msgId", ""))
 
     async def _send_one(self, message: Proto, client_id: str, deadline_s: float) -> Proto:
-        brokers, topic = self._brokers, message.topic.name
+        brokers = self._brokers
+        topic = message.topic.name
         outgoing = to_broker(message, self._config, brokers.client.clock.now_ms())
         route = await brokers.route(topic)
         if self._config.checks_message_type:

@@ -96,7 +96,8 @@ class _Servers:
         return grpc.method_handlers_generic_handler(SERVICE, methods)
 
     def _unary_handler(self, name: str, serve: Serve) -> Any:
-        request_class, response_class = getattr(pb, f"{name}Request"), getattr(pb, f"{name}Response")
+        request_class = getattr(pb, f"{name}Request")
+        response_class = getattr(pb, f"{name}Response")
 
         async def handle(call: Proto, context: Any) -> Proto:
             try:

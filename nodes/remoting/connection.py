@@ -326,12 +326,14 @@ class Connection(asyncio.Protocol):
         self._endpoint.connections.pop(self, None)
         self._endpoint.slow_connections.pop(self, None)
         self._endpoint.count_unfinished(self, 0, is_new_frame=True)
-        pending, self._pending = self._pending, {}
+        pending = self._pending
+        self._pending = {}
         reason = self.close_reason or (f"connection lost: {exc}" if exc else "connection closed by the peer")
         for future in pending.values():
             if not future.done():
                 future.set_exception(ConnectionLost(self.peer, reason))
-        callbacks, self._close_callbacks = self._close_callbacks, []
+        callbacks = self._close_callbacks
+        self._close_callbacks = []
         for callback in callbacks:
             try:
                 callback(self)
@@ -440,7 +442,8 @@ class Connection(asyncio.Protocol):
         if not self._decoder.is_mid_frame:
             self._frame_scans = 0
         elif self._decoder.frames_begun != self._frame_number:
-            self._frame_number, self._frame_scans = self._decoder.frames_begun, 1
+            self._frame_number = self._decoder.frames_begun
+            self._frame_scans = 1
         else:
             self._frame_scans += 1
         return self._frame_scans
@@ -491,10 +494,12 @@ class Connection(asyncio.Protocol):
 
     def _handle_backlog(self, count: int) -> None:
         """Handle the oldest `count` commands, and schedule a burst for the others."""
-        commands, self._backlog = self._backlog[:count], self._backlog[count:]
+        commands = self._backlog[:count]
+        self._backlog = self._backlog[count:]
         for command in commands:
             self._handle_command(command)
-        after_burst, loop = self._endpoint.after_burst, self._endpoint.loop
+        after_burst = self._endpoint.after_burst
+        loop = self._endpoint.loop
         if after_burst is not None:
             after_burst()
         if self._backlog and not self._burst_due and loop is not None:

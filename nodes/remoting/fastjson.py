@@ -110,7 +110,8 @@ class _Parser:
             self._kind, self._token = "other", self._text[self._pos : self._pos + 1]
             raise self._error(f"unexpected {self._text[self._pos : self._pos + 10]!r}")
         else:
-            self._kind, self._token = "end", ""
+            self._kind = "end"
+            self._token = ""
 
     def _error(self, reason: str) -> FastJsonError:
         return FastJsonError(f"{reason} at character {self._pos}")
@@ -124,7 +125,8 @@ class _Parser:
     def _value(self, depth: int) -> Any:
         if depth > DEPTH_MAX:
             raise self._error(f"more than {DEPTH_MAX} levels")
-        kind, token = self._kind, self._token
+        kind = self._kind
+        token = self._token
         if kind == "mark" and token == "{":
             self._advance()
             return self._object(depth)
@@ -144,7 +146,8 @@ class _Parser:
         raise self._error(f"a value was expected, not {token!r}" if kind != "end" else "the text ends too early")
 
     def _scalar(self) -> Any:
-        kind, token = self._kind, self._token
+        kind = self._kind
+        token = self._token
         self._advance()
         if kind == "number" and self._kind == "word" and len(self._token) == 1 and self._token in _SUFFIXES:
             self._advance()

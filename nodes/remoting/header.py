@@ -27,7 +27,8 @@ BINARY_CODE_MAX: Final = 32_767
 """The largest code the binary header can carry: it has 16 bits, signed."""
 
 _LANGUAGE_FROM_END: Final = -112
-_INT32_MIN, _INT32_MAX = -(2**31), 2**31 - 1
+_INT32_MIN = -(2**31)
+_INT32_MAX = 2**31 - 1
 _PYTHON: Final = Language.PYTHON  # looking up a member of an enum takes longer than decoding a number
 _JSON: Final = Serialize.JSON
 _LANGUAGES: Final = tuple(Language)
@@ -162,7 +163,8 @@ def encode_binary(command: Command) -> bytes:
     remark = b"" if command.remark is None else command.remark.encode()
     parts: list[bytes] = []
     for key, value in command.ext.items():
-        raw_key, raw_value = key.encode(), value.encode()
+        raw_key = key.encode()
+        raw_value = value.encode()
         if len(raw_key) > BINARY_CODE_MAX:
             raise HeaderError(f"header field name of {len(raw_key)} bytes does not fit the binary header")
         parts += (_SHORT.pack(len(raw_key)), raw_key, _INT.pack(len(raw_value)), raw_value)

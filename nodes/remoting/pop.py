@@ -186,10 +186,12 @@ def decode_popped(answer: Mapping[str, str], body: bytes, broker_name: str) -> l
     `reconsume_times` of each message is the number of its earlier deliveries.
     """
     pop_time, invisible_ms, revive_queue = (int(answer[name]) for name in ("popTime", "invisibleTime", "reviveQid"))
-    starts, counts = _numbers(answer.get("startOffsetInfo")), _numbers(answer.get("orderCountInfo"))
+    starts = _numbers(answer.get("startOffsetInfo"))
+    counts = _numbers(answer.get("orderCountInfo"))
     popped = []
     for message in decode_records(body):
-        queue, offset = message.queue_id, message.queue_offset
+        queue = message.queue_id
+        offset = message.queue_offset
         if POP_CK in message.properties:  # Apache's brokers write it into messages from a retry topic
             receipt = replace(Receipt.decode(message.properties[POP_CK]), offset_log=message.offset_log)
         else:

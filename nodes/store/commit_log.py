@@ -176,7 +176,8 @@ class CommitLog:
         """
         segments = [segment for segment in self._recent() if segment.dirty]
         for segment in segments:
-            segment.dirty, segment.syncing = False, True
+            segment.dirty = False
+            segment.syncing = True
         folders = [self.folder] if self._folder_dirty else []
         self._folder_dirty = False
         return segments, folders
@@ -189,7 +190,8 @@ class CommitLog:
     def put_back_dirty(self, segments: list[Segment], folders: list[str]) -> None:
         """Mark segments and folders as dirty again, because their sync was abandoned."""
         for segment in segments:
-            segment.dirty, segment.syncing = True, False
+            segment.dirty = True
+            segment.syncing = False
         self._folder_dirty = self._folder_dirty or bool(folders)
 
     def _recent(self) -> list[Segment]:

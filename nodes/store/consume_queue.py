@@ -171,7 +171,8 @@ class ConsumeQueue:
 
     def first_at(self, offset_log: int) -> int:
         """The first entry, from `begin`, whose message lies at or behind `offset_log`; `next` if there is none."""
-        low, high = self.begin, self.next
+        low = self.begin
+        high = self.next
         if low < self.tail_start < high and self.entry(self.tail_start)[0] <= offset_log:
             low = self.tail_start  # most callers look for the newest messages, and then no file is read
         while low < high:

@@ -294,7 +294,8 @@ class DurableStore:
 
         Raises StoreFailed; from then on `flushed_end` does not move any more.
         """
-        target, generation = self.written_end, self._generation
+        target = self.written_end
+        generation = self._generation
         while self._syncer.running is not None:
             await self._syncer.wait()
             if generation == self._generation and self.flushed_end >= target:
@@ -467,7 +468,8 @@ class DurableStore:
         generation, begin, end = self._verified
         if generation != self._generation or not self._log.begin <= begin < end:
             # fixed for the whole pass: under load the log grows faster than it is verified
-            begin, end = self._log.begin, self.flushed_end
+            begin = self._log.begin
+            end = self.flushed_end
         suspected = self._suspected[1] if self._suspected[0] == self._generation else -1
         try:
             if self._log.begin <= suspected < self.flushed_end:
@@ -542,7 +544,8 @@ class DurableStore:
         """
         self._refuse_if_unusable()
         await self._disk.remove_async(self._keys.drop_before(self._log.begin), durable=False)
-        queues, generation = list(self._queues.by_name.values()), self._generation
+        queues = list(self._queues.by_name.values())
+        generation = self._generation
         for first in range(0, len(queues), QUEUES_PER_STEP):
             self._refuse_if_unusable()
             if generation != self._generation:

@@ -64,7 +64,8 @@ class Table:
         if self._saving is None:
             self._saving = asyncio.Lock()
         async with self._saving:
-            data, self._waiting = self._waiting, None
+            data = self._waiting
+            self._waiting = None
             if data is not None:  # None: an earlier call has already saved this object or a newer one
                 try:
                     self._disk.makedirs(self._folder)

@@ -98,7 +98,8 @@ class KernelSync:
         if len(self._waiting) >= _MOST:
             raise KernelSyncUnavailable(errno.EAGAIN, f"{_MOST} syncs are in flight")
         self._number += 1
-        self._request.data, self._request.file = self._number, file
+        self._request.data = self._number
+        self._request.file = file
         if self._syscall(self._submit, self._context, _COUNTS[1], self._requests) != 1:
             code = ctypes.get_errno()
             if code == errno.EBADF:

@@ -104,7 +104,8 @@ class KeyIndex:
         if segment > self._segment or not self._files.disk.exists(path):
             return segment, 0
         file = self._files.get(path)
-        low, high = 0, (self._spilled if segment == self._segment else file.size()) // KEY_ENTRY.size
+        low = 0
+        high = (self._spilled if segment == self._segment else file.size()) // KEY_ENTRY.size
         while low < high:
             middle = (low + high) // 2
             if KEY_ENTRY.unpack(file.pread(middle * KEY_ENTRY.size, KEY_ENTRY.size))[1] < offset_log:

@@ -84,7 +84,8 @@ class LogSyncer:
         return self._disk.sync_async(files, sync.folders)
 
     def _future_done(self, future: asyncio.Future[None]) -> None:
-        sync, self._future = self.running, None
+        sync = self.running
+        self._future = None
         assert sync is not None, "only its own end removes a sync"
         if future.cancelled():  # the event loop ends, so no waiter may begin another sync
             sync.waiters.clear()

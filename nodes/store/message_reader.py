@@ -114,7 +114,8 @@ class MessageReader:
     def _fetch(self, queue: ConsumeQueue, places: list[tuple[int, int, int]], total: int) -> list[bytes | memoryview]:
         """The messages of a queue at these positions (log offset, size, queue offset), with one read if they are close
         together."""
-        topic, queue_id = queue.topic_field, queue.queue_id
+        topic = queue.topic_field
+        queue_id = queue.queue_id
         first = places[0][0]
         span = places[-1][0] + places[-1][1] - first
         data = memoryview(self._log.read(first, span)) if 0 < span <= total + _SPAN_WASTE else memoryview(b"")
@@ -149,7 +150,8 @@ class MessageReader:
                 == size
             ):
                 return
-            missing, reason = f"no record of {size} bytes", "it has another size"
+            missing = f"no record of {size} bytes"
+            reason = "it has another size"
         except UnexpectedMessage as unexpected:
             assert expected_message is not None
             missing, reason = f"no message {expected_message[2]} of the queue that leads there", str(unexpected)
@@ -260,7 +262,8 @@ class MessageReader:
         """The first message stored at or after `timestamp` (ms), the queue's end if all are older. Raises OSError."""
         if queue is None:
             return 0
-        low, high = self._queues.min_offset(queue, self._log.begin), queue.visible
+        low = self._queues.min_offset(queue, self._log.begin)
+        high = queue.visible
         while low < high:
             middle = (low + high) // 2
             if self.message_of(queue, middle).store_timestamp < timestamp:

@@ -124,7 +124,9 @@ def scan(
             return Scan(position, records, _damage_at_end_of_file(log, segment, position), record_end)
         at = position - base
         if len(buffer) - at < FILLER_MIN:
-            buffer, base, at = memoryview(log.read(position, _WINDOW)), position, 0
+            buffer = memoryview(log.read(position, _WINDOW))
+            base = position
+            at = 0
         size, magic = peek(buffer, at)
         if magic == MAGIC_FILLER:
             if size != segment_end - position:
@@ -132,10 +134,13 @@ def scan(
             if segment.length != log.segment_size:
                 return Scan(position, records, "the filler is cut off", record_end)
             position = segment_end
-            buffer, base = memoryview(b""), position
+            buffer = memoryview(b"")
+            base = position
             continue
         if size > len(buffer) - at and position + size <= written_end:
-            buffer, base, at = memoryview(log.read(position, max(_WINDOW, size))), position, 0
+            buffer = memoryview(log.read(position, max(_WINDOW, size)))
+            base = position
+            at = 0
         try:
             if position + size + FILLER_MIN > segment_end:
                 raise RecordError(f"size {size} leaves no room for the end of the file")

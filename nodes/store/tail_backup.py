@@ -44,7 +44,8 @@ def back_up_tail(disk: Disk, root: str, log: ReadableLog, begin: int, end: int, 
     disk.makedirs(folder)
     path = f"{folder}/{begin:020d}-{epoch_id}"
     file = disk.open(path, create=True)
-    messages, next_record = 0, begin
+    messages = 0
+    next_record = begin
     try:
         at = begin
         while at < end:

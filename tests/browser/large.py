@@ -30,7 +30,8 @@ OPENINGS = 7
 def write_page(path: Path, operations: int = OPERATIONS) -> None:
     """Write the report of a legal run of that size."""
     chance = random.Random(1)
-    passed, events = 0, []
+    passed = 0
+    events = []
     for index, event in enumerate(synthetic_events(operations)):
         event.index = index
         passed += int(chance.expovariate(1 / GAP_NS))
@@ -45,7 +46,8 @@ def seconds_to_open(browser: Browser, path: Path) -> tuple[float, float]:
     """From the address to the moment when charts and list are drawn and answer; and how long the thread that does this
     had a CPU, which is what a machine that does nothing else needs."""
     page = browser.new_page(viewport={"width": 1280, "height": 800})
-    before, began = page_threads(), perf_counter()
+    before = page_threads()
+    began = perf_counter()
     page.goto(path.resolve().as_uri())
     page.wait_for_selector(READY)
     passed = perf_counter() - began

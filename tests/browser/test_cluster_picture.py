@@ -20,7 +20,9 @@ from tests.unit.checkers.cluster_story import ClusterStory
 
 pytestmark = pytest.mark.slow
 
-A0, A1, A2 = "broker-a-0", "broker-a-1", "broker-a-2"
+A0 = "broker-a-0"
+A1 = "broker-a-1"
+A2 = "broker-a-2"
 DRAWN = """async (seconds) => {
   const shown = new Promise((resolve) => addEventListener("hashchange", resolve, { once: true }));
   location.hash = `at=${seconds}`;
@@ -46,7 +48,8 @@ def assert_agrees_at_every_change(page: Page, history: History) -> None:
     times = [time for time in cluster.change_times() if facts.span.load_begin < time < facts.span.end]
     assert len(times) > 3
     for time in times:
-        state, drawn = cluster.at(time), page.evaluate(DRAWN, time / 1e9)
+        state = cluster.at(time)
+        drawn = page.evaluate(DRAWN, time / 1e9)
         present = {name: node for name, node in state.nodes.items() if node.condition is not Condition.ABSENT}
         assert drawn["leaders"] == sorted(name for name, node in present.items() if node.led_groups), time
         assert drawn["down"] == sorted(name for name, node in present.items() if node.condition.is_down), time

@@ -121,7 +121,8 @@ def test_a_cycle_of_transactions_says_why_each_precedes_the_other(tmp_path: Path
     expect(page.locator(".cycle .edge")).to_contain_text(
         ["T1 before T2: T1 read x as [], so it did not see 2", "T2 before T1: T2 read y as [], so it did not see 1"]
     )
-    spec, init = transaction_histories._serial_step, transaction_histories._first_state("list-append", {})
+    spec = transaction_histories._serial_step
+    init = transaction_histories._first_state("list-append", {})
     assert [op.process for op in replayed(page, history, "list-append", spec, init)] == [0]
     page.get_by_role("button", name="Show another partial order").click()
     assert [op.process for op in replayed(page, history, "list-append", spec, init)] == [1]

@@ -57,7 +57,8 @@ class Lost:
 
     def __init__(self) -> None:
         facts = gather(load_history(RUN / "history.jsonl.zst"), RUN)
-        history, row = facts.history, int(facts.lost.vanished[5])
+        history = facts.history
+        row = int(facts.lost.vanished[5])
         sends = history.sends
         self.value = history.values[int(sends.value[row])]
         self.offset = int(sends.offset[row])

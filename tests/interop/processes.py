@@ -51,7 +51,8 @@ class Program:
         self._end(signal.SIGTERM)
 
     def _end(self, number: signal.Signals) -> None:
-        process, self._process = self._process, None
+        process = self._process
+        self._process = None
         if process is None:
             return
         process.send_signal(number)

@@ -10,7 +10,8 @@ from tests.interop.conftest import release_or_skip
 from tests.live.judged import with_others
 
 RUN = Path(__file__).resolve().parents[2] / "examples" / "rocketmq-reports" / "run.sh"
-KEPT, LOST = 0, 1
+KEPT = 0
+LOST = 1
 
 pytestmark = [pytest.mark.interop, pytest.mark.thorough]
 

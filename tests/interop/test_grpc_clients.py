@@ -61,7 +61,8 @@ def rust():
 
 
 def go_remoting():
-    source, program = SOURCES.with_name("go"), BUILT / "go" / "rounds"
+    source = SOURCES.with_name("go")
+    program = BUILT / "go" / "rounds"
     subprocess.run([go_for(source), "build", "-o", program, "./rounds"], cwd=source, check=True, timeout=BUILD_S)
     return [program]
 

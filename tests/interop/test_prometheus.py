@@ -106,7 +106,8 @@ def test_prometheus_reads_the_metrics_and_fires_by_the_rule_of_the_page(
     """A master is killed and comes back: each begin and each end is told by `lab monitor` and by Prometheus."""
     page = (ROOT / "docs/production.md").read_text(encoding="utf-8")
     [rules] = re.findall(r"^```yaml\n(groups:.*?)^```", page, re.DOTALL | re.MULTILINE)
-    heard, (metrics, web) = receiver.server.server_port, free_ports(2)
+    heard = receiver.server.server_port
+    metrics, web = free_ports(2)
     (tmp_path / "rules.yml").write_text(rules, encoding="utf-8")
     (tmp_path / "prometheus.yml").write_text(CONFIG.format(metrics=metrics, receiver=heard), encoding="utf-8")
     (tmp_path / "watch.toml").write_text(LIMITS, encoding="utf-8")

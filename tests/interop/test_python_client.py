@@ -177,7 +177,8 @@ async def test_every_way_of_sending(told: Story) -> None:
 async def test_pulls_and_offsets(told: Story) -> None:
     """Pull statuses, bounds, search by time, and a committed offset that comes back."""
     client = await told.client()
-    producer, reader = Producer(client, "python-producer"), PullConsumer(client, told.group)
+    producer = Producer(client, "python-producer")
+    reader = PullConsumer(client, told.group)
     queue = (await reader.queues(told.topic))[0]
     for number in range(5):
         await producer.send(told.topic, b"%d" % number, queue=queue)
@@ -202,7 +203,8 @@ async def test_pulls_and_offsets(told: Story) -> None:
 async def test_a_long_poll_ends_with_the_message(told: Story) -> None:
     """A pull that finds nothing is answered when something comes."""
     client = await told.client()
-    producer, reader = Producer(client, "python-producer"), PullConsumer(client, told.group)
+    producer = Producer(client, "python-producer")
+    reader = PullConsumer(client, told.group)
     queue = (await reader.queues(told.topic))[0]
     await producer.send(told.topic, b"before", queue=queue)
 
@@ -218,7 +220,8 @@ async def test_a_long_poll_ends_with_the_message(told: Story) -> None:
 @story
 async def test_a_group_shares_and_resumes(told: Story) -> None:
     """Two members get everything between them; a successor goes on where they were."""
-    first, second = Inbox(), Inbox()
+    first = Inbox()
+    second = Inbox()
     members = [await told.push(first), await told.push(second)]
 
     async def shared() -> bool:

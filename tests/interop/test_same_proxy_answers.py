@@ -23,7 +23,8 @@ RELEASE = "5.3.3"
 TOPICS = ["sends", "polls", "filters", "handles", "redeliveries"]
 TYPES = dict.fromkeys(("late_commits", "commits", "check_backs"), "TRANSACTION")
 SHORT_TIMES = {"transactionTimeOut": 1000, "transactionCheckInterval": 5000, "minInvisibleTimeMillsForRecv": 1000}
-OK, BOTH = 20000, ["20", "5"]
+OK = 20000
+BOTH = ["20", "5"]
 RESERVED = (
     "ARRIVE_TIME", "BUYER_ID", "CORRECTION_FLAG", "CORRELATION_ID", "DUP_INFO", "EXTEND_UNIQ_INFO", "INSTANCE_ID",
     "MQ2_FLAG", "MSG_TYPE", "PUSH_REPLY_TIME", "REPLY_TO_CLIENT", "TRANSFER_FLAG", "TTL",

@@ -82,7 +82,8 @@ class Client:
 
 
 def serve(address: str, store: Path) -> None:
-    lock, file = threading.Lock(), (store / "log").open("a", buffering=1)
+    lock = threading.Lock()
+    file = (store / "log").open("a", buffering=1)
     log = (store / "log").read_text().split()
     due = dict.fromkeys(range(len(log)), 0.0)  # from when on each unacknowledged message may be lent
 

@@ -98,9 +98,17 @@ class Replica:
     """Raft for three nodes. An entry of the log is a term and a body; a new leader begins with an empty body."""
 
     def __init__(self, address, store, late, late_ms, *addresses):
-        self.me, self.late, self.late_s, self.lock = address, late, float(late_ms) / 1000, threading.Condition()
+        self.me = address
+        self.late = late
+        self.late_s = float(late_ms) / 1000
+        self.lock = threading.Condition()
         self.others = [other for other in addresses if other != address]
-        self.term, self.vote, self.log, self.leader, self.commit, self.born = 0, None, [], None, 0, {}
+        self.term = 0
+        self.vote = None
+        self.log = []
+        self.leader = None
+        self.commit = 0
+        self.born = {}
         self.journal = Path(store, "journal").open("a+b", buffering=0)  # noqa: SIM115 - open until the process ends
         os.fsync(os.open(store, os.O_RDONLY))
         lines = Path(store, "journal").read_bytes().split(b"\n")[:-1]
@@ -125,7 +133,9 @@ class Replica:
 
     def see(self, term):
         if term > self.term:
-            self.term, self.vote, self.leader = term, None, None
+            self.term = term
+            self.vote = None
+            self.leader = None
             self.save(len(self.log), [])
 
     def last(self):
@@ -158,14 +168,18 @@ class Replica:
             return False
 
     def copy(self, other):
-        link, at, term = None, 0, 0
+        link = None
+        at = 0
+        term = 0
         while True:
             with self.lock:
                 self.lock.wait_for(lambda at=at: self.leader == self.me and at < len(self.log), 0.1)
                 if self.leader != self.me:
                     continue
-                at, term = at if term == self.term else 0, self.term
-                entries, ripe = self.log[at:], self.born.get(at, 0) + (self.late_s if self.late == "copy" else 0)
+                at = at if term == self.term else 0
+                term = self.term
+                entries = self.log[at:]
+                ripe = self.born.get(at, 0) + (self.late_s if self.late == "copy" else 0)
             time.sleep(max(0, ripe - time.monotonic()))
             try:
                 link = link or Link(other, 0.7)
@@ -204,7 +218,8 @@ class Replica:
         if self.leader != self.me:
             return "follower"
         if verb == "append":
-            at, term = len(self.log), self.term
+            at = len(self.log)
+            term = self.term
             self.save(at, [[term, arguments[0]]])
             self.born[at] = time.monotonic()
             self.lock.notify_all()
@@ -230,7 +245,9 @@ if __name__ == "__main__":
                 self.wfile.write(json.dumps(result).encode() + b"\n")
 
     class Server(socketserver.ThreadingTCPServer):
-        allow_reuse_address, request_queue_size, daemon_threads = True, 128, True
+        allow_reuse_address = True
+        request_queue_size = 128
+        daemon_threads = True
 
         def handle_error(self, request, client_address):
             """Clients come and go."""

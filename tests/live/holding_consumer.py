@@ -7,7 +7,8 @@ import asyncio
 import os
 import sys
 
-TOPIC, GROUP = "orders", "billing"
+TOPIC = "orders"
+GROUP = "billing"
 
 
 async def hold(acknowledged):

@@ -34,7 +34,8 @@ class Machine:
         (self.rocketmq / "bin").symlink_to(ROOT / "bin")
         kept = {key: value for key, value in os.environ.items() if key not in LEFT_OUT}
         self._env = {**kept, "HOME": str(self.home), "ROCKETMQ_HOME": str(self.rocketmq)}
-        self._hosts, self._name = hosts, name
+        self._hosts = hosts
+        self._name = name
         self.power_on()
 
     def power_on(self) -> None:

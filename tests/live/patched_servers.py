@@ -52,7 +52,8 @@ def _valkey(folder):
 
 def _rabbitmq(folder):
     """The node starts without its peers, and imports the definitions, which then need their virtual host."""
-    libraries, conf = server_folder("rabbitmq", VERSIONS["rabbitmq"]) / "lib", folder / "rabbitmq.conf"
+    libraries = server_folder("rabbitmq", VERSIONS["rabbitmq"]) / "lib"
+    conf = folder / "rabbitmq.conf"
     definitions = folder / "definitions.json"
     definitions.write_text(json.dumps({"vhosts": [{"name": "/"}]} | json.loads(definitions.read_text())))
     more = f"log.console = true\nload_definitions = {definitions}\n"
@@ -64,7 +65,8 @@ def _rabbitmq(folder):
 
 def _kafka(folder):
     """One controller and one broker start, with addresses that exist here."""
-    command, lines = java(VERSIONS["kafka"]), []
+    command = java(VERSIONS["kafka"])
+    lines = []
     for name, listener in (("controller", "CONTROLLER://localhost:9093"), ("broker-1", "PLAINTEXT://localhost:9092")):
         with (folder / f"{name}.properties").open("a") as file:
             file.write(f"listeners={listener}\ncontroller.quorum.voters=11@localhost:9093\nlog.dirs=/var/lib/{name}\n")

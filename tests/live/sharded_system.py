@@ -38,7 +38,8 @@ class System:
         statuses = []
         with starter.Client(node.address) as client:
             for partition in range(node.partitions):
-                name, count = shard_of(node, partition)[0], client.ask("count", f"{topic}/{partition}")
+                name = shard_of(node, partition)[0]
+                count = client.ask("count", f"{topic}/{partition}")
                 if name == node.name and count is None:
                     raise NoSuchTopic(topic)
                 statuses.append(Status(name, members=[name], position=count))
@@ -53,7 +54,8 @@ class System:
 
 class Client:
     def __init__(self, node):
-        self.node, self.shards = node, {}
+        self.node = node
+        self.shards = {}
 
     def shard(self, partition):
         if partition not in self.shards:

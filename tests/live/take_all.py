@@ -13,7 +13,8 @@ from nodes.client.push_consumer import PushConsumer
 async def main(group, topic, count):
     client = Client(ClientConfig(name_servers=tuple(os.environ["NAMESRV_ADDR"].split(";"))))
     await client.start()
-    bodies, all_there = set(), asyncio.Event()
+    bodies = set()
+    all_there = asyncio.Event()
 
     async def take(messages):
         bodies.update(message.message_id for message in messages)

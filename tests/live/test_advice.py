@@ -74,7 +74,8 @@ def test_a_quick_server_starts_with_each_patched_input(system, tmp_path):
 @pytest.mark.parametrize("system", WEAKENED)
 def test_a_slow_server_starts_with_the_lines_of_all_patches(system, tmp_path):
     server_or_skip(system, VERSIONS[system])
-    inputs, folder = patched_inputs(tmp_path, system), tmp_path / "all"
+    inputs = patched_inputs(tmp_path, system)
+    folder = tmp_path / "all"
     assert patched(folder, system, WEAKENED[system]) >= set().union(*inputs.values()) > set()
     if system == "rabbitmq":
         queues = (json.loads((path / "definitions.json").read_text())["queues"][0] for path in inputs)

@@ -13,7 +13,8 @@ pytestmark = pytest.mark.live
 
 
 def blocking(cluster, port=PORT, flaws=(), matrix_s=60):
-    network, patience = cluster.network, ProofTimeouts(matrix_s=matrix_s)
+    network = cluster.network
+    patience = ProofTimeouts(matrix_s=matrix_s)
     roles = FixedRoles(cluster)
     world = World(
         network, cluster.supervisor, roles, random.Random(1), time.monotonic_ns, patience, ports=network.ports
@@ -24,7 +25,8 @@ def blocking(cluster, port=PORT, flaws=(), matrix_s=60):
 def test_only_this_port_between_the_targets_is_lost_and_no_rule_stays(with_cluster):
     async def story(cluster):
         await cluster.start("node-1", "node-2")
-        fault, is_answered = blocking(cluster), cluster.network.ports.is_answered
+        fault = blocking(cluster)
+        is_answered = cluster.network.ports.is_answered
         injected = await fault.inject()
         assert injected.verified is Verified.TRUE, injected.evidence
         assert not await is_answered("node-2", "node-1", PORT)
@@ -53,7 +55,8 @@ def test_a_lever_that_only_reports_its_work_is_noticed(with_cluster, flaw):
     async def story(cluster):
         await cluster.start("node-1")
         fault = blocking(cluster, flaws=(flaw,), matrix_s=0.1)
-        injected, healed = await fault.inject(), await fault.heal()
+        injected = await fault.inject()
+        healed = await fault.heal()
         assert (healed if flaw is LeverFlaw.NO_RESTORE else injected).verified is Verified.FALSE
 
     with_cluster(story)

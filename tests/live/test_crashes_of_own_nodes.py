@@ -106,7 +106,8 @@ def plan_text(mode, faults, crashed_at, flaws):
 
 def runs_until_all_kinds_are_hit(folder, mode, crash, flaws=()):
     """Yield each run with the kinds of operations that have come so far, and those at which a node has crashed."""
-    seen, crashed_at = set(), set()
+    seen = set()
+    crashed_at = set()
     for _ in range(RUNS_MOST):
         faults = [*chain_of(crash, 0 if seen else FIRST_CRASHES, PLAIN_TARGETS), *aimed_at(crash, seen - crashed_at)]
         (plan := folder / "plan.toml").write_text(plan_text(mode, faults, crashed_at, flaws))

@@ -77,7 +77,8 @@ class Operator:
     """Someone with the vendor's tools and a shell on the first broker."""
 
     def __init__(self, folder):
-        self.folder, self.dump = folder, folder / "dump"
+        self.folder = folder
+        self.dump = folder / "dump"
         self.dump.mkdir()
         self.nodes = []
 
@@ -111,7 +112,8 @@ class Operator:
 @contextlib.contextmanager
 def dumped(tables, folder):
     """Start a cluster, write its dump, and yield its operator."""
-    cluster, operator = tables["cluster"], Operator(folder)
+    cluster = tables["cluster"]
+    operator = Operator(folder)
     install_tools(cluster["system"], cluster["version"], folder / "tools")
     (folder / "plan.toml").write_text(tables_text(tables))
     has_controllers = "controller" in (cluster.get("mode"), *cluster.get("roles", ()))
@@ -135,7 +137,8 @@ def claims_of(configuration):
 
 
 def assert_same_cluster(folder):
-    started, read = read_configuration(folder / "plan.toml"), read_configuration(folder / "dump")
+    started = read_configuration(folder / "plan.toml")
+    read = read_configuration(folder / "dump")
     cluster = started.tables["cluster"]
     assert {key: read.tables["cluster"].get(key) for key in cluster} == cluster
     assert claims_of(read) == claims_of(started)

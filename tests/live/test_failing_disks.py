@@ -41,7 +41,8 @@ while True:
 def disk(tmp_path):
     """A failing disk, and its folder as this process sees it."""
     parent_thread = ParentThread()
-    disks, failing = Disks(parent_thread, tmp_path / "images"), FailingDisks(parent_thread)
+    disks = Disks(parent_thread, tmp_path / "images")
+    failing = FailingDisks(parent_thread)
 
     async def begin():
         new_disk = await disks.add("scratch", tmp_path / "images" / "scratch")
@@ -78,7 +79,9 @@ def test_a_disk_that_is_mended_while_another_fault_begins_has_that_one(disk):
     """The newest faults count, however long the previous command took to reach the disk."""
     failing, _ = disk
     layer = failing.layer("node")
-    go_wrong, first_command, go_on = layer.go_wrong, threading.Event(), threading.Event()
+    go_wrong = layer.go_wrong
+    first_command = threading.Event()
+    go_on = threading.Event()
 
     def slowly(wrong):
         if not first_command.is_set():

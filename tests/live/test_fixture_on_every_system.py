@@ -34,7 +34,8 @@ def own_system(folder, *, deletes):
 def test_a_system_file_serves_two_tests_and_keeps_its_nodes_if_it_can_delete(tmp_path, deletes):
     system = own_system(tmp_path, deletes=deletes)
     with brokerlab.cluster(system=system, replicas=1, topics=["orders", "bills"], out=tmp_path / "runs") as cluster:
-        folder, consumer = cluster.folder, cluster.consumer("orders")
+        folder = cluster.folder
+        consumer = cluster.consumer("orders")
         for body in ("a book", "a book", "a pen"):
             assert cluster.producer().send("orders", body).status is brokerlab.SendStatus.SEND_OK
         assert [consumer.receive().body for _ in range(3)] == [b"a book", b"a book", b"a pen"]
@@ -63,7 +64,8 @@ def test_a_system_file_serves_two_tests_and_keeps_its_nodes_if_it_can_delete(tmp
 def test_the_next_test_gets_the_same_nodes_without_a_message(tmp_path, system):
     if system != "python":
         server_or_skip(system)
-    clusters, folders = ClusterPool(tmp_path), set()
+    clusters = ClusterPool(tmp_path)
+    folders = set()
     try:
         for body in ("a book", "a pen"):
             with clusters.cluster(system=system, topics=["orders"]) as cluster:

@@ -23,7 +23,8 @@ def test_real_servers_confirm_the_forecasts_and_contradict_planted_ones(tmp_path
         server_or_skip(system)
     draws = [draw_of(system, seed, tmp_path) for system, seed in SEEDS]
     comparisons = comparisons_of(draws, tmp_path, Execution(jobs=3), Silent())
-    agreements, report = {one.agreement for one in comparisons}, "\n".join(report_lines(comparisons))
+    agreements = {one.agreement for one in comparisons}
+    report = "\n".join(report_lines(comparisons))
     assert Agreement.CONTRADICTED not in agreements, report
     assert Agreement.SAFE in agreements, report
 

@@ -26,7 +26,8 @@ from tests.live.judged import LIGHT, UNKNOWN, with_few_polls
 
 RECORDING = Path(__file__).resolve().parents[1] / "released" / "recordings" / "valid"
 LAB = str(Path(sys.executable).with_name("lab"))
-COLLEAGUE, OTHER = 20_001, 20_002
+COLLEAGUE = 20_001
+OTHER = 20_002
 PRIVATE = "a private text"
 LOGGED = json.dumps({"t_ns": 1000, "wall_ms": 1_772_366_400_000, "node": "n", "event": "private-line"})
 PATIENCE_S = 300.0
@@ -49,7 +50,8 @@ class Shared:
 
     def __init__(self, top: Path) -> None:
         self.top = top
-        self.given, self.private = top / "given", top / "private"
+        self.given = top / "given"
+        self.private = top / "private"
         self.executed = self.given / "executed"
         top.chmod(0o755)
         for folder, user, mode in ((self.given, COLLEAGUE, 0o755), (self.private, OTHER, 0o700)):

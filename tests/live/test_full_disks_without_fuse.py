@@ -32,7 +32,8 @@ with open(sys.argv[1], "r+b") as file:
 def disk(tmp_path):
     """A disk without FUSE, and its store as this process sees it. Its node logs to `stderr`."""
     parent_thread = ParentThread()
-    disks, failing = Disks(parent_thread, tmp_path / "images"), FailingDisks(parent_thread)
+    disks = Disks(parent_thread, tmp_path / "images")
+    failing = FailingDisks(parent_thread)
 
     async def begin():
         below = (await disks.add("scratch", tmp_path / "images" / "scratch")).mountpoint / "store"

@@ -18,7 +18,9 @@ pytestmark = pytest.mark.live
 
 
 def holding(cluster, fault_id="f1", flaws=(), line_s=60):
-    network, patience, roles = cluster.network, ProofTimeouts(line_s=line_s), FixedRoles(cluster)
+    network = cluster.network
+    patience = ProofTimeouts(line_s=line_s)
+    roles = FixedRoles(cluster)
     world = World(
         network, cluster.supervisor, roles, random.Random(1), time.monotonic_ns, patience, holds=network.holds
     )
@@ -32,7 +34,8 @@ def sysctl(hosts, host, name):
 
 def test_a_request_that_was_given_up_arrives_after_its_retry(with_cluster):
     async def story(cluster):
-        loop, hosts = asyncio.get_running_loop(), cluster.hosts
+        loop = asyncio.get_running_loop()
+        hosts = cluster.hosts
         listener = hosts.socket_in("node-1", socket.SOCK_STREAM)
         listener.bind((hosts.address("node-1"), PORT))
         listener.listen()
@@ -45,7 +48,8 @@ def test_a_request_that_was_given_up_arrives_after_its_retry(with_cluster):
             assert await loop.sock_recv(far, 9) == data
             return near, far
 
-        (old, old_far), (other, other_far) = await sent("node-2", b"hello"), await sent("client-1", b"hello")
+        old, old_far = await sent("node-2", b"hello")
+        other, other_far = await sent("client-1", b"hello")
         fault = holding(cluster)
         injected = await fault.inject()
         assert (injected.verified, injected.evidence["connections"]) == (Verified.TRUE, 1), injected.evidence
@@ -71,7 +75,8 @@ def test_a_request_that_was_given_up_arrives_after_its_retry(with_cluster):
 
 def test_holds_that_overlap_are_proven_and_without_a_client_they_have_tested_nothing(with_cluster):
     async def story(cluster):
-        first, second = holding(cluster), holding(cluster, "f2")
+        first = holding(cluster)
+        second = holding(cluster, "f2")
         records = [await first.inject(), await second.inject(), await first.heal(), await second.heal()]
         assert [record.verified for record in records] == [Verified.TRUE] * 4
         assert all("no client gave up" in record.no_effect for record in records[2:])

@@ -34,7 +34,9 @@ class User:
     """A user with a home folder, who types commands in RocketMQ's folder."""
 
     def __init__(self, folder):
-        self.home, self.rocketmq, self.runs = folder / "home", folder / "rocketmq", folder / "runs"
+        self.home = folder / "home"
+        self.rocketmq = folder / "rocketmq"
+        self.runs = folder / "runs"
         self.home.mkdir()
         self.rocketmq.mkdir()
         (self.rocketmq / "bin").symlink_to(ROOT / "bin")
@@ -64,7 +66,8 @@ class User:
 
 @pytest.fixture
 def user(tmp_path):
-    before, user = list_resources(tmp_path), User(tmp_path)
+    before = list_resources(tmp_path)
+    user = User(tmp_path)
     yield user
     subprocess.run(user.argv("down"), capture_output=True, timeout=PATIENCE_S, check=False)
     assert_nothing_left(tmp_path, before)

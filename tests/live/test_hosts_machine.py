@@ -157,7 +157,8 @@ def test_a_user_without_rights_gets_a_lab_in_a_user_namespace() -> None:
     import pyroute2
 
     libraries = Path(pyroute2.__file__).parents[1]
-    python, become = sys.executable, []
+    python = sys.executable
+    become = []
     if os.geteuid() == 0:
         pythons = [path for path in (sys.executable, "/usr/bin/python3") if readable_by_others(Path(path).resolve())]
         if not pythons or not readable_by_others(ROOT, libraries):

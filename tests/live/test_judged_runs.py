@@ -57,7 +57,8 @@ def test_a_lost_promise_is_explained_and_the_advice_avoids_it(
     options = ("--time-limit", "20s", *LIGHT, "--set", weak, *lab_options)
     judged = lab(tmp_path, "run", "plans/cut-destroy-promote.toml", *options)
     assert judged.code == 1, str(judged)
-    result, why = judged.verdict, " ".join(judged.verdict["why"])
+    result = judged.verdict
+    why = " ".join(judged.verdict["why"])
     assert (result["passed"], result["lost"] > 0) == (False, True)
     assert "broker-a-0 held the only copies when its disk was destroyed" in why
     assert f"with one copy because {weak}." in why

@@ -125,7 +125,8 @@ def test_a_cut_that_lies_is_caught_on_real_wires(with_cluster: Play, flaw: Lever
     async def story(cluster: Cluster) -> None:
         around = with_flawed_levers(world(cluster, SHORT), (flaw,))
         fault_run = FaultRun("f1", parse("partition:isolate-master").fault(), around)
-        injected, healed = await fault_run.inject(), await fault_run.heal()
+        injected = await fault_run.inject()
+        healed = await fault_run.heal()
         lies_at_once = flaw in (LeverFlaw.NO_CUT, LeverFlaw.HALF_CUT)
         assert injected.verified is (Verified.FALSE if lies_at_once else Verified.TRUE), injected.evidence
         assert healed.verified is (Verified.TRUE if lies_at_once else Verified.FALSE), healed.evidence

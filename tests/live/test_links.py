@@ -86,7 +86,8 @@ def test_a_line_that_lies_is_found_out(with_cluster, flaw, what):
         fault_run = FaultRun(
             "f1", parse(f"line:master,{what}").fault(), with_flawed_levers(world(cluster, SHORT), (flaw,))
         )
-        injected, healed = await fault_run.inject(), await fault_run.heal()
+        injected = await fault_run.inject()
+        healed = await fault_run.heal()
         lied = healed if flaw is LeverFlaw.NO_MEND else injected
         assert lied.verified is Verified.FALSE, lied.evidence
 

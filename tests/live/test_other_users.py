@@ -28,7 +28,8 @@ from lab.recording.rundir import RunDir
 from tests.live.judged import ROOT
 from tests.live.leftovers import assert_nothing_left
 
-USER, OTHER = 61001, 61002
+USER = 61001
+OTHER = 61002
 REGISTRY = Path(f"/tmp/brokerlab-{USER}")
 PATIENCE_S = 120.0
 
@@ -192,7 +193,8 @@ def test_a_cluster_starts_with_its_plan_whatever_lies_in_the_folder(
 def test_root_removes_nothing_for_the_user_in_whose_folder_it_ran(shared: Path, roots: RunDir) -> None:
     """The user exchanges the folder in which root's killed lab left its things."""
     dear = private(shared / "root" / "home")
-    runs, aside = roots.path.parent, roots.path.parents[1] / "aside"
+    runs = roots.path.parent
+    aside = roots.path.parents[1] / "aside"
     kill(roots)
 
     def exchange() -> None:

@@ -9,7 +9,8 @@ import pytest
 from tests.examples import thorough
 from tests.live.judged import Judged, events, lab, simulated_and_real
 
-OLD, NEW = "broker-a-0", "broker-a-1"
+OLD = "broker-a-0"
+NEW = "broker-a-1"
 
 
 def logged(judged: Judged, node: str, *names: str) -> list[dict[str, Any]]:
@@ -19,7 +20,9 @@ def logged(judged: Judged, node: str, *names: str) -> list[dict[str, Any]]:
 
 def sent(judged: Judged) -> tuple[dict[str, Any], list[str]]:
     """Which node took each message that was answered SEND_OK, and what the old master took after the promotion."""
-    taken, late, promoted = {}, [], False
+    taken = {}
+    late = []
+    promoted = False
     addresses: dict[str, str] = {}
     for event in events(judged):
         if event["f"] == "meta":

@@ -59,10 +59,14 @@ class Client:
 
 class Transactor:
     def __init__(self, node, name):
-        self.node, self.name, self.sent, self.position = node, name, [], None
+        self.node = node
+        self.name = name
+        self.sent = []
+        self.position = None
 
     def begin(self):
-        self.sent, self.position = [], None
+        self.sent = []
+        self.position = None
 
     def send(self, topic, body):
         self.sent.append((topic, ask(self.node, "append", topic, body.hex(), False)))
@@ -85,7 +89,9 @@ class Transactor:
 
 
 def serve(address):
-    lock, logs, progress = threading.Lock(), defaultdict(list), defaultdict(int)
+    lock = threading.Lock()
+    logs = defaultdict(list)
+    progress = defaultdict(int)
 
     def answer(verb, name, *arguments):
         if verb == "append":

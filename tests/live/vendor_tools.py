@@ -45,7 +45,8 @@ def install_nats_program(folder):
 
 
 def _kafka(version, folder):
-    goal, artifact = release.COPY_GOAL.removesuffix("-dependencies"), f"org.apache.kafka:kafka-tools:{version}"
+    goal = release.COPY_GOAL.removesuffix("-dependencies")
+    artifact = f"org.apache.kafka:kafka-tools:{version}"
     run_tool(["mvn", "-B", goal, f"-Dartifact={artifact}", f"-DoutputDirectory={folder}"], "Maven", folder)
     java = [
         *jvm(),

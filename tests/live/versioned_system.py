@@ -128,7 +128,8 @@ class Broker:
 
 def serve(version, catch_up, store, address, leader, follower):
     sys.stderr.write(f"starting version {version}\n")
-    marker, own_format = Path(store, "format"), version.partition(".")[0]
+    marker = Path(store, "format")
+    own_format = version.partition(".")[0]
     is_restart = marker.exists()
     if is_restart and marker.read_text() > own_format:
         sys.exit(f"fatal: cannot read a store of format {marker.read_text()}\nshutting down")

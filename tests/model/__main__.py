@@ -33,7 +33,8 @@ def main(seeds, first, seed, out, command):
         out.mkdir(parents=True, exist_ok=True)
         wrong = [show(name, seed, out) for name in commands_of(seed, command)]
         raise SystemExit(any(wrong))
-    totals, began_s = Counter(), time.process_time()
+    totals = Counter()
+    began_s = time.process_time()
     for number in range(first, first + seeds):
         for name in commands_of(number, command):
             trial = COMMANDS[name](number)
@@ -95,7 +96,9 @@ def lines_of_totals(totals):
 
 
 def lines_of_runs(totals):
-    seeds, by_faults, by_defects = totals["seeds"], totals["lost by faults"], totals["lost by defects"]
+    seeds = totals["seeds"]
+    by_faults = totals["lost by faults"]
+    by_defects = totals["lost by defects"]
     unexplained = totals["lost by faults without a cause"]
     all_unexplained = unexplained + totals["lost by defects without a cause"]
     return [
@@ -108,7 +111,10 @@ def lines_of_runs(totals):
 
 
 def lines_of_trial(trial):
-    truth, answer, scenario, record = trial.truth, trial.answer, trial.truth.scenario, trial.truth.record
+    truth = trial.truth
+    answer = trial.answer
+    scenario = trial.truth.scenario
+    record = trial.truth.record
     yield f"The scenario of seed {scenario.seed}"
     yield from (f"  {part}" for part in (scenario.shape, scenario.behaviour, scenario.settings, *scenario.defects))
     yield from (f"  {step}" for step in (*scenario.idle, *scenario.steps))

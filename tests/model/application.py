@@ -12,13 +12,11 @@ from tests.model.scenario import COPY, DROP, SKIP, TIMEOUT_S, Fault, Scenario, s
 from tests.model.system import RETRY_S, Client, ModelSystem
 
 TOPIC = "orders"
-REPORTS_FAILED_SENDS, GIVES_UP, EXITS, STARTS_LATE, DROPS_AT_START = (
-    "the producer prints a key although its send has failed",
-    "the producer hangs after a failed send",
-    "the producer exits after a failed send",
-    "the consumer skips the first three messages",
-    "the consumer skips the first message after a restart",
-)
+REPORTS_FAILED_SENDS = "the producer prints a key although its send has failed"
+GIVES_UP = "the producer hangs after a failed send"
+EXITS = "the producer exits after a failed send"
+STARTS_LATE = "the consumer skips the first three messages"
+DROPS_AT_START = "the consumer skips the first message after a restart"
 ACKNOWLEDGES_FIRST = "the consumer acknowledges each message before its work"
 WORKS_AT_ONCE = "the consumer needs no time for a message, and acknowledges it at once"
 SECOND_WAITS = "a second consumer waits as a standby"
@@ -44,7 +42,8 @@ class Shop:
 
 
 def shop_of(seed):
-    rng, drawn = random_stream(seed, "model", "shop"), scenario_with_sends(seed)
+    rng = random_stream(seed, "model", "shop")
+    drawn = scenario_with_sends(seed)
     shape = replace(drawn.shape, consumers=min(drawn.shape.consumers, 1), retention=None, hosts=2)
     kinds = ["power:all", "power:all", "kill:leader", *(2 * ["kill:consumer"] if shape.consumers else ())]
     scenario = Scenario(
@@ -67,12 +66,16 @@ class Programs:
     that of each. Both programs print with `say`, and end when `stop` is set."""
 
     def __init__(self, shop, broker):
-        self._shop, self.broker, self._scenario = shop, broker, shop.scenario
+        self._shop = shop
+        self.broker = broker
+        self._scenario = shop.scenario
         self._numbers = itertools.count()
-        self.placed, self.billed = [], Counter()
+        self.placed = []
+        self.billed = Counter()
 
     async def produce(self, say, stop):
-        shop, client = self._shop, Client(self.broker)
+        shop = self._shop
+        client = Client(self.broker)
         while not stop.is_set():
             try:
                 batch = [await self._send(client) for _ in range(shop.batch)]
@@ -113,7 +116,8 @@ class Programs:
 
     async def consume(self, say, stop):
         """Acknowledge the deliveries only after the next ones have come, so that a kill brings some again."""
-        consumer, handled = None, []
+        consumer = None
+        handled = []
         to_skip = {STARTS_LATE: 3 * (not self.billed), DROPS_AT_START: bool(self.billed)}.get(self._shop.flaw, 0)
         while not stop.is_set():
             try:

@@ -11,7 +11,8 @@ from tests.model.truth import LOST, NO_RISK
 
 def wrong_statements_of_try(shop, truth, programs, answer):
     """Yield the kind and the sentence of each wrong statement."""
-    failures, headline = _failures(shop, truth, programs), answer.explanation.partition("\n")[0]
+    failures = _failures(shop, truth, programs)
+    headline = answer.explanation.partition("\n")[0]
     if answer.verdict == "valid":
         yield from (("false valid", f"{kind}: {min(keys)}; {headline}") for kind, keys in failures.items() if keys)
         if truth.met_only_empty_queues():
@@ -41,12 +42,14 @@ def _still_pending(shop, programs):
 
 def _failures(shop, truth, programs):
     """Return the keys to which each kind of failure has happened. What a work queue has lost is never handled."""
-    shape, messages = shop.scenario.shape, truth.record.messages.values()
+    shape = shop.scenario.shape
+    messages = truth.record.messages.values()
 
     def keys_of(some):
         return Counter(shop.key_of(message.value) for message in some)
 
-    placed, billed = keys_of(programs.placed), keys_of(programs.billed.elements())
+    placed = keys_of(programs.placed)
+    billed = keys_of(programs.billed.elements())
     stored = keys_of(message for message in messages for _ in range(message.copies))
     twice = {
         "stored": keys_of(message for message in messages if message.copies > 1),

@@ -77,7 +77,8 @@ class EventRun:
 
 def order_of(seed):
     """Return the order of a seed: a broker with one peculiarity, and events of which the first can show it."""
-    rng, drawn = random_stream(seed, "model", "assessment"), scenario_with_sends(seed)
+    rng = random_stream(seed, "model", "assessment")
+    drawn = scenario_with_sends(seed)
     shape = replace(drawn.shape, partitions=min(drawn.shape.partitions, 2), retention=None, consumers=2)
     behaviour = replace(drawn.behaviour, hands_over=rng.random() < 0.5, status_s=0.0, redelivery_s=1.0)
     scenario = Scenario(seed, shape, behaviour, 10, drawn.settings | {"start": "earliest"}, sends=10 * RATE)
@@ -179,7 +180,8 @@ def assessed(order, folder):
 
 
 def _assessed(order, folder):
-    plan, server = folder / "plan.toml", folder / "server"
+    plan = folder / "plan.toml"
+    server = folder / "server"
     plan.write_text(tables_text(_users_tables(order.scenario, write_system_file(order.scenario, folder))))
     SERVER.set(str(server))
 
@@ -225,12 +227,15 @@ class _Executor:
     slots = 1
 
     def __init__(self, scenario, order, most_runs):
-        self._scenario, self._order, self._most_runs = scenario, order, most_runs
+        self._scenario = scenario
+        self._order = order
+        self._most_runs = most_runs
         self.runs = []
 
     @contextlib.contextmanager
     def opened(self, jobs, out, examine):
-        self._out, self._examine = out, examine
+        self._out = out
+        self._examine = examine
         yield self
 
     def submit(self, plan, name):
@@ -246,7 +251,8 @@ class _Executor:
 
     def _scenario_of(self, plan):
         """Return the scenario with the settings and the consumers that the assessment has chosen."""
-        scenario, load = self._scenario, plan.load
+        scenario = self._scenario
+        load = plan.load
         is_first = all(set(run.events).isdisjoint(_events_in(plan)) for run in self.runs)
         busy_share = load.handling.s * scenario.rate / load.consumers if load.consumers else 0.0
         return replace(

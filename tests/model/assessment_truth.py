@@ -21,7 +21,8 @@ EXIT_CODES = {"valid": 0, "invalid": 1, "unknown": 3}
 
 def could_lose(scenario, event):
     """Tell whether an event at the worst moment costs this broker an acknowledged message."""
-    is_alone, is_unsynced = scenario.shape.replicas == 1, not scenario.syncs_first
+    is_alone = scenario.shape.replicas == 1
+    is_unsynced = not scenario.syncs_first
     lags = not is_alone and not scenario.copies_first
     by_event = {
         "kill-leader": lags or (is_alone and is_unsynced and not scenario.behaviour.is_written),
@@ -49,7 +50,8 @@ def _zone_could_lose(scenario):
 
 def wrong_statements_of_assessment(order, assessment, runs):
     """Yield the kind and the sentence of each wrong statement."""
-    (candidate,), users = assessment.candidates, order.final_scenario
+    (candidate,) = assessment.candidates
+    users = order.final_scenario
     for run in runs:
         for compare in (wrong_verdict, wrong_losses, wrong_unhandled):
             yield from ((kind, f"a run of {run.events}: {text}") for kind, text in compare(run.truth, run.answer))
@@ -91,7 +93,8 @@ def _after_each_step(scenario, candidate):
 def wrong_step(step, scenario, candidate):
     """A step must rule out the losses of its events or say that it does not, and must say whether it stops sends. The
     first one needs no fsync if there are replicas."""
-    sound, is_first = replace(scenario, defects=()), step.goal is Goal.ONE_NODE
+    sound = replace(scenario, defects=())
+    is_first = step.goal is Goal.ONE_NODE
     for event in (row.event for row in candidate.rows if row.lost and (row.event != "power-all") == is_first):
         if could_lose(sound, event) and event not in step.unpromised:
             yield "step is not safe", f"{event} with {scenario.settings}"

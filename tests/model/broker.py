@@ -35,11 +35,16 @@ class Broker:
     """`machine` has the time, timers and disks. Call `step` every STEP_S, and `finish` after the run."""
 
     def __init__(self, scenario, nodes, client_hosts, machine):
-        self.scenario, self.nodes, self._client_hosts, self._machine = scenario, nodes, client_hosts, machine
+        self.scenario = scenario
+        self.nodes = nodes
+        self._client_hosts = client_hosts
+        self._machine = machine
         self.record = Record(brokers=frozenset(nodes))
         self.partitions = [Partition(self, number) for number in range(scenario.shape.partitions)]
         self.group = Group(self)
-        self.running, self._paused, self._cut = set(), set(), frozenset()
+        self.running = set()
+        self._paused = set()
+        self._cut = frozenset()
         self._defects = {defect.kind: defect for defect in scenario.defects}
         self._occasions = Counter()
         self._restarted = set()  # the nodes that were asked to end after the load
@@ -94,7 +99,8 @@ class Broker:
 
     def store(self, node, message, body):
         """Store a message; return its entry, or None if the producer gets no answer."""
-        partition, number = self.partitions[message.partition], message.partition
+        partition = self.partitions[message.partition]
+        number = message.partition
         entry = partition.append(node, message, body)
         if self.scenario.behaviour.is_written or self.scenario.syncs_first:
             self._machine.use_disk(node)
@@ -254,7 +260,8 @@ class Broker:
                 continue
             for entry in partition.replicas[partition.leader].log:
                 if not entry.is_dropped:
-                    entry.message.copies, entry.message.taken = entry.message.copies + 1, None
+                    entry.message.copies = entry.message.copies + 1
+                    entry.message.taken = None
             for entry in partition.readable(partition.leader):
                 entry.message.is_readable = True
         if silence := self.record.defects.get(SILENCE):

@@ -29,7 +29,8 @@ def wrong_downtimes(truth, answer):
     for row in answer.faults:
         if not row["rto"] or row["rto"]["state"] == "no data":
             continue
-        begin_s, end_s = row["from"][0], row["to"][1]
+        begin_s = row["from"][0]
+        end_s = row["to"][1]
         later = [other["from"][0] for other in answer.faults if other["from"][0] > end_s]
         impaired = _joined([period for periods in record.impaired.values() for period in periods])
         impaired = [period for period in impaired if period.end_s >= begin_s and period.begin_s <= min([inf, *later])]
@@ -119,7 +120,8 @@ def _wrong_interval(what, row, interval, at_least_s, at_most_s):
 
 def wrong_standstills(truth, answer):
     """A standstill of the group belongs to a fault only if it began with it, or with the recovery from it."""
-    record, behaviour = truth.record, truth.scenario.behaviour
+    record = truth.record
+    behaviour = truth.scenario.behaviour
     if not truth.scenario.shape.consumers:
         return
     standstills = [period for number in record.down for period in _standstills(record, {number})]
@@ -128,7 +130,8 @@ def wrong_standstills(truth, answer):
     for row in answer.faults:
         if not row["consumer rto"] or row["consumer rto"]["state"] == "no data":
             continue
-        begin_s, end_s = row["from"][0], row["to"][1]
+        begin_s = row["from"][0]
+        end_s = row["to"][1]
         usual_s = STANDSTILL_S + truth.scenario.handling_s
         # No history tells whether consumers had stopped already while the broker did not serve.
         outages = (period for periods in record.down.values() for period in periods if period.overlaps(begin_s, end_s))
@@ -149,7 +152,8 @@ def wrong_standstills(truth, answer):
 
 def _is_backlog(truth, period):
     """Tell whether the members were busy with other messages during a wait, which is no standstill then."""
-    handling_s, ends = truth.scenario.handling_s, (message.handled_s for message in truth.record.messages.values())
+    handling_s = truth.scenario.handling_s
+    ends = (message.handled_s for message in truth.record.messages.values())
     busy_s = sum(max(0, min(end, period.end_s) - max(end - handling_s, period.begin_s)) for end in ends if end)
     return busy_s > BUSY * period.length_s * truth.scenario.shape.consumers
 
@@ -164,7 +168,8 @@ def _standstills(record, partitions):
     waits = [(message.acknowledged_s, message.handled_s or inf) for message in waiting]
     expired = (m.acknowledged_s for m in messages if m.expired_s and not (m.handled_s or m.passed))
     waits = sorted([*waits, *((at_s, next((end_s for end_s in ends if end_s >= at_s), inf)) for at_s in expired)])
-    periods, first = [], 0
+    periods = []
+    first = 0
     for before_s, end_s in zip([0.0, *ends], [*ends, inf], strict=True):
         while first < len(waits) and waits[first][1] < end_s:
             first += 1

@@ -6,7 +6,8 @@ from tests.model.scenario import SKIP, STANDSTILL
 
 class Group:
     def __init__(self, broker):
-        self._broker, self._scenario = broker, broker.scenario
+        self._broker = broker
+        self._scenario = broker.scenario
         self._has_started = False
         self.exists = False
         self._held = {}  # by member: the entries on their way to it or in its hands
@@ -27,7 +28,9 @@ class Group:
 
     def lend(self, member, partition):
         """Return the next entries for a member. With early acknowledgements they count as consumed from now on."""
-        broker, behaviour, lent = self._broker, self._scenario.behaviour, []
+        broker = self._broker
+        behaviour = self._scenario.behaviour
+        lent = []
         if broker.acts(STANDSTILL, partition.number):
             return lent
         for entry in partition.readable(partition.leader):
@@ -55,7 +58,8 @@ class Group:
         """Note that a consumer has these entries now."""
         now = self._broker.now
         for entry in entries:
-            entry.message.received_s, entry.message.was_read = entry.message.received_s or now, True
+            entry.message.received_s = entry.message.received_s or now
+            entry.message.was_read = True
         for entry in partition.entries:
             if entry is entries[-1]:
                 break

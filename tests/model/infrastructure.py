@@ -71,7 +71,9 @@ class ModelInfrastructure(SimulatedInfrastructure):
 class ModelProcesses(SimulatedProcesses):
     def __init__(self, hosts, settings, broker):
         super().__init__(hosts, settings)
-        self.broker, self.without_power, self.is_over = broker, set(), False
+        self.broker = broker
+        self.without_power = set()
+        self.is_over = False
         self.run_program = None  # takes the spec of a user's program, and the event that asks it to end
         self._loading = set()
 
@@ -158,7 +160,9 @@ class ModelPower(SimulatedPower):
 class ModelSlowDisks(SimulatedFailingDisks):
     def __init__(self, hosts, processes):
         super().__init__(hosts)
-        self._processes, self._broker, self._hits = processes, processes.broker, {}
+        self._processes = processes
+        self._broker = processes.broker
+        self._hits = {}
 
     async def trouble(self, node, fault_id, trouble, delay_s):
         self._hits[node, fault_id] = self._broker.slow_disk(node)
@@ -173,7 +177,9 @@ class ModelSlowDisks(SimulatedFailingDisks):
 
 class ModelNetwork:
     def __init__(self, network, broker):
-        self._network, self._broker, self._hits = network, broker, {}
+        self._network = network
+        self._broker = broker
+        self._hits = {}
         self.holds = ModelHolds(network.holds, broker)
 
     def __getattr__(self, name):
@@ -193,7 +199,9 @@ class ModelHolds:
     """Tells the model of each hold. The probes and their proofs are those of the simulation."""
 
     def __init__(self, holds, broker):
-        self._holds, self._broker, self._hits = holds, broker, {}
+        self._holds = holds
+        self._broker = broker
+        self._hits = {}
 
     def __getattr__(self, name):
         return getattr(self._holds, name)
@@ -229,7 +237,9 @@ class _ModelWorkers(dict):
 
 class _Worker:
     def __init__(self, process, host, broker):
-        self._process, self._host, self._broker = process, host, broker
+        self._process = process
+        self._host = host
+        self._broker = broker
 
     def __getattr__(self, name):
         if name in ("kill", "pause", "resume"):

@@ -45,9 +45,11 @@ class Replica:
 
 class Partition:
     def __init__(self, broker, number):
-        self.broker, self.number = broker, number
+        self.broker = broker
+        self.number = number
         self.replicas = {node: Replica() for node in broker.nodes}
-        self.leader, self.term = broker.nodes[number % len(broker.nodes)], 1
+        self.leader = broker.nodes[number % len(broker.nodes)]
+        self.term = 1
         self.replicas[self.leader].leads = True
         self.entries = []  # all that any leader has appended
         self._scenario = broker.scenario
@@ -75,7 +77,9 @@ class Partition:
 
     def readable(self, node):
         """Return the entries that a reader gets from a node."""
-        replica, now, removes = self.replicas[node], self.broker.now, self._scenario.shape.is_work_queue
+        replica = self.replicas[node]
+        now = self.broker.now
+        removes = self._scenario.shape.is_work_queue
         return [
             entry
             for entry in replica.log[: replica.committed]
@@ -95,7 +99,8 @@ class Partition:
     def append(self, node, message, body):
         """Append a message to the log of a node that calls itself the leader; return its entry."""
         position = self.end(node) + self._rng.randrange(self._scenario.behaviour.gap)
-        entry, replica = Entry(message, body, position, self.broker.now), self.replicas[node]
+        entry = Entry(message, body, position, self.broker.now)
+        replica = self.replicas[node]
         replica.log.append(entry)
         self.entries.append(entry)
         if self._is_synced:
@@ -206,7 +211,9 @@ class Partition:
         )
 
     def _elect(self, node):
-        before, old, new = self.leader, self.replicas[self.leader], self.replicas[node]
+        before = self.leader
+        old = self.replicas[self.leader]
+        new = self.replicas[node]
         old.leads &= self._scenario.behaviour.deposed_goes_on and not self._waits
         self.broker.record.had_two_leaders |= old.leads and old is not new
         self.leader, self.term, self._election_s = node, self.term + 1, inf
@@ -235,7 +242,8 @@ class Partition:
 
     def _went_unnoticed(self, entry):
         """Tell whether an earlier leader lacked an entry by its lag alone, and no position has shown that."""
-        taken, later = entry.message.taken, self.entries[self.entries.index(entry) + 1 :]
+        taken = entry.message.taken
+        later = self.entries[self.entries.index(entry) + 1 :]
         if taken is None or any(hit.at_s <= entry.stored_s for hit in taken.hits):
             return False
         return not self._scenario.shape.has_positions or all(other.position > entry.position for other in later)
@@ -262,8 +270,10 @@ class Partition:
         return frozenset(self.broker.hits_on(nodes, entry.stored_s - CATCH_UP_S))
 
     def _replicate(self, is_whole=False):
-        broker, leader = self.broker, self.replicas[self.leader]
-        count, lag_s = len(leader.log), 0.0 if is_whole or self._scenario.copies > 1 else self._scenario.behaviour.lag_s
+        broker = self.broker
+        leader = self.replicas[self.leader]
+        count = len(leader.log)
+        lag_s = 0.0 if is_whole or self._scenario.copies > 1 else self._scenario.behaviour.lag_s
         while count and leader.log[count - 1].stored_s > broker.now - lag_s:
             count -= 1
         if not self._waits or broker.has_majority(self.leader):
@@ -275,7 +285,9 @@ class Partition:
                 common = sum(ours is theirs for ours, theirs in zip(leader.log, replica.log, strict=False))
                 if not (len(replica.log) > common and broker.acts(KEEPS_TAIL, self.number)):
                     del replica.log[common:]
-                replica.synced, replica.term, replica.leads = min(replica.synced, common), self.term, False
+                replica.synced = min(replica.synced, common)
+                replica.term = self.term
+                replica.leads = False
             replica.log += leader.log[len(replica.log) : count]
             replica.committed = min(leader.committed, len(replica.log))
             if self._is_synced:

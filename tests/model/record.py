@@ -3,9 +3,14 @@
 from dataclasses import dataclass, field
 from math import inf
 
-POWER, KILL, TAKEOVER, DISK = "power cut", "kill before the write", "takeover", "loss of a disk"
+POWER = "power cut"
+KILL = "kill before the write"
+TAKEOVER = "takeover"
+DISK = "loss of a disk"
 HOLD = "hold"
-HELD, ON_THE_WAY, LATE_START = "held by a consumer", "on the way to a consumer", "start at the end"
+HELD = "held by a consumer"
+ON_THE_WAY = "on the way to a consumer"
+LATE_START = "start at the end"
 
 
 @dataclass(eq=False)

@@ -13,20 +13,39 @@ ELECTION_S = 1.0
 STALL_S = 1.5
 NEVER_HANDLED_BOUND = 10
 
-DROP, SKIP, COPY, LATE = "drop", "skip", "copy", "late"
-STALL, STANDSTILL, HANG, SILENCE = "stall", "standstill", "hang", "silence"
-LOSE, SHOW, TEAR, FORGET, WITHHOLD = "lose commit", "show aborted", "tear", "forget progress", "withhold outputs"
-DIRTY, REWIND = "show open", "rewind progress"
-LATE_SYNC, LATE_COPY, UNREADABLE = "late sync", "late copy", "unreadable"
-NO_START, HIDE_TOPIC, HIDE_GROUP, FORGET_GROUP = "no start", "hide topic", "hide group", "forget group"
+DROP = "drop"
+SKIP = "skip"
+COPY = "copy"
+LATE = "late"
+STALL = "stall"
+STANDSTILL = "standstill"
+HANG = "hang"
+SILENCE = "silence"
+LOSE = "lose commit"
+SHOW = "show aborted"
+TEAR = "tear"
+FORGET = "forget progress"
+WITHHOLD = "withhold outputs"
+DIRTY = "show open"
+REWIND = "rewind progress"
+LATE_SYNC = "late sync"
+LATE_COPY = "late copy"
+UNREADABLE = "unreadable"
+NO_START = "no start"
+HIDE_TOPIC = "hide topic"
+HIDE_GROUP = "hide group"
+FORGET_GROUP = "forget group"
 OF_CRASHES = (NO_START, HIDE_TOPIC, HIDE_GROUP, FORGET_GROUP)
-KEEPS_TAIL, TRIM = "keeps tail", "trim"
+KEEPS_TAIL = "keeps tail"
+TRIM = "trim"
 SLEEP = "sleep"
 TRIM_TO_LENGTH = "trim-to-length"
 TRIM_CONSUMED = "trim-consumed"
 FAR_LIMIT = 100_000
-TRANSACTIONS_EVERY, TRANSACTIONS_REMAINDER = 12, 7
-IDLE_EVERY, IDLE_REMAINDERS = 11, (4, 9)
+TRANSACTIONS_EVERY = 12
+TRANSACTIONS_REMAINDER = 7
+IDLE_EVERY = 11
+IDLE_REMAINDERS = (4, 9)
 
 
 @dataclass(frozen=True)
@@ -255,15 +274,18 @@ def scenario_of(seed):
 
 def with_idle_time(scenario):
     """Stop the load once or twice: at its start, around or inside a fault, for good, or at any time."""
-    rng, limit_s = random_stream(scenario.seed, "model", "idle"), scenario.time_limit_s
+    rng = random_stream(scenario.seed, "model", "idle")
+    limit_s = scenario.time_limit_s
     if scenario.adaptive:
         return scenario
     anywhere_s = rng.uniform(1, limit_s - 2)
     spans = [(0.0, rng.uniform(1, limit_s / 2)), (rng.uniform(0.6, 0.9) * limit_s, limit_s + 1)]
     spans.append((anywhere_s, anywhere_s + rng.uniform(0.5, limit_s / 3)))
     for fault in scenario.faults:
-        begin_s, end_s = fault.at_s, fault.at_s + fault.lasting_s
-        middle_s, later_s = (begin_s + end_s) / 2, end_s + rng.uniform(0.5, 3)
+        begin_s = fault.at_s
+        end_s = fault.at_s + fault.lasting_s
+        middle_s = (begin_s + end_s) / 2
+        later_s = end_s + rng.uniform(0.5, 3)
         spans += [(0.0, later_s), (begin_s - 0.5, later_s), (begin_s - 0.5, middle_s), (middle_s, later_s)]
     steps = []
     for begin_s, end_s in sorted(rng.sample(spans, rng.choice([1, 1, 2]))):
@@ -285,10 +307,12 @@ def _with_roll(scenario):
 
 def _with_isolation(scenario):
     """Give a scenario with transactions readers, a limit that it never reaches, or one of the further defects."""
-    rng, shape = random_stream(scenario.seed, "model", "isolation"), scenario.shape
+    rng = random_stream(scenario.seed, "model", "isolation")
+    shape = scenario.shape
     if scenario.defects:
         return replace(scenario, shape=replace(shape, retention=FAR_LIMIT if rng.random() < 0.3 else None))
-    is_pipeline, readers = scenario.transactions.workload == "pipeline", int(shape.has_positions)
+    is_pipeline = scenario.transactions.workload == "pipeline"
+    readers = int(shape.has_positions)
     scenario = replace(scenario, shape=replace(shape, readers=readers))
     kind = rng.choice([None, None, STALL, REWIND if is_pipeline else DIRTY, REWIND if is_pipeline else DIRTY])
     if kind == STALL:
@@ -327,9 +351,11 @@ def scenario_with_sends(seed):
 
 def scenario_with_transactions(seed):
     """Return a scenario in which transactors send."""
-    rng, time_limit_s = random_stream(seed, "model", "transactions"), 12
+    rng = random_stream(seed, "model", "transactions")
+    time_limit_s = 12
     transactions = Transactions(rng.choice(["transactions", "pipeline"]), rng.random() < 0.8, rng.choice([0.0, 0.3]))
-    is_pipeline, shape = transactions.workload == "pipeline", _shape(random_stream(seed, "model", "shape"))
+    is_pipeline = transactions.workload == "pipeline"
+    shape = _shape(random_stream(seed, "model", "shape"))
     shape = replace(shape, has_positions=shape.has_positions or is_pipeline, consumers=0, readers=0)
     shape = replace(shape, is_work_queue=False, retention=None)
     settings = {
@@ -350,7 +376,8 @@ def scenario_with_transactions(seed):
 
 
 def _shape(rng):
-    partitions, consumers = rng.choice([1, 1, 1, 2, 2, 3]), rng.choice([0, 1, 1, 2])
+    partitions = rng.choice([1, 1, 1, 2, 2, 3])
+    consumers = rng.choice([0, 1, 1, 2])
     is_work_queue = consumers > 0 and rng.random() < 0.4
     has_positions = rng.random() < (0.3 if is_work_queue else 0.85)
     return Shape(
@@ -395,7 +422,9 @@ def _faults(rng, shape, time_limit_s):
     of_clients = ["pause:producer", "kill:producer"]
     if shape.consumers:
         of_clients += ["kill:consumer", "kill:consumer", "pause:consumer", "partition:isolate-consumer"]
-    faults, free_s, at_s = [], {True: 0.0, False: 0.0}, 1.0
+    faults = []
+    free_s = {True: 0.0, False: 0.0}
+    at_s = 1.0
     for _ in range(rng.choice([0, 1, 1, 2, 2, 2, 3])):
         hits_clients = rng.random() < (0.5 if shape.consumers else 0.15)
         at_s = max(at_s, free_s[hits_clients]) + rng.uniform(0.3, time_limit_s / 2.5)

@@ -41,7 +41,8 @@ class ModelSystem:
     def promise(self, settings, node_count):
         scenario = SCENARIO.get().with_settings(dict(settings))
         scenario = replace(scenario, shape=replace(scenario.shape, replicas=node_count))
-        shape, behaviour = scenario.shape, scenario.behaviour
+        shape = scenario.shape
+        behaviour = scenario.behaviour
         to_grow = {"--replicas": "3", "copies": "majority"} if scenario.may_grow else {}
 
         def advice(key, value):
@@ -93,7 +94,8 @@ class ModelSystem:
     def pending(self, nodes, topic):
         """A broker that names no partition in its deliveries cannot tell which messages are held, either."""
         broker = BROKER.get()
-        scenario, logs = broker.scenario, broker.partitions
+        scenario = broker.scenario
+        logs = broker.partitions
         left = [(log.number, entry) for log in logs for entry in log.readable(log.leader) if not entry.is_consumed]
         held = sum(bool(entry.lent_until_s) for _, entry in left) if scenario.behaviour.names_partition else None
         ranges = [(number, entry.position, entry.position + 1) for number, entry in left]
@@ -150,7 +152,8 @@ async def _until(answer, timeout_s):
 
 class _Connection:
     def __init__(self, broker):
-        self.broker, self.host = broker, asyncio.get_running_loop().host
+        self.broker = broker
+        self.host = asyncio.get_running_loop().host
         self.latency_s = broker.scenario.behaviour.latency_s
 
     def close(self):
@@ -178,7 +181,8 @@ class Client(_Connection):
             self.broker.store(node, message, body)
 
     async def send(self, topic, body, timeout_s, partition):
-        broker, log = self.broker, self.broker.partitions[partition]
+        broker = self.broker
+        log = self.broker.partitions[partition]
         message = broker.message(body, partition)
         if broker.scenario.behaviour.keeps_connections:
             await self._pass_holds(timeout_s, lambda: self._store_late(message, body))
@@ -198,7 +202,8 @@ class Client(_Connection):
         if entry is None or broker.is_cut(self.host, node):
             await asyncio.sleep(message.sent_s + timeout_s - broker.now)
             raise TimeoutError
-        message.acknowledged_s, message.is_answered = broker.now, True
+        message.acknowledged_s = broker.now
+        message.is_answered = True
         return entry.position if broker.scenario.shape.has_positions else None
 
     async def ends(self, topic, partition):
@@ -250,7 +255,8 @@ class Consumer(_Connection):
         self._turn = 0  # the partition that is asked first
 
     async def receive(self, timeout_s):
-        broker, group = self.broker, self.broker.group
+        broker = self.broker
+        group = self.broker.group
         if not group.exists:
             raise ConnectionResetError
         try:
@@ -259,7 +265,8 @@ class Consumer(_Connection):
             if len(group.reachable(self.host)) < len(broker.partitions):
                 raise
             return []
-        node, lent_s = partition.leader, broker.now
+        node = partition.leader
+        lent_s = broker.now
         await asyncio.sleep(self.latency_s)
         if broker.is_cut(self.host, node):
             group.lose(self, broker.hits_on([node], lent_s, [self.host]))

@@ -64,7 +64,8 @@ def test_a_run_with_broken_transactions_is_invalid(seed):
 def test_wrong_statements_that_are_planted_in_a_right_assessment_are_noticed(tmp_path):
     order = Order(replace(POWER_CUT, faults=()), ("power-all",))
     assessment, runs = assessed(order, tmp_path)
-    (candidate,), (row,) = assessment.candidates, assessment.rows
+    (candidate,) = assessment.candidates
+    (row,) = assessment.rows
 
     def noticed(**changes):
         planted = replace(assessment, candidates=(replace(candidate, rows=(replace(row, **changes),)),))

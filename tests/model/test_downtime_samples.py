@@ -23,7 +23,8 @@ def test_a_stall_that_only_a_later_sample_has_exceeds_the_limit(tmp_path, later_
 def test_further_samples_share_a_run_and_wrong_numbers_of_them_are_noticed(tmp_path):
     order = Order(SOUND, ("kill-leader",), downtime_s=8.0, first_defects=(Defect(STANDSTILL, 1.0, 6.0),))
     assessment, runs = assessed(order, tmp_path)
-    (candidate,), (row,) = assessment.candidates, assessment.rows
+    (candidate,) = assessment.candidates
+    (row,) = assessment.rows
 
     def noticed(samples):
         rows = (replace(row, sampled_down_s=(1.0,) * samples),)

@@ -38,7 +38,8 @@ def test_a_hang_stays_invalid_and_its_messages_are_judged_after_the_restart(tmp_
     assert "never-recovered" in findings(trial)
     assert (trial.answer.summary.verdict, trial.answer.lost, trial.answer.undecided) == ("invalid", {}, frozenset())
     assert facts.drain.decided.all()
-    ((hang,), (restart,)) = facts.restart.hangs, facts.history.lab(OPERATOR_RESTART)
+    (hang,) = facts.restart.hangs
+    (restart,) = facts.history.lab(OPERATOR_RESTART)
     assert (hang.sign, facts.restart.cured) == (HangSign.NO_END_MARKER, {hang.group})
     assert (restart.value["nodes"], restart.value["failed"]) == ([*trial.truth.record.brokers], [])
     assert hang.waited_s > facts.history.meta.claims.recovery_s

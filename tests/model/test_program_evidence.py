@@ -64,7 +64,8 @@ def test_the_kill_of_a_consumer_is_repeated_until_it_has_met_a_message(tmp_path,
     behaviour = replace(SOUND.behaviour, names_partition=tells_held, batch=1 if flaw != WORKS_AT_ONCE else 1000)
     scenario = replace(SOUND, behaviour=behaviour)
     assessment, missed = assessed_with(tmp_path, ("kill-consumer",), flaw, scenario, trials=trials)
-    (row,), (trial,) = assessment.rows, trials
+    (row,) = assessment.rows
+    (trial,) = trials
     assert (row.programs.result, row.programs.lost or 0) == (result, missed["kill-consumer"]), row.programs.reason
     assert kills_of(trial) in kills
 

@@ -64,9 +64,13 @@ class Transactor:
     """It lives on after a timeout, and repeats its request over a new connection."""
 
     def __init__(self, broker, name):
-        self._broker, self._coordinator, self._name = broker, broker.coordinator, name
-        self._host, self._latency_s = asyncio.get_running_loop().host, broker.scenario.behaviour.latency_s
-        self._connected_s, self._epoch = broker.now, None
+        self._broker = broker
+        self._coordinator = broker.coordinator
+        self._name = name
+        self._host = asyncio.get_running_loop().host
+        self._latency_s = broker.scenario.behaviour.latency_s
+        self._connected_s = broker.now
+        self._epoch = None
         self._transaction = None
         self._next_input = 0  # the position from which the inputs of the next messages are
 
@@ -80,11 +84,13 @@ class Transactor:
         self._transaction = transaction
 
     async def send(self, topic, body, partition):
-        broker, log = self._broker, self._broker.partitions[partition]
+        broker = self._broker
+        log = self._broker.partitions[partition]
         self._transaction.messages.append(message := broker.message(body, partition))
         if self._coordinator.inputs:
             position = next(at for at, _ in self._coordinator.inputs if at >= self._next_input)
-            self._transaction.inputs[message], self._next_input = position, position + 1
+            self._transaction.inputs[message] = position
+            self._next_input = position + 1
         await self._request(lambda: log.can_commit(log.server(self._host)) and log.server(self._host) == log.leader)
         entry = log.append(log.leader, message, body)
         self._coordinator.add(self._transaction, entry)
@@ -110,7 +116,8 @@ class Transactor:
             transaction.may_be_committed = False
             raise
         for message in transaction.messages:
-            message.acknowledged_s, message.is_answered = self._broker.now, True
+            message.acknowledged_s = self._broker.now
+            message.is_answered = True
 
     async def abort(self):
         await self._end(commits=False)
@@ -119,7 +126,9 @@ class Transactor:
         """Do nothing: the coordinator does not notice that a transactor has left."""
 
     async def _end(self, commits):
-        coordinator, transaction, epoch = self._coordinator, self._transaction, self._epoch
+        coordinator = self._coordinator
+        transaction = self._transaction
+        epoch = self._epoch
         await self._reach_coordinator(lambda: coordinator.end_late(transaction, epoch, commits))
         is_answered = coordinator.end(transaction, commits)
         await asyncio.sleep(self._latency_s)

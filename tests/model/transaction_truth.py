@@ -37,7 +37,9 @@ class TransactionTruth(Truth):
 
 def broken_transactions(scenario, record):
     """Return the kind of each finding that the lab must make, with the words of which its text has all."""
-    is_atomic, broken, outputs = scenario.transactions.is_atomic, [], defaultdict(list)
+    is_atomic = scenario.transactions.is_atomic
+    broken = []
+    outputs = defaultdict(list)
     for transaction in record.transactions:
         there = [message for message in transaction.messages if message.is_readable]
         missing = [message for message in transaction.messages if not message.is_readable]

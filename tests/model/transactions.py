@@ -65,7 +65,8 @@ class TransactionalPartition(Partition):
 
 class Coordinator:
     def __init__(self, broker):
-        self._broker, self._scenario = broker, broker.scenario
+        self._broker = broker
+        self._scenario = broker.scenario
         self.inputs = []  # the positions and bodies of a pipeline's inputs
         self.progress = Counter()  # by name: the position below which all inputs are processed
         self.epochs = Counter()  # by name: the number of its newest transactor
@@ -97,7 +98,8 @@ class Coordinator:
     def end(self, transaction, commits):
         """Commit or abort; return whether the request is answered. Raises NotStored if a commit has become an abort,
         and ConnectionResetError if a late request has ended the transaction already."""
-        name, broker = transaction.name, self._broker
+        name = transaction.name
+        broker = self._broker
         if name not in self._open:
             raise ConnectionResetError
         entries = self._open[name][1]

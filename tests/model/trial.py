@@ -48,13 +48,17 @@ def trial_of(seed, kept_in=None):
 
 
 def trial_with(scenario, kept_in=None):
-    truth_of, comparisons, compare_advice = Truth, COMPARISONS, wrong_advice
+    truth_of = Truth
+    comparisons = COMPARISONS
+    compare_advice = wrong_advice
     if scenario.transactions:
-        truth_of, comparisons = TransactionTruth, (wrong_statements_with_transactions,)
+        truth_of = TransactionTruth
+        comparisons = (wrong_statements_with_transactions,)
         compare_advice = wrong_advice_with_transactions
     with tempfile.TemporaryDirectory(prefix="brokerlab-model-", dir=MEMORY) as folder:
         run, record = recorded_run(scenario, kept_in or Path(folder))
-        truth, answer = truth_of(scenario, record), answer_about(run)
+        truth = truth_of(scenario, record)
+        answer = answer_about(run)
         wrong = [statement for compare in comparisons for statement in compare(truth, answer)]
         if settings := answer.advised_settings:
             advised = scenario.with_settings(settings)

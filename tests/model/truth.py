@@ -27,7 +27,10 @@ from tests.model.scenario import (
     Scenario,
 )
 
-KEPT, LOST, UNHANDLED, EXPIRED = "kept", "lost", "never handled", "expired unhandled"
+KEPT = "kept"
+LOST = "lost"
+UNHANDLED = "never handled"
+EXPIRED = "expired unhandled"
 NO_RISK = "every fault of a broker met an empty queue"
 FINDINGS_AFTER_CRASHES = {
     NO_START: "failed-start",
@@ -144,7 +147,8 @@ class Truth:
     def _has_reached_limit(self, message):
         if message.sent_s + (self.scenario.shape.max_age_s or inf) <= self.record.ended_s:
             return True
-        limit, others = self.scenario.shape.retention, self.record.messages.values()
+        limit = self.scenario.shape.retention
+        others = self.record.messages.values()
         since_s = message.sent_s - TIMEOUT_S
         return limit and sum(m.partition == message.partition and m.sent_s > since_s for m in others) > limit
 
@@ -198,7 +202,8 @@ class Truth:
 
     def why_not_valid(self):
         """Return the reasons for which the run must not be called valid."""
-        record, scenario = self.record, self.scenario
+        record = self.record
+        scenario = self.scenario
         reasons = {
             "messages are lost": self.having_only(LOST),
             "messages were lost before the limit was reached": self.lost_before_limit(),
@@ -264,7 +269,8 @@ class Truth:
             return self.loaded_s(0, at_s) if kind == STALL else at_s
 
         begin_s = max(clock_s(self._first_wait_s(kind, period)), clock_s(self.first_load_s) + GRACE_S)
-        longest_s, end_s = 0.0, clock_s(min(period.end_s, self.record.load.begin_s + self.scenario.time_limit_s))
+        longest_s = 0.0
+        end_s = clock_s(min(period.end_s, self.record.load.begin_s + self.scenario.time_limit_s))
         for hit in self.record.hits:
             longest_s = max(longest_s, min(clock_s(hit.at_s), end_s) - begin_s)
             begin_s = max(begin_s, clock_s(hit.until_s) + GRACE_S + after_faults_s)

@@ -39,7 +39,8 @@ class TryAnswer:
 
 def tried(shop, folder):
     """Try the programs of a shop below a folder; return the lab's answer, the programs and the model's record."""
-    scenario, has_consumer = shop.scenario, shop.scenario.shape.consumers > 0
+    scenario = shop.scenario
+    has_consumer = shop.scenario.shape.consumers > 0
     application = Application(
         command=("true", "produce"),
         acknowledged=r"placed (\S+)",
@@ -70,8 +71,11 @@ class _Background:
     """Takes the place of the background process, and of the clock of the command."""
 
     def __init__(self, shop, folder, infrastructure):
-        self._folder, self._infrastructure, self.broker = folder, infrastructure, infrastructure.broker
-        self.programs, self._outputs = Programs(shop, self.broker), {}
+        self._folder = folder
+        self._infrastructure = infrastructure
+        self.broker = infrastructure.broker
+        self.programs = Programs(shop, self.broker)
+        self._outputs = {}
         self.cluster = self._server = None
         self._shop = shop
         infrastructure.processes.run_program = self._run_program
@@ -144,7 +148,8 @@ class _Program(Program):
     """It is given each line of its output, and reads no file."""
 
     def __init__(self, processes, *arguments):
-        self._processes, self._has_run = processes, False
+        self._processes = processes
+        self._has_run = False
         super().__init__(*arguments)
 
     def begin_process(self):

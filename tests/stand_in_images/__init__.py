@@ -30,7 +30,8 @@ def build(*products, folder=FOLDER):
     for product in products:
         module = importlib.import_module(f"{__name__}.{product}")
         sources = b"".join(Path(one.__file__).read_bytes() for one in (builder, module))
-        digest, archive = hashlib.sha256(sources).hexdigest(), folder / f"{product}.tar"
+        digest = hashlib.sha256(sources).hexdigest()
+        archive = folder / f"{product}.tar"
         with open(folder / f".{product}.digest", "a+") as stamp:
             fcntl.flock(stamp, fcntl.LOCK_EX)
             stamp.seek(0)

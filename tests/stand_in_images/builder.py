@@ -26,10 +26,14 @@ class Layer:
     def put(self, name, text=None, *, link=None, mode=0o755, owner=0, group=None):
         """Add a file with this content, a symbolic link, or else a folder."""
         self._parents(name)
-        entry, data = tarfile.TarInfo(name), (text or "").encode()
+        entry = tarfile.TarInfo(name)
+        data = (text or "").encode()
         entry.type = tarfile.SYMTYPE if link else tarfile.DIRTYPE if text is None else tarfile.REGTYPE
-        entry.linkname, entry.size, entry.mode = link or "", len(data), mode
-        entry.uid, entry.gid = owner, owner if group is None else group
+        entry.linkname = link or ""
+        entry.size = len(data)
+        entry.mode = mode
+        entry.uid = owner
+        entry.gid = owner if group is None else group
         self.tar.addfile(entry, io.BytesIO(data))
         self.names.add(name)
 
@@ -37,7 +41,10 @@ class Layer:
         """Add a file or a folder of this machine, if it exists; links are followed, and everybody may read it."""
 
         def owned(entry):
-            entry.uid, entry.gid, entry.uname, entry.gname = owner, owner, "", ""
+            entry.uid = owner
+            entry.gid = owner
+            entry.uname = ""
+            entry.gname = ""
             entry.mode = 0o755 if entry.mode & 0o100 else 0o644
             return entry
 
@@ -88,7 +95,8 @@ def program_path(name):
 
 def base_layer():
     """Return BusyBox in /bin, with /bin/bash and util-linux's /usr/bin/setpriv, and a file for a whiteout to delete."""
-    layer, busybox = Layer(), program_path("busybox")
+    layer = Layer()
+    busybox = program_path("busybox")
     layer.program(busybox, "bin/busybox")
     layer.program("bash", "bin/bash")
     layer.program("setpriv", "usr/bin/setpriv")

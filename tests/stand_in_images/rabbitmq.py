@@ -28,7 +28,8 @@ ENVIRONMENT = {
 
 def image(layer, version=VERSION):
     libraries = download("rabbitmq", version) / "lib"
-    erlang, rabbitmq = libraries / "erlang", libraries / "rabbitmq"
+    erlang = libraries / "erlang"
+    rabbitmq = libraries / "rabbitmq"
     for path in sorted({*erlang.glob("*/bin/*"), *erlang.glob("bin/*"), *erlang.glob("releases/*")}):
         layer.copy(path, f"opt/erlang/{path.relative_to(erlang)}")
     for path in sorted({*erlang.glob("lib/*/ebin"), *erlang.glob("lib/*/priv")}):

@@ -33,7 +33,8 @@ class Waiting(selectors.DefaultSelector):
         left = math.inf if timeout is None else max(0.0, timeout)
         while True:
             piece = min(left, WAIT_S)
-            began, used = time.monotonic(), time.thread_time()
+            began = time.monotonic()
+            used = time.thread_time()
             found = super().select(piece)
             passed = time.monotonic() - began - (time.thread_time() - used)  # the loop counts what the thread computes
             self.waited_s += min(max(0.0, passed), piece)

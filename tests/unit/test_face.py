@@ -95,7 +95,8 @@ class StandIn:
         return self.losses[-1]
 
     def new_differences(self):
-        new, self.differences = self.differences, []
+        new = self.differences
+        self.differences = []
         return new
 
     def reset(self):

@@ -51,7 +51,8 @@ def test_every_kind_declares_effects_for_options_that_it_has(kind):
 
 @pytest.mark.parametrize("text", EXAMPLES)
 def test_the_event_and_the_fault_agree_with_the_declaration(text):
-    fault, declared = parse(text).fault(), effects_of(text)
+    fault = parse(text).fault()
+    declared = effects_of(text)
     event = start_value("f1", Action.INJECT, fault.kind, fault.asked)
     assert (set(event["effects"]), set(event["needs"])) == (declared.does, declared.needs)
     assert fault.permanent == declared.permanent

@@ -46,7 +46,8 @@ def check_consumer_offsets(facts: Facts) -> Record:
     by_place: dict[tuple[str, str], list[_Step]] = {}
     for kind in KINDS:
         for operation in operations_of(facts.history, kind):
-            group, queues = operation.field("group"), _queues(operation)
+            group = operation.field("group")
+            queues = _queues(operation)
             if not isinstance(group, str) or not queues:
                 findings.doubt(f"a {kind} does not name its group and queue")
                 continue
@@ -296,7 +297,8 @@ class _GroupQueue:
         """Report an answer that is the offset of no commit. Zero and below mean that the group has no offset."""
         if value <= 0 or value in self.known:
             return
-        kind, severity = "from-nowhere", Severity.VIOLATION
+        kind = "from-nowhere"
+        severity = Severity.VIOLATION
         if self.ceiling < 0:
             if not self.commits_recorded:
                 self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
@@ -305,7 +307,8 @@ class _GroupQueue:
         elif value > self.ceiling:
             text = f"answered {value}, and at most {self.ceiling} was committed"
         elif value < self.lowered_below and value <= self._length_at(operation.end):
-            kind, severity = "lowered-to-end", Severity.NOTE
+            kind = "lowered-to-end"
+            severity = Severity.NOTE
             text = f"answered {value}; the commit of {self.beyond_end} lay beyond the end of the queue"
         else:
             text = f"answered {value}, which nobody ever committed"
@@ -364,13 +367,16 @@ class _GroupQueue:
         broker had acknowledged a send since, as a master does. Another master or a restart in between explains it, too;
         the drain restarts nodes without a fault.
         """
-        history, address = self.facts.history, fetch.field("node")
+        history = self.facts.history
+        address = fetch.field("node")
         if not address or address != stored.field("node") or fetch.returned is None:
             return False
-        begin, end = stored.invoked.time, fetch.returned.time
+        begin = stored.invoked.time
+        end = fetch.returned.time
         if any(begin <= event.time <= end for event in history.lab("node-exit")):
             return False
-        sends, broker_group = history.sends, split_queue(self.queue)[1]
+        sends = history.sends
+        broker_group = split_queue(self.queue)[1]
         in_group = np.array([split_queue(name)[1] == broker_group for name in history.queues] + [False])
         answered = (sends.type == OK) & (sends.node >= 0) & in_group[self.facts.send_queue]
         is_own = sends.node == (history.nodes.index(address) if address in history.nodes else -2)
@@ -426,7 +432,8 @@ def _lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | 
     if number < 0 or not facts.drain.decided[number]:
         return None
     low, high = facts.logs.span(number)
-    value, offset = facts.logs.value[low:high], facts.logs.offset[low:high]
+    value = facts.logs.value[low:high]
+    offset = facts.logs.offset[low:high]
     sender = np.where(value >= 0, facts.logs.sender[np.maximum(value, 0)], -1)
     if bool((sender < 0).any()):
         return None

@@ -47,7 +47,8 @@ def check_delivery(facts: Facts) -> Record:
     history = facts.history
     proven = _judge_groups(facts, findings)
     groups = list(proven)
-    count, bound = sum(map(len, proven.values())), history.meta.bounds.never_handled or 0
+    count = sum(map(len, proven.values()))
+    bound = history.meta.bounds.never_handled or 0
     for group, messages in proven.items():
         report_unhandled(facts, findings, group, messages, Severity.VIOLATION if count > bound else Severity.NOTE)
     report_misrouted(facts, findings)
@@ -86,7 +87,8 @@ def _final_states(facts: Facts) -> dict[str, dict[str, Any]]:
 
 def _handling(facts: Facts) -> list[str]:
     """Return the groups whose handlers took messages, whether the run names them or not."""
-    reads, names = facts.history.reads, facts.history.groups
+    reads = facts.history.reads
+    names = facts.history.groups
     return [names[number] for number in np.unique(reads.group[reads.kind == HANDLE]).tolist() if number >= 0]
 
 
@@ -98,10 +100,12 @@ def _retried_or_dead(final: dict[str, Any] | None) -> list[Any]:
 def _served(facts: Facts, group: str, final: dict[str, Any] | None) -> tuple[Mask, Mask, set[int]]:
     """Return which values a group handled, which it may have handled, and the numbers of the queues that it read."""
     history = facts.history
-    reads, mine = history.reads, reads_of(history, group)
+    reads = history.reads
+    mine = reads_of(history, group)
     has_handlers = history.meta.handling_ns is not None or bool((mine & (reads.kind == HANDLE)).any())
     kind = HANDLE if has_handlers else POLL
-    handled, perhaps = occurrences(history, group, kind).mask(history), unknown_outcomes(facts, group, kind)
+    handled = occurrences(history, group, kind).mask(history)
+    perhaps = unknown_outcomes(facts, group, kind)
     for name in _retried_or_dead(final):
         value = history.value_numbers.get(name)
         if value is not None and value >= 0:
@@ -123,7 +127,8 @@ def _subscribed(facts: Facts, used: set[int], final: dict[str, Any] | None) -> M
 
 def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, findings: Findings) -> list[Unhandled]:
     """Report what is undecided about a group, and return the messages that it is proven never to have handled."""
-    history, values = facts.history, facts.history.sends.value
+    history = facts.history
+    values = facts.history.sends.value
     handled, perhaps, used = _served(facts, group, final)
     promised = _promised_and_retained(facts, _subscribed(facts, used, final)) & _owed_sends(facts, group)
     waits = _waits_for(facts, group)
@@ -219,7 +224,8 @@ def _late_sentinels(facts: Facts, finished: int) -> Mask:
 def _gone_from_log(facts: Facts) -> Mask:
     """Mark the sends that no group could handle: those that are lost, and those that may be lost and were never
     read."""
-    lost, sends = facts.lost, facts.history.sends
+    lost = facts.lost
+    sends = facts.history.sends
     gone = np.zeros(len(sends), dtype=bool)
     gone[lost.lost] = True
     gone[lost.vanished] = True

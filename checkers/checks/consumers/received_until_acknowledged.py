@@ -117,7 +117,8 @@ def _report(findings: Findings, kind: str, severity: Severity, value: str, text:
 
 def _report_foreign(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
     """Report deliveries of messages that nobody sent, or that were rolled back."""
-    history, sends = facts.history, facts.history.sends
+    history = facts.history
+    sends = facts.history.sends
     row_of = {history.values[number]: row for row, number in enumerate(sends.value.tolist())}
     for value, (first, *_) in consumption.deliveries.items():
         row = row_of.get(value) if value is not None else None
@@ -128,7 +129,8 @@ def _report_foreign(facts: Facts, consumption: _Consumption, findings: Findings)
 
 def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
     """Report promised messages that are in the topic and that no consumer even tried to acknowledge."""
-    history, sends = facts.history, facts.history.sends
+    history = facts.history
+    sends = facts.history.sends
     is_proven = consumption.quiet_ns >= QUIET_TIMES * history.meta.invisible_ns > 0
     severity = Severity.VIOLATION if is_proven else Severity.UNDECIDED
     ending = (
@@ -156,7 +158,8 @@ def _report_overlaps(
 ) -> None:
     """Report messages that came again within their invisible time, or after their acknowledgement. A message that is
     stored more than once may rightly do both, and a promotion may have taken one of its copies away."""
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     copies = np.bincount(logs.value[logs.observed & (logs.value >= 0)], minlength=len(history.values))
     for value, deliveries in consumption.deliveries.items():
         if value is None or len(deliveries) < 2 or value not in history.value_numbers:
@@ -164,7 +167,8 @@ def _report_overlaps(
         if copies[history.value_numbers[value]] != 1:
             continue
         for earlier, later in pairwise(deliveries):
-            ops, span_ns = (*earlier.ops, *later.ops), (min(earlier.begin_ns, later.begin_ns), later.end_ns)
+            ops = (*earlier.ops, *later.ops)
+            span_ns = (min(earlier.begin_ns, later.begin_ns), later.end_ns)
             if span_ns[1] - span_ns[0] < history.meta.invisible_ns - TIMER_PRECISION_NS:
                 severity = Severity.VIOLATION if is_calm(*span_ns) else Severity.NOTE
                 text = f"came twice within {(span_ns[1] - span_ns[0]) / 1e9:.1f} s, less than its invisible time"
@@ -178,7 +182,8 @@ def _report_overtaking(
 ) -> None:
     """Report messages of an ordered group that came before their predecessor was acknowledged, unless both came in one
     answer, in order. Each sending thread is a message group, and a value is `run/thread/counter`."""
-    history, sends = facts.history, facts.history.sends
+    history = facts.history
+    sends = facts.history.sends
     place = {value: number for number, value in enumerate(consumption.deliveries)}  # in the order of first deliveries
     predecessors: dict[str, tuple[str, int]] = {}
     for row in np.flatnonzero(facts.promised & (sends.sentinel == 0) & facts.logs.drained[sends.value]).tolist():

@@ -28,8 +28,10 @@ BY_FAULT: Final = "redeliveries"
 
 def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) -> None:
     """Count the redeliveries to these groups, and compare their number with its bound."""
-    history, faults = facts.history, disruptions(facts.windows)
-    table, examples = [], []
+    history = facts.history
+    faults = disruptions(facts.windows)
+    table = []
+    examples = []
     for group in groups:
         again = deliveries_to(history, group).repetitions()
         times = history.events.time[again.event]
@@ -40,10 +42,12 @@ def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) 
                 table.append({"group": group, "fault": faults[number - 1].id if number else None, "messages": count})
         examples += [(int(again.value[0]), int(again.event[0]))] if len(times) else []
     total = sum(row["messages"] for row in table)
-    findings.counts[REDELIVERED], findings.details[BY_FAULT] = total, table
+    findings.counts[REDELIVERED] = total
+    findings.details[BY_FAULT] = table
     bound = history.meta.bounds.redelivered
     if bound is not None and total > bound:
-        value, event = value_text(history, examples[0][0]), examples[0][1]
+        value = value_text(history, examples[0][0])
+        event = examples[0][1]
         count = "1 redelivery" if total == 1 else f"{total:,} redeliveries"
         text = f"{count}, allowed are {bound:,}; the first was {value} at {history.time_of(event) / 1e9:.3f} s"
         fault = max(table, key=lambda row: row["messages"])["fault"]

@@ -56,7 +56,8 @@ def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
     """Return why the group did not handle the messages of these sends."""
     if not len(rows):
         return []
-    history, kills = facts.history, client_kills(facts)
+    history = facts.history
+    kills = client_kills(facts)
     values = history.sends.value[rows]
     received = deliveries_to(history, group).last_events(history)[values].tolist()
     refused = occurrences(history, group, HANDLE, FAIL).last_events(history)[values].tolist()
@@ -106,13 +107,15 @@ def report_unhandled(
     facts: Facts, findings: Findings, group: str, messages: list[Unhandled], severity: Severity
 ) -> None:
     """Add a finding for each message. Unless the severity is UNDECIDED, it is proven that they will not come again."""
-    history, sends = facts.history, facts.history.sends
+    history = facts.history
+    sends = facts.history.sends
     is_proven = severity is not Severity.UNDECIDED
     ending = "has caught up and never handled it" if is_proven else "has not been seen to handle it"
     for kind, is_killed in (("unfinished", True), ("skipped", False)):
         mine = [message for message in messages if (message.kill is not None) == is_killed]
         for message in mine[:KEPT_PER_TYPE]:
-            row, kill = message.row, message.kill
+            row = message.row
+            kill = message.kill
             ops = tuple(int(i) for i in (sends.invoked[row], sends.returned[row]) if i >= 0)
             text = f"{send_text(history, row)}; "
             if kill is not None:

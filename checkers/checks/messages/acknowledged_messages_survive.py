@@ -120,7 +120,8 @@ def _report_losses(facts: Facts, findings: Findings) -> None:
 def status_table(facts: Facts) -> list[dict[str, object]]:
     """Count by outcome and status how many messages were sent, and how many of them are proven kept, lost or
     undecided."""
-    history, sends = facts.history, facts.history.sends
+    history = facts.history
+    sends = facts.history.sends
     lost = np.zeros(len(sends), dtype=bool)
     undecided = np.zeros(len(sends), dtype=bool)
     for rows in (facts.lost.lost, facts.lost.vanished, facts.lost.weak):
@@ -155,8 +156,11 @@ def status_table(facts: Facts) -> list[dict[str, object]]:
 
 def _report_never_sent(facts: Facts, findings: Findings) -> None:
     """Report values that were delivered although they were never sent, or although their send had certainly failed."""
-    history, logs = facts.history, facts.logs
-    sends, entries, reads = history.sends, history.entries, history.reads
+    history = facts.history
+    logs = facts.logs
+    sends = history.sends
+    entries = history.entries
+    reads = history.reads
     when = first_seen(history)
     unexpected = np.flatnonzero(logs.seen & ~logs.attempted)
     unexpected = unexpected[np.argsort(when[unexpected], kind="stable")]
@@ -165,8 +169,11 @@ def _report_never_sent(facts: Facts, findings: Findings) -> None:
     for kind, values in (("damaged", unexpected[is_damaged]), ("unexpected", unexpected[~is_damaged])):
         for value in values[:KEPT_PER_TYPE].tolist():
             place = int(np.flatnonzero(entries.value == value)[0])
-            read, offset, name = int(entries.read[place]), int(entries.offset[place]), value_text(history, value)
-            queue, ops = facts.queue_name(int(reads.queue[read])), (int(reads.returned[read]),)
+            read = int(entries.read[place])
+            offset = int(entries.offset[place])
+            name = value_text(history, value)
+            queue = facts.queue_name(int(reads.queue[read]))
+            ops = (int(reads.returned[read]),)
             text = f"{queue} delivered {name.removesuffix(DAMAGED)} at {history.meta.words.position} {offset}"
             origin = ", which was rolled back" if name in rolled_back else ", which nobody ever sent"
             text += " with another body than was sent" if kind == "damaged" else origin
@@ -186,10 +193,12 @@ def _report_never_sent(facts: Facts, findings: Findings) -> None:
 
 def _unreadable(facts: Facts, findings: Findings) -> None:
     """Report bodies that no reader could decode: nobody sent them, whatever was sent in their place."""
-    logs, position = facts.logs, facts.history.meta.words.position
+    logs = facts.logs
+    position = facts.history.meta.words.position
     rows = np.flatnonzero(logs.observed & (logs.value < 0))
     for row in rows[:KEPT_PER_TYPE].tolist():
-        name, offset = facts.queue_name(int(logs.queue[row])), int(logs.offset[row])
+        name = facts.queue_name(int(logs.queue[row]))
+        offset = int(logs.offset[row])
         ops = events_of_row(facts, row)
         text = f"{name} delivered an unreadable body at {position} {offset}, which nobody ever sent"
         findings.found(Anomaly("unexpected", Severity.VIOLATION, text, name, (), (offset,), ops, ops))
@@ -210,7 +219,8 @@ def _copy_counts(facts: Facts, rows: Int) -> Int:
 
 def _report_duplicates(facts: Facts, findings: Findings) -> None:
     """Report values that stand at several offsets, and assert that the counts of deliveries add up."""
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     rows = np.flatnonzero(logs.observed & (logs.value >= 0))
     copies = _copy_counts(facts, rows)
     # Values that were read only from topics of duplicates count as delivered once.
@@ -259,7 +269,8 @@ def _report_duplicates(facts: Facts, findings: Findings) -> None:
 
 def _report_undecidable(facts: Facts, findings: Findings) -> None:
     """Report the queues in which a missing message proves nothing, and those whose two drains differ."""
-    drain, history = facts.drain, facts.history
+    drain = facts.drain
+    history = facts.history
     for unstable in drain.unstable:
         ready = facts.step(DrainRule.READY, unstable.queue) is True
         name = facts.queue_name(unstable.queue)

@@ -206,7 +206,8 @@ class _Judge:
 
     def must_survive(self, row: int) -> tuple[bool, str]:
         """Tell whether a send was promised to survive what happened, and return the reason as text."""
-        level, number = self.level(row), int(self.group[row])
+        level = self.level(row)
+        number = int(self.group[row])
         if level.kind == WEAK:
             return False, "that status promises nothing"
         if number < 0:
@@ -250,7 +251,9 @@ class _Judge:
     def _replicated(self, level: Level, row: int, name: str, meta: GroupMeta, acked: int) -> tuple[bool, str]:
         destroyed = self._damage(meta, self._stored(row), level.flushed)
         node = self._node(row)
-        copies, voters, quorum = meta.copies, len(meta.electors), meta.votes
+        copies = meta.copies
+        voters = len(meta.electors)
+        quorum = meta.votes
         elects = self.facts.history.meta.elects(name)
         if meta.unclean and self._all_down(meta, acked):
             return False, "all replicas were down at once and unclean elections are allowed"
@@ -338,9 +341,11 @@ class _Judge:
 
 def _table(facts: Facts, judge: _Judge, gone: Int, open_rows: Int) -> list[dict[str, Any]]:
     """Count by group and level what was acknowledged, survived, is lost or undecided, and the losses by fault."""
-    history, sends = facts.history, facts.history.sends
+    history = facts.history
+    sends = facts.history.sends
     marks = {name: np.zeros(len(sends), dtype=bool) for name in ("lost", "undecided")}
-    marks["lost"][gone], marks["undecided"][open_rows] = True, True
+    marks["lost"][gone] = True
+    marks["undecided"][open_rows] = True
     meta = history.meta
     kinds = {window.id: window.kind for window in facts.windows}
     rows: list[dict[str, Any]] = []

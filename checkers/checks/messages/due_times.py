@@ -55,7 +55,9 @@ def report_lateness(facts: Facts, first_deliveries: Mapping[str, Delivery], find
     The client rounds that time up to a whole second, which the history does not have, so the figure is an interval. The
     time after the load does not count, since the lab then lets its consumers pause.
     """
-    history, sends, bound = facts.history, facts.history.sends, facts.history.meta.bounds.timer_lateness_s
+    history = facts.history
+    sends = facts.history.sends
+    bound = facts.history.meta.bounds.timer_lateness_s
     timers = np.flatnonzero(facts.promised & (sends.sentinel == 0)).tolist() if history.meta.delay_ns else []
     arrivals = [  # the earliest time at which a message was due, the row of its send, and its first delivery
         (due_ns, row, delivery._replace(end_ns=min(delivery.end_ns, facts.span.load_end)))
@@ -81,7 +83,8 @@ def report_lateness(facts: Facts, first_deliveries: Mapping[str, Delivery], find
             break
         excuse = pause_excuse(pauses, due_ns, first.end_ns, lower - bound) if lower > bound else "too close to tell"
         text = f"came {outage_text((lower, upper))} after its time, allowed are {bound:g} s"
-        severity, value = Severity.UNDECIDED if excuse else Severity.VIOLATION, history.values[int(sends.value[row])]
+        severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
+        value = history.values[int(sends.value[row])]
         ops = (int(sends.invoked[row]), *first.ops)
         _report(findings, "too-late", severity, value, f"{text} ({excuse})" if excuse else text, ops)
 

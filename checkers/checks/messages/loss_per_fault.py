@@ -79,7 +79,8 @@ def losses(facts: Facts) -> list[Loss]:
 
 
 def _measure(facts: Facts, window: Window | None, rows: dict[str, list[int]], blamed: set[Blame]) -> Loss:
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     promised = np.array(rows.get("promised", []), dtype=np.int64)
     acked = time[sends.returned[promised]] if len(promised) else np.zeros(0, dtype=np.int64)
     age = (0.0, 0.0)
@@ -114,7 +115,9 @@ def _longest_run(facts: Facts, lost: Int) -> int:
     is_lost[lost] = True
     rows = np.flatnonzero(facts.promised & (sends.offset >= 0))
     order = rows[np.lexsort((sends.begin[rows], sends.offset[rows], sends.queue[rows]))]
-    longest, run, queue = 1, 0, -1
+    longest = 1
+    run = 0
+    queue = -1
     for number, bad in zip(sends.queue[order].tolist(), is_lost[order].tolist(), strict=True):
         run = run + 1 if bad and number == queue else int(bad)
         queue = number

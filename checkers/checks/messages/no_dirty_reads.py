@@ -29,7 +29,9 @@ NOBODY_READ: Final = "nobody read a message under load"
 def check_dirty_reads(facts: Facts) -> Record:
     """Run C12."""
     findings = Findings(NAME, TITLE)
-    history, logs, drain = facts.history, facts.logs, facts.drain
+    history = facts.history
+    logs = facts.logs
+    drain = facts.drain
     entries = history.entries
     findings.counts["entries judged"] = 0
     if not bool((~drain.final)[entries.read].any()):
@@ -88,8 +90,12 @@ def _offset_keys(facts: Facts, rows: Any) -> Any:
 
 def _anomaly(facts: Facts, kind: str, severity: Severity, row: int, read: int, current_rows: Int) -> Anomaly:
     """Return the finding for a row of the log table that a reader got and that the final log does not have."""
-    history, logs, reads = facts.history, facts.logs, facts.history.reads
-    value, queue, offset = int(logs.value[row]), int(logs.queue[row]), int(logs.offset[row])
+    history = facts.history
+    logs = facts.logs
+    reads = facts.history.reads
+    value = int(logs.value[row])
+    queue = int(logs.queue[row])
+    offset = int(logs.offset[row])
     instead = (
         f"there is {value_text(history, int(logs.value[current_rows[0]]))} now"
         if len(current_rows)

@@ -32,7 +32,8 @@ TITLE: Final = "transactions hold"
 def check_transactions(facts: Facts) -> Record:
     """Run C23."""
     findings = Findings(NAME, TITLE)
-    history, sends = facts.history, facts.history.sends
+    history = facts.history
+    sends = facts.history.sends
     is_checked_back = history.meta.claims.transactions == "checked-back"
     answers: dict[str, list[str]] = defaultdict(list)
     for event in history.lab("check-back"):
@@ -79,7 +80,8 @@ def check_transactions(facts: Facts) -> Record:
 
 def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
     """Report torn transactions, and what a pipeline has not processed exactly once."""
-    history, transactions = facts.history, transactions_of(facts)
+    history = facts.history
+    transactions = transactions_of(facts)
     is_atomic = history.meta.claims.transactions == "atomic"
     for one in (one for one in transactions if one.is_torn and one.outcome != "failed"):
         there = next(part for part in one.parts if part.is_there)
@@ -136,7 +138,8 @@ def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Tra
 def _without_progress(facts: Facts, outputs: Sequence[Part]) -> Severity:
     """Return what it means that these outputs were stored without their progress. A system that is not atomic may do
     that in a transaction of unknown outcome, and in no other."""
-    is_atomic, sends = facts.history.meta.claims.transactions == "atomic", facts.history.sends
+    is_atomic = facts.history.meta.claims.transactions == "atomic"
+    sends = facts.history.sends
     return Severity.VIOLATION if any(is_atomic or sends.type[part.row] == OK for part in outputs) else Severity.NOTE
 
 

@@ -56,10 +56,12 @@ def find_clashes(facts: Facts) -> Clashes:
 
 def find_copies(facts: Facts) -> Copies:
     """Find the values that stand at two or more offsets of one queue."""
-    logs, sends = facts.logs, facts.history.sends
+    logs = facts.logs
+    sends = facts.history.sends
     rows = np.flatnonzero(logs.value >= 0)
     order = rows[np.lexsort((logs.offset[rows], logs.queue[rows], logs.value[rows]))]
-    value, queue = logs.value[order], logs.queue[order]
+    value = logs.value[order]
+    queue = logs.queue[order]
     repeat = np.zeros(len(order), dtype=bool)
     repeat[1:] = (value[1:] == value[:-1]) & (queue[1:] == queue[:-1])
     again = order[repeat]
@@ -89,7 +91,8 @@ def _wrong_positions(facts: Facts) -> Mask:
 def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
     """Return the events that show a row of the log table: the answer to its send, and the first read that returned
     it."""
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     events: list[int] = []
     sends = np.flatnonzero(logs.send_row == row)
     events.extend(int(history.sends.returned[send]) for send in sends[:1])
@@ -111,8 +114,10 @@ def _promise(facts: Facts, value: int) -> str:
 
 def report_clashes(facts: Facts, findings: Findings) -> None:
     """Report offsets that hold two values."""
-    logs, history = facts.logs, facts.history
-    clashes, words = find_clashes(facts), history.meta.words
+    logs = facts.logs
+    history = facts.history
+    clashes = find_clashes(facts)
+    words = history.meta.words
     violations = clashes.violations
     if len(violations):  # `report_copies` names the cause of those that follow from a wrong position
         wrong = _wrong_positions(facts)
@@ -125,7 +130,8 @@ def report_clashes(facts: Facts, findings: Findings) -> None:
                 before -= 1
             names = [value_text(history, int(logs.value[place])) for place in (before, row)]
             marks = [_promise(facts, int(logs.value[place])) for place in (before, row)]
-            name, offset = facts.queue_name(int(logs.queue[row])), int(logs.offset[row])
+            name = facts.queue_name(int(logs.queue[row]))
+            offset = int(logs.offset[row])
             tail = (
                 ""
                 if severity is Severity.VIOLATION
@@ -150,7 +156,9 @@ def report_clashes(facts: Facts, findings: Findings) -> None:
 
 def report_copies(facts: Facts, findings: Findings) -> None:
     """Report values at several offsets of one queue, and those at another one than their acknowledgement named."""
-    logs, history, position = facts.logs, facts.history, facts.history.meta.words.position
+    logs = facts.logs
+    history = facts.history
+    position = facts.history.meta.words.position
     copies = find_copies(facts)
     misplaced = logs.value[_wrong_positions(facts)] if len(copies.violations) else copies.violations
     is_misplaced = np.isin(logs.value[copies.violations], misplaced)
@@ -166,7 +174,8 @@ def report_copies(facts: Facts, findings: Findings) -> None:
             ops = tuple(index for place in places[:4] for index in events_of_row(facts, int(place)))
             sender = int(logs.sender[value])
             attempts = int(history.sends.attempts[sender]) if sender >= 0 else 1
-            name, queue = value_text(history, value), facts.queue_name(int(logs.queue[row]))
+            name = value_text(history, value)
+            queue = facts.queue_name(int(logs.queue[row]))
             text = f"{name} stands at {position}s {', '.join(map(str, offsets))} of {queue} after {attempts} attempt(s)"
             if kind == "wrong-position":
                 told, found = logs.offset[places[np.argsort(logs.observed[places])]]
@@ -181,7 +190,8 @@ def report_wrong_queues(facts: Facts, findings: Findings) -> None:
     Where the client library chooses the queue, it may have tried another one before, and that attempt may have been
     stored.
     """
-    logs, history = facts.logs, facts.history
+    logs = facts.logs
+    history = facts.history
     sends = history.sends
     if not len(sends):
         return
@@ -218,8 +228,12 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
     count: below, a consumer may simply have begun later. Offsets that retention may have deleted do not count either,
     and neither does a queue from which consumers remove messages.
     """
-    logs, history, claims = facts.logs, facts.history, facts.history.meta.claims
-    entries, reads, sends = history.entries, history.reads, history.sends
+    logs = facts.logs
+    history = facts.history
+    claims = facts.history.meta.claims
+    entries = history.entries
+    reads = history.reads
+    sends = history.sends
     if not len(entries) or claims.consuming_removes:
         return
     count = len(history.queues)
@@ -250,7 +264,8 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
         (rows[~facts.promised[rows]], "lost-write-weak", Severity.NOTE),
     ):
         for row in mine[:KEPT_PER_TYPE].tolist():
-            queue_number, offset = int(sends.queue[row]), int(sends.offset[row])
+            queue_number = int(sends.queue[row])
+            offset = int(sends.offset[row])
             beyond = np.flatnonzero(usable & (entries.offset > offset))
             beyond = beyond[reads.queue[entries.read[beyond]] == queue_number]
             reader = (int(reads.returned[entries.read[beyond[0]]]),) if len(beyond) else ()

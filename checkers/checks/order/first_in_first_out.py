@@ -174,7 +174,8 @@ def _readers(facts: Facts) -> Iterator[tuple[int, str, Int]]:
     consumer_keys = np.where(group >= 0, group, -2 - reads.process[rows].astype(np.int64))
     key = np.stack([reads.queue[rows].astype(np.int64), consumer_keys])
     order = np.lexsort((reads.begin[rows], *key[::-1]))
-    rows, key = rows[order], key[:, order]
+    rows = rows[order]
+    key = key[:, order]
     edges = np.flatnonzero((key[:, 1:] != key[:, :-1]).any(axis=0)) + 1
     for part, at in zip(np.split(rows, edges), [0, *edges.tolist()], strict=True):
         queue, consumer_number = (int(number) for number in key[:, at])
@@ -186,7 +187,8 @@ def _readers(facts: Facts) -> Iterator[tuple[int, str, Int]]:
 
 def _entries(facts: Facts, reads: Int) -> tuple[Int, Int]:
     """Return the rows of `Entries` that some reads returned, and for each the position of its read in `reads`."""
-    start, stop = facts.history.reads.start[reads], facts.history.reads.stop[reads]
+    start = facts.history.reads.start[reads]
+    stop = facts.history.reads.stop[reads]
     sizes = stop - start
     place = np.repeat(np.arange(len(reads)), sizes)
     first = np.repeat(np.cumsum(sizes) - sizes, sizes)
@@ -203,7 +205,8 @@ def _jumps(facts: Facts, reads: Int) -> bool:
     row = facts.logs.entry_row[entry]
     rank = np.full(len(row), -1, dtype=np.int64)
     rank[row >= 0] = facts.logs.rank[row[row >= 0]]
-    low, high = np.full(len(reads), NEVER, dtype=np.int64), np.full(len(reads), -1, dtype=np.int64)
+    low = np.full(len(reads), NEVER, dtype=np.int64)
+    high = np.full(len(reads), -1, dtype=np.int64)
     np.minimum.at(low, place[rank >= 0], rank[rank >= 0])
     np.maximum.at(high, place, rank)
     repositioned = table.clear[reads] == 1
@@ -225,7 +228,8 @@ def _read(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | None:
     stands = facts.logs.entry_row[entry]
     known = facts.history.entries.value[entry] >= 0
     known[stands >= 0] &= facts.logs.settled[stands[stands >= 0]]
-    value, row = facts.history.entries.value[entry][known].astype(np.int64), reads[place[known]]
+    value = facts.history.entries.value[entry][known].astype(np.int64)
+    row = reads[place[known]]
     if not len(value):
         return None
     begin = table.begin[row]
@@ -273,7 +277,8 @@ class _RowTexts:
         return row < len(self.rows.puts)
 
     def events(self, row: int) -> tuple[int, ...]:
-        sends, stream = self.facts.history.sends, self.rows.stream
+        sends = self.facts.history.sends
+        stream = self.rows.stream
         if self.is_put(row):
             send = int(self.rows.puts[row])
             pair = (int(sends.invoked[send]), int(sends.returned[send]))
@@ -283,7 +288,8 @@ class _RowTexts:
         return tuple(dict.fromkeys(index for index in pair if index >= 0))
 
     def number(self, row: int) -> int:
-        sends, stream = self.facts.history.sends, self.rows.stream
+        sends = self.facts.history.sends
+        stream = self.rows.stream
         return int(sends.value[self.rows.puts[row]] if self.is_put(row) else stream.value[row - len(self.rows.puts)])
 
     def value(self, row: int) -> str:
@@ -291,7 +297,8 @@ class _RowTexts:
 
     def origin(self, row: int) -> str:
         """Return a text that says why a value cannot have been in the queue."""
-        facts, number = self.facts, self.number(row)
+        facts = self.facts
+        number = self.number(row)
         send = int(facts.logs.sender[number])
         if send < 0:
             return "which nobody ever sent"
@@ -318,7 +325,8 @@ def _anomaly(facts: Facts, rows: _Rows, witness: Witness) -> Anomaly:
 
 
 def _anomaly_text(texts: _RowTexts, witness: Witness, rows: list[int]) -> str:
-    consumer, kind = texts.rows.stream.consumer, witness.anomaly
+    consumer = texts.rows.stream.consumer
+    kind = witness.anomaly
     if kind == "order":
         a, b, b_out, a_out = rows
         return (

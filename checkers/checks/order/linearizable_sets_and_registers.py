@@ -88,7 +88,8 @@ def _operations(facts: Facts, name: str) -> list[Operation]:
     position = facts.history.events.position
     operations: list[Operation] = []
     for recorded in operations_of(facts.history, name):
-        invoked, returned = recorded.invoked, recorded.returned
+        invoked = recorded.invoked
+        returned = recorded.returned
         error = returned.error if returned is not None else None
         code = error.get("code") if isinstance(error, dict) else error
         mismatch = recorded.f == "cas" and recorded.type == "fail" and code == MISMATCH

@@ -86,7 +86,8 @@ def inversions(ops: Ranged) -> tuple[Int, Int]:
 
 def _appends(facts: Facts) -> Ranged:
     """Return one operation for each settled (queue, offset, value) whose send is known."""
-    logs, sends = facts.logs, facts.history.sends
+    logs = facts.logs
+    sends = facts.history.sends
     rows = np.flatnonzero(logs.settled & (logs.value >= 0))
     rows = rows[logs.sender[logs.value[rows]] >= 0]
     send = logs.sender[logs.value[rows]]
@@ -110,7 +111,9 @@ def _appends(facts: Facts) -> Ranged:
 
 def _highest_settled(facts: Facts) -> Int:
     """Return for each read row the highest settled offset it returned, -1 for none."""
-    reads, entries, logs = facts.history.reads, facts.history.entries, facts.logs
+    reads = facts.history.reads
+    entries = facts.history.entries
+    logs = facts.logs
     highest = np.full(len(reads), -1, dtype=np.int64)
     row = logs.entry_row
     usable = row >= 0
@@ -126,7 +129,8 @@ def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
 
     That needs a send with several attempts that outlasted the read, and a discarded message further down in the queue.
     """
-    logs, sends = facts.logs, facts.history.sends
+    logs = facts.logs
+    sends = facts.history.sends
     marked = np.zeros(len(rows), dtype=bool)
     if facts.history.meta.claims.abilities.reads_committed or logs.settled.all():
         return marked
@@ -226,7 +230,8 @@ def _operation_text(facts: Facts, ops: Ranged, row: int) -> str:
 def _inversion(facts: Facts, ops: Ranged, later: int, earlier: int) -> Anomaly:
     history = facts.history
     queue = int(ops.queue[later])
-    first, second = int(ops.event[earlier]), int(ops.event[later])
+    first = int(ops.event[earlier])
+    second = int(ops.event[later])
     partner = history.events.partner
     proof = tuple(int(i) for i in (first, partner[first], second, partner[second]) if i >= 0)
     text = (

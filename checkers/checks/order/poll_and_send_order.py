@@ -30,7 +30,8 @@ def _entry_ranks(facts: Facts) -> Int:
 
 def _follows_removal(facts: Facts, entries: Int) -> Mask:
     """Mark the entries with which their queue may have begun when they were read, because of a limit or a command."""
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     if not (history.meta.claims.limits or (facts.retention.by_commands.command >= 0).any()) or not len(logs.value):
         return np.zeros(len(entries), dtype=bool)
     row = logs.entry_row[entries]
@@ -43,7 +44,8 @@ def _follows_removal(facts: Facts, entries: Int) -> Mask:
 def _follows_consumed(facts: Facts, entries: Int) -> Mask:
     """Where consuming removes messages, mark the entries before which their batch leaves out only messages that a
     consumer has received. An older one stays while it waits for its redelivery."""
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     if not history.meta.claims.consuming_removes:
         return np.zeros(len(entries), dtype=bool)
     received = history.entries.value[history.reads.group[history.entries.read] >= 0]
@@ -73,7 +75,8 @@ def _entry_text(facts: Facts, entry: int) -> str:
 def report_inside_polls(facts: Facts, findings: Findings) -> None:
     """Report neighbours in one batch that skip messages, go backwards, or leave offsets between them that hold no
     message. Consumers that may share a queue are exempt, since they may get old messages among new ones."""
-    reads, entries = facts.history.reads, facts.history.entries
+    reads = facts.history.reads
+    entries = facts.history.entries
     if len(entries) < 2:
         return
     rank = _entry_ranks(facts)
@@ -156,7 +159,8 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
     previous = before[compared]
     first_entry = reads.start[order[current]]
     last_entry = reads.stop[order[previous]] - 1
-    first_rank, last_rank = rank[first_entry], rank[last_entry]
+    first_rank = rank[first_entry]
+    last_rank = rank[last_entry]
     delta = np.where((first_rank >= 0) & (last_rank >= 0), first_rank - last_rank, 1)
     may_skip = _follows_removal(facts, first_entry) | _has_only_filtered_between(facts, last_entry, first_entry)
     for kind, bad, description in (
@@ -177,19 +181,20 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
 def report_requested_offsets(facts: Facts, findings: Findings) -> None:
     """Report reads from a requested offset that did not begin with the message there, or with the next one behind a
     gap."""
-    reads, entries, logs = facts.history.reads, facts.history.entries, facts.logs
+    reads = facts.history.reads
+    entries = facts.history.entries
+    logs = facts.logs
     rows = np.flatnonzero(
         (reads.requested_offset >= 0) & (reads.stop > reads.start) & (reads.type == OK) & (reads.gaps_allowed == 0)
         & ((reads.kind == POLL) | (reads.kind == READ)) & ~logs.alias[reads.queue]
     )  # fmt: skip
     if not len(rows):
         return
-    first, asked, queue = (
-        entries.offset[reads.start[rows]],
-        reads.requested_offset[rows],
-        reads.queue[rows].astype(np.int64),
-    )
-    settled, position = np.flatnonzero(logs.settled), facts.history.meta.words.position
+    first = entries.offset[reads.start[rows]]
+    asked = reads.requested_offset[rows]
+    queue = reads.queue[rows].astype(np.int64)
+    settled = np.flatnonzero(logs.settled)
+    position = facts.history.meta.words.position
     span = max(int(logs.offset.max(initial=0)), int(asked.max())) + 1
     places = logs.queue[settled].astype(np.int64) * span + logs.offset[settled]
     expected = np.searchsorted(places, queue * span + asked)
@@ -224,9 +229,12 @@ def report_requested_offsets(facts: Facts, findings: Findings) -> None:
 def _report_between(
     facts: Facts, findings: Findings, kind: str, severity: Severity, description: str, before: int, now: int
 ) -> None:
-    history, logs = facts.history, facts.logs
-    reads, entries = history.reads, history.entries
-    last, first = int(reads.stop[before]) - 1, int(reads.start[now])
+    history = facts.history
+    logs = facts.logs
+    reads = history.reads
+    entries = history.entries
+    last = int(reads.stop[before]) - 1
+    first = int(reads.start[now])
     queue = int(reads.queue[now])
     name = facts.queue_name(queue)
     low, high = logs.span(queue)
@@ -258,7 +266,8 @@ def _report_between(
 def report_send_order(facts: Facts, findings: Findings) -> None:
     """Report sends of one process to one queue that do not stand in the log in the order in which it made them, also
     inside a batch. A message of a transaction or a timer gets its place only when it is committed or due."""
-    history, logs = facts.history, facts.logs
+    history = facts.history
+    logs = facts.logs
     sends = history.sends
     traits = history.meta.traits
     is_placed_later = traits.is_delayed or (traits.in_transactions and not traits.processes_inputs)
@@ -270,7 +279,8 @@ def report_send_order(facts: Facts, findings: Findings) -> None:
     rows = np.flatnonzero(logs.settled & (logs.value >= 0))[::-1]
     rank_of[logs.value[rows]] = logs.rank[rows]
     queue_of[logs.value[rows]] = logs.queue[rows]
-    rank, queue = rank_of[sends.value], queue_of[sends.value]
+    rank = rank_of[sends.value]
+    queue = queue_of[sends.value]
     known = np.flatnonzero((rank >= 0) & (sends.type != FAIL))
     order = known[np.lexsort((known, queue[known], sends.process[known]))]
     pair = (sends.process[order][1:] == sends.process[order][:-1]) & (queue[order][1:] == queue[order][:-1])
@@ -285,7 +295,8 @@ def report_send_order(facts: Facts, findings: Findings) -> None:
     for kind, mask, severity in cases:
         bad_pairs = np.flatnonzero(mask)
         for place in bad_pairs[:KEPT_PER_TYPE].tolist():
-            first, second = int(order[place]), int(order[place + 1])
+            first = int(order[place])
+            second = int(order[place + 1])
             name = facts.queue_name(int(queue[first]))
             ops = tuple(
                 int(i)
@@ -316,8 +327,12 @@ def report_send_order(facts: Facts, findings: Findings) -> None:
 def measure_lag(facts: Facts, findings: Findings) -> None:
     """Measure, as a lower bound, how long a message had been known to exist when a reader asked that had not got it
     yet."""
-    history, logs = facts.history, facts.logs
-    reads, entries, sends, time = history.reads, history.entries, history.sends, history.events.time
+    history = facts.history
+    logs = facts.logs
+    reads = history.reads
+    entries = history.entries
+    sends = history.sends
+    time = history.events.time
     if not len(logs.queue):
         return
     known_since = np.full(len(logs.queue), NEVER, dtype=np.int64)
@@ -353,7 +368,8 @@ def measure_lag(facts: Facts, findings: Findings) -> None:
         if len(listed) < LAG_QUEUES:
             listed[facts.queue_name(queue)] = round(int(lag[top]) / 1e9, 6)
         if int(lag[top]) > worst:
-            worst, when = int(lag[top]), int(time[reads.invoked[mine[top]]])
+            worst = int(lag[top])
+            when = int(time[reads.invoked[mine[top]]])
     findings.metrics["largest lag s"] = round(worst / 1e9, 6)
     if worst:
         findings.metrics["largest lag at s"] = round(when / 1e9, 3)

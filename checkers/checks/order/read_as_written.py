@@ -73,7 +73,9 @@ def _unseen(facts: Facts, findings: Findings) -> None:
 
 def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, explanation: str) -> None:
     history = facts.history
-    entries, reads, sends = history.entries, history.reads, history.sends
+    entries = history.entries
+    reads = history.reads
+    sends = history.sends
     _, first = np.unique(entries.value[matching], return_index=True)
     distinct = matching[np.sort(first)]
     for entry in distinct[:KEPT_PER_TYPE].tolist():
@@ -104,7 +106,9 @@ def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, ex
 
 def _aborted_reads(facts: Facts, findings: Findings) -> None:
     """Report G1a: an ok read returned a value whose send had certainly failed."""
-    entries, reads, sends = facts.history.entries, facts.history.reads, facts.history.sends
+    entries = facts.history.entries
+    reads = facts.history.reads
+    sends = facts.history.sends
     if not len(sends) or not len(entries):
         return
     sender = np.where(entries.value >= 0, facts.logs.sender[entries.value], -1)
@@ -114,7 +118,9 @@ def _aborted_reads(facts: Facts, findings: Findings) -> None:
 
 def _future_reads(facts: Facts, findings: Findings) -> None:
     """Report reads that were over before the value that they returned was sent."""
-    entries, reads, sends = facts.history.entries, facts.history.reads, facts.history.sends
+    entries = facts.history.entries
+    reads = facts.history.reads
+    sends = facts.history.sends
     if not len(sends) or not len(entries):
         return
     sender = np.where(entries.value >= 0, facts.logs.sender[entries.value], -1)
@@ -127,7 +133,8 @@ def _handled_counts(facts: Facts, findings: Findings) -> None:
     """Count for each group how often its messages were handled. More than once is a note, since no group promises
     otherwise."""
     history = facts.history
-    reads, entries = history.reads, history.entries
+    reads = history.reads
+    entries = history.entries
     handled = (reads.kind == HANDLE) & (reads.type == OK)
     for group in np.unique(reads.group[handled]).tolist():
         mine = (handled & (reads.group == group))[entries.read] & (entries.value >= 0)

@@ -36,7 +36,9 @@ class CpuTimes:
     def explains_growth(self, times: ResponseTimes, asked: Int, grown_ms: float) -> bool:
         """Tell whether a shortage of CPUs explains that response times grew: the node and its clients waited longer
         for a CPU in the second half than in the first, and the node did not have more to do for each answer."""
-        begin, middle, end = int(asked[0]), int(asked[len(asked) // 2]), int(asked[-1])
+        begin = int(asked[0])
+        middle = int(asked[len(asked) // 2])
+        end = int(asked[-1])
         asking_hosts = set(times.host.tolist())
         if LAB in asking_hosts:  # the lab's own process is not sampled; it waits as those of the clients do
             asking_hosts |= self._clients

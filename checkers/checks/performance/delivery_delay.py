@@ -56,7 +56,10 @@ def _asked_since(history: History, reader: Int, stored: Int) -> Int:
 
 def deliveries(facts: Facts, calm: Mask) -> list[Delivered]:
     """Return by node the messages whose reader had already got the message before them."""
-    history, sends, reads, entries = facts.history, facts.history.sends, facts.history.reads, facts.history.entries
+    history = facts.history
+    sends = facts.history.sends
+    reads = facts.history.reads
+    entries = facts.history.entries
     time = history.events.time
     polled = (reads.kind == POLL) & (reads.type == OK) & (reads.group >= 0)
     parts = []
@@ -69,13 +72,18 @@ def deliveries(facts: Facts, calm: Mask) -> list[Delivered]:
         first[entries.value[order]] = entries.read[order]
         rows = np.flatnonzero((sends.type == OK) & (sends.sentinel == 0) & (sends.queue >= 0) & (sends.offset >= 0))
         rows = rows[np.lexsort((sends.offset[rows], sends.queue[rows]))]
-        before, row = rows[:-1], rows[1:]
+        before = rows[:-1]
+        row = rows[1:]
         is_next = (sends.queue[before] == sends.queue[row]) & (sends.offset[before] + 1 == sends.offset[row])
-        reader, earlier = first[sends.value[row]], first[sends.value[before]]
+        reader = first[sends.value[row]]
+        earlier = first[sends.value[before]]
         known = is_next & (reader >= 0) & (earlier >= 0) & (sends.node[row] >= 0)
-        row, reader, earlier = row[known], reader[known], earlier[known]
+        row = row[known]
+        reader = reader[known]
+        earlier = earlier[known]
         since = time[_asked_since(history, reader, np.maximum(sends.returned[row], reads.returned[earlier]))]
-        received_at, same = time[reads.returned[reader]], reads.process[reader] == reads.process[earlier]
+        received_at = time[reads.returned[reader]]
+        same = reads.process[reader] == reads.process[earlier]
         inside = same & (received_at > since) & calm[sends.invoked[row]] & (received_at <= facts.span.load_end)
         hosts = client_hosts(history, reads.process[reader])
         parts.append(

@@ -95,12 +95,14 @@ connection than before, since a client that waits long for a name server turns t
 def trend(done: Float, value: Float) -> Trend | None:
     """Return how `value` moved with `done`, thousands of operations in ascending order; None for too few points."""
     known = np.isfinite(value)
-    done, value = done[known], value[known]
+    done = done[known]
+    value = value[known]
     if len(value) < POINTS or done[-1] <= done[0]:
         return None
     medians = np.array([np.median(part) for part in np.array_split(value, 4)])
     first, second = np.triu_indices(len(value), 1)
-    apart, risen = done[second] - done[first], value[second] - value[first]
+    apart = done[second] - done[first]
+    risen = value[second] - value[first]
     moved = apart > 0
     slope = float(np.median(risen[moved] / apart[moved]))
     grown = slope * float(done[-1] - done[0])

@@ -39,7 +39,9 @@ BIN: Final = 1.01
 def check_latency(facts: Facts) -> Record:
     """Run C17."""
     findings = Findings(NAME, TITLE)
-    history, sends, time = facts.history, facts.history.sends, facts.history.events.time
+    history = facts.history
+    sends = facts.history.sends
+    time = facts.history.events.time
     load = (sends.sentinel == 0) & (time[sends.invoked] <= facts.span.load_end)
     begin = history.intended_times()
     load &= ~disturbed(history, facts.windows, sends.process, begin, time[sends.returned])
@@ -113,7 +115,9 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
 
 def _delivered(facts: Facts) -> Int:
     """Return for each value when an ordinary read that returned it first ended ok (NEVER: none did)."""
-    history, reads, entries = facts.history, facts.history.reads, facts.history.entries
+    history = facts.history
+    reads = facts.history.reads
+    entries = facts.history.entries
     first = np.full(len(history.values), NEVER, dtype=np.int64)
     usable = (reads.kind != DRAIN)[entries.read] & (reads.type == OK)[entries.read] & (entries.value >= 0)
     np.minimum.at(first, entries.value[usable], history.events.time[reads.returned[entries.read[usable]]])

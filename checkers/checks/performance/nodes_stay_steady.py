@@ -134,7 +134,8 @@ def outside_faults(facts: Facts) -> Mask:
 def operations(facts: Facts) -> Int:
     """Return when the operations of clients under load ended ok. The handling of a message does not count, since it
     asks no node for anything."""
-    events, functions = facts.history.events, facts.history.functions
+    events = facts.history.events
+    functions = facts.history.functions
     handling = functions.index("handle") if "handle" in functions else -1
     inside = ~facts.idle.is_idle_at(events.time) & (events.time <= facts.span.load_end)
     ended: Int = events.time[inside & (events.type == OK) & (events.process >= 0) & (events.f != handling)]
@@ -212,7 +213,8 @@ def _report_slowing(
             if other_ratios:
                 limits.append(Limit(CLEAR_MS, times.clear_ms, longer))
             figure = Figure("latency-growth", f"time for {times.kind}", limits[0], "ms")
-            growing, key = any(moved.beyond(limit) for limit in limits), (times.node, times.kind)
+            growing = any(moved.beyond(limit) for limit in limits)
+            key = (times.node, times.kind)
             if key in rows and (rows[key]["growing"] or not growing):
                 continue
             rows[key] = _row(times.node, figure, moved, growing)
@@ -226,7 +228,8 @@ def _quick(times: ResponseTimes, done: Int) -> tuple[Float, Float] | None:
     are too few."""
     place = _thousands(done, times.asked)
     warm = place >= WARM * len(done) / 1e3
-    place, took = place[warm], times.took_ms[warm]
+    place = place[warm]
+    took = times.took_ms[warm]
     blocks = min(BLOCKS, len(took) // BLOCK)
     if blocks < POINTS:
         return None
@@ -306,11 +309,13 @@ def _report_slower(
         for times in sorted(same_kind, key=lambda times: times.node):
             median = float(np.median(times.took_ms))
             rows.append({"node": times.node, "what": kind, "median": round(median, 3), "answers": len(times.asked)})
-            peers, margin = [other for other in same_kind if other.node != times.node], 1.0
+            peers = [other for other in same_kind if other.node != times.node]
+            margin = 1.0
             if kind == FOLLOWING and all(_slow(other, by_kind.get(LEADING, []), BETWEEN_ROLES) for other in same_kind):
                 peers = []  # they are all as bad
             if not peers and kind in OTHER_ROLE:  # a leader has more to do than a follower, and never so much more
-                peers, margin = by_kind.get(OTHER_ROLE[kind], []), BETWEEN_ROLES
+                peers = by_kind.get(OTHER_ROLE[kind], [])
+                margin = BETWEEN_ROLES
             slow = _slow(times, peers, margin)
             if slow is None or (times.node, kind) in found_slow:
                 continue
@@ -318,7 +323,8 @@ def _report_slower(
             mine_ms, usual, label = slow
             text = f"{times.node}: {kind} took {mine_ms:,.3g} ms, those of its peers {usual:,.3g} ms"
             text += f" ({mine_ms / max(usual, 1e-3):,.0f} times as long; {label})"
-            begin, end = int(times.asked[0]), int(times.answered[-1])
+            begin = int(times.asked[0])
+            end = int(times.answered[-1])
             costs = [machine.cost(other.node, begin, end) for other in peers]
             dearer = margin == 1 and machine.cost(times.node, begin, end) >= DEARER * float(np.median(costs))
             excused = mine_ms - usual <= machine.explains(times.node, begin, end) * margin and not dearer
@@ -363,7 +369,8 @@ def _report(
 ) -> None:
     """Add a finding. If a shortage of CPUs explains it, it is a note."""
     if excused:
-        severity, text = Severity.NOTE, f"{text}; a shortage of CPUs explains it"
+        severity = Severity.NOTE
+        text = f"{text}; a shortage of CPUs explains it"
     ops = () if index is None else (index,)
     findings.found(Anomaly(kind, severity, text, scope=node, ops=ops, core=ops))
 

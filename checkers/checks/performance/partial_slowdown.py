@@ -46,7 +46,9 @@ class Course:
 
 def courses(facts: Facts, calm: Mask, since: int) -> Iterator[Course]:
     """Yield the courses of all groups of sends that are followed from a time on."""
-    history, time, sends = facts.history, facts.history.events.time, facts.history.sends
+    history = facts.history
+    time = facts.history.events.time
+    sends = facts.history.sends
     for node, rows in answered_sends(facts, calm):
         mine = rows[time[sends.invoked[rows]] >= since]
         mine = mine[np.argsort(time[sends.invoked[mine]], kind="stable")]

@@ -30,8 +30,10 @@ def replication_lags(facts: Facts, calm: Mask) -> list[ResponseTimes]:
     led: dict[str, set[str]] = {}
     for event in facts.history.lab("status"):
         value: Mapping[str, Any] = event.value if isinstance(event.value, Mapping) else {}
-        node, role = str(value.get("node")), str(value.get("role", "")).lower()
-        end, asked = as_integer(value.get("end", value.get("max"))), as_integer(value.get("t_asked"))
+        node = str(value.get("node"))
+        role = str(value.get("role", "")).lower()
+        end = as_integer(value.get("end", value.get("max")))
+        asked = as_integer(value.get("t_asked"))
         if end is None or asked is None or not calm[event.index] or event.time > facts.span.load_end:
             continue
         group = str(value.get("group"))

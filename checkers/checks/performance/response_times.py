@@ -95,8 +95,10 @@ def crosses_network(kind: str) -> bool:
 
 def response_times(facts: Facts, calm: Mask) -> list[ResponseTimes]:
     """Return all response times under load by kind and node. `calm` marks the events outside of faults."""
-    history, time = facts.history, facts.history.events.time
-    sends, reads = history.sends, history.reads
+    history = facts.history
+    time = facts.history.events.time
+    sends = history.sends
+    reads = history.reads
     result: list[ResponseTimes] = []
     polls = (reads.type == OK) & (reads.kind == POLL) & (reads.mode == MODE_ASSIGN) & (reads.returned >= 0)
     for kind, table, by_node in (
@@ -104,7 +106,8 @@ def response_times(facts: Facts, calm: Mask) -> list[ResponseTimes]:
         (READ, reads, _by_node(facts, calm, polls, reads)),
     ):
         for node, mine in by_node:
-            asked, answered = time[table.invoked[mine]], time[table.returned[mine]]
+            asked = time[table.invoked[mine]]
+            answered = time[table.returned[mine]]
             result.append(_ordered(node, kind, asked, answered, client_hosts(history, table.process[mine])))
     result += _offset_requests(facts, calm)
     lab_questions: dict[tuple[str, str], list[tuple[int, int]]] = {}
@@ -125,7 +128,8 @@ def answered_sends(facts: Facts, calm: Mask) -> Iterator[tuple[str, Int]]:
 
 
 def _by_node(facts: Facts, calm: Mask, rows: Mask, table: Sends | Reads) -> Iterator[tuple[str, Int]]:
-    history, time = facts.history, facts.history.events.time
+    history = facts.history
+    time = facts.history.events.time
     rows = rows & calm[table.invoked] & (time[np.maximum(table.returned, 0)] <= facts.span.load_end)
     for number, address in enumerate(history.nodes):
         mine = np.flatnonzero(rows & (table.node == number))
@@ -135,7 +139,8 @@ def _by_node(facts: Facts, calm: Mask, rows: Mask, table: Sends | Reads) -> Iter
 
 def _offset_requests(facts: Facts, calm: Mask) -> Iterator[ResponseTimes]:
     """Yield the response times of what clients ask now and then: commits and fetches of offsets."""
-    history, events = facts.history, facts.history.events
+    history = facts.history
+    events = facts.history.events
     for name, done in history.other_events.items():
         by_node: dict[str, list[int]] = {}
         for event in done:
@@ -145,7 +150,8 @@ def _offset_requests(facts: Facts, calm: Mask) -> Iterator[ResponseTimes]:
             returned = np.array(indices, dtype=np.int64)
             invoked = events.partner[returned]
             inside = (invoked >= 0) & calm[invoked] & (events.time[returned] <= facts.span.load_end)
-            invoked, returned = invoked[inside], returned[inside]
+            invoked = invoked[inside]
+            returned = returned[inside]
             host = client_hosts(history, events.process[invoked])
             if len(invoked):
                 yield _ordered(node, f"{name} requests", events.time[invoked], events.time[returned], host)
@@ -178,7 +184,9 @@ def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTi
 def _unanswered_sends(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> Iterator[UnansweredRequest]:
     """Yield the sends that got no answer, a late one, one that says that the disk or a replica did not respond in
     time, or an answer to a second attempt only."""
-    history, sends, time = facts.history, facts.history.sends, facts.history.events.time
+    history = facts.history
+    sends = facts.history.sends
+    time = facts.history.events.time
     late = np.array([name.endswith("_TIMEOUT") for name in history.statuses] + [False])
     answered_late = (sends.type == OK) & (time[np.maximum(sends.returned, 0)] - time[sends.invoked] >= WAIT_NS)
     open_end = (sends.type == INFO) | late[sends.status] | (sends.attempts > 1) | answered_late
@@ -189,7 +197,8 @@ def _unanswered_sends(facts: Facts, calm: Mask, all_times: Sequence[ResponseTime
             by_group.setdefault(history.meta.group_of_node(times.node) or "", []).append(times)
     hosts = client_hosts(history, sends.process)
     for row in rows.tolist():
-        asked, ended = int(time[sends.invoked[row]]), int(time[sends.returned[row]])
+        asked = int(time[sends.invoked[row]])
+        ended = int(time[sends.returned[row]])
         group = facts.group_of(int(facts.send_queue[row]))
         for node_times in by_group.get(group, ()):
             if ended <= facts.span.load_end and served_meanwhile(node_times, int(hosts[row]), asked, ended):
@@ -203,7 +212,8 @@ def _unanswered_sends(facts: Facts, calm: Mask, all_times: Sequence[ResponseTime
 def _other_operations(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> Iterator[UnansweredRequest]:
     """Yield the unanswered operations of all other kinds. Meanwhile either others of their kind were answered, or
     every broker answered clients of the same host. Polls have no time limit."""
-    history, events = facts.history, facts.history.events
+    history = facts.history
+    events = facts.history.events
     brokers = _together([times for times in all_times if times.kind in (SENT, READ)])
     sending = {number for number, name in enumerate(history.functions) if name in ("send", "append", "handle")}
     ended = (events.partner >= 0) & (events.process >= 0) & (events.time <= facts.span.load_end)
@@ -223,7 +233,8 @@ def _other_operations(facts: Facts, calm: Mask, all_times: Sequence[ResponseTime
         asked_nodes = _asked_nodes(facts, name, all_times)
         for row in rows.tolist():
             index = int(events.partner[row])
-            begin, end = int(events.time[index]), int(events.time[row])
+            begin = int(events.time[index])
+            end = int(events.time[row])
             host = int(hosts[row])
             if calm[index] and (
                 served_meanwhile(same_kind, host, begin, end)
@@ -238,7 +249,8 @@ def _other_operations(facts: Facts, calm: Mask, all_times: Sequence[ResponseTime
 def _asked_nodes(facts: Facts, name: str, all_times: Iterable[ResponseTimes]) -> dict[int, str]:
     """Return by the event that ended an operation which node was asked, or which one serves the queue that the
     operation concerned."""
-    history, reads = facts.history, facts.history.reads
+    history = facts.history
+    reads = facts.history.reads
     node_by_event = {
         event.index: history.meta.node_at(event.node) or event.node for event in history.lab(name) if event.node
     }
@@ -300,7 +312,8 @@ def served_meanwhile(times: ResponseTimes, host: int, begin: int, end: int) -> b
         return False
     first, last = np.searchsorted(times.asked, (begin, end))
     beside = times.host[first:last] == host
-    asked, answered = times.asked[first:last][beside], times.answered[first:last][beside]
+    asked = times.asked[first:last][beside]
+    answered = times.answered[first:last][beside]
     edges = np.linspace(begin, end, PARTS + 1).astype(np.int64).tolist()
     return all(_inside(asked, answered, low, high) for low, high in pairwise(edges))
 

@@ -90,7 +90,8 @@ def _row(term: Term) -> dict[str, Any]:
 
 def _doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findings: Findings) -> None:
     """Add what is missing for a verdict. If some node was not asked all the time, a second leader could go unseen."""
-    meta, span = facts.history.meta, facts.span
+    meta = facts.history.meta
+    span = facts.span
     if not meta.abilities.one_leader_per_term:
         findings.doubt(
             "terms are those of groups that elect, and the groups of this run do not promise one leader a term"
@@ -238,7 +239,8 @@ def _terms_go_back(facts: Facts, acks: Acks, findings: Findings) -> None:
             best, holder = prefix_maximum(high[same_store], term[same_store], low[same_store])
             bad = np.flatnonzero(best > term[same_store])
             for place in bad[:KEPT_PER_TYPE].tolist():
-                now, before = int(same_store[place]), int(same_store[holder[place]])
+                now = int(same_store[place])
+                before = int(same_store[holder[place]])
                 text = (
                     f"{node} was in term {int(term[before])} at {seconds_text(int(high[before]))} and in term "
                     f"{int(term[now])} after {seconds_text(int(low[now]))}: it forgot its term"
@@ -285,7 +287,8 @@ def _stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> Non
             kind, severity = ("stale-ack", Severity.VIOLATION) if strong else ("stale-ack-weak", Severity.NOTE)
             stale_rows = bad[promised[mine[bad]] == strong]
             for place in stale_rows[:KEPT_PER_TYPE].tolist():
-                now, before = int(acks.row[mine[place]]), int(acks.row[mine[holder[place]]])
+                now = int(acks.row[mine[place]])
+                before = int(acks.row[mine[holder[place]]])
                 text = (
                     f"{send_text(facts.history, now)}, but term {int(best[place])} of {group} had acknowledged "
                     f"before it began: {send_text(facts.history, before)}"
@@ -323,9 +326,11 @@ def _impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -
             possible += ~_inside(surely_unreachable(facts, node, peer), acks.begin[rows], acks.end[rows])
         was_down = _inside(surely_down(facts, node), acks.begin[rows], acks.end[rows])
         bad = np.flatnonzero((possible < needed - 1) & ~was_down)
-        kind, severity = "impossible-ack", Severity.VIOLATION
+        kind = "impossible-ack"
+        severity = Severity.VIOLATION
         if facts.history.meta.elects(group) == "in-sync":
-            kind, severity = "impossible-ack-weak", Severity.NOTE
+            kind = "impossible-ack-weak"
+            severity = Severity.NOTE
         for place in bad[:KEPT_PER_TYPE].tolist():
             row = int(acks.row[rows[place]])
             window = next((w for w in facts.windows if w.inject_end <= acks.begin[rows[place]] <= w.heal_begin), None)

@@ -51,7 +51,8 @@ def check_positions(facts: Facts) -> Record:
 
 
 def _doubts(facts: Facts, statuses: Sequence[Status], leaders: Sequence[Status], findings: Findings) -> None:
-    meta, span = facts.history.meta, facts.span
+    meta = facts.history.meta
+    span = facts.span
     for doubt in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
         findings.doubt(doubt)
     for group in sorted(meta.groups):

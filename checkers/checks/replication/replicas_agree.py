@@ -39,7 +39,8 @@ def check_replicas_agree(facts: Facts) -> Record:
     """Run C7."""
     findings = Findings(NAME, TITLE)
     groups = sorted(set(facts.history.meta.groups) | set(facts.replicas.final))
-    read_whole, dumps_logs = 0, facts.history.meta.abilities.dumps_logs
+    read_whole = 0
+    dumps_logs = facts.history.meta.abilities.dumps_logs
     for group in groups:
         if _complete(facts, group, findings):
             read_whole += 1
@@ -194,7 +195,8 @@ def _index(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
     )
     doubled = np.flatnonzero(same)
     for place in doubled[:KEPT_PER_TYPE].tolist():
-        first, second = int(order[place]), int(order[place + 1])
+        first = int(order[place])
+        second = int(order[place + 1])
         text = (
             f"{replica}: the records at {int(dump.offset[first])} and {int(dump.offset[second])} both claim entry "
             f"{int(dump.queue_offset[first])} of {facts.queue_name(int(dump.queue[first]))}"
@@ -216,7 +218,8 @@ def _same_terms(facts: Facts, left: Dump, right: Dump, a: Int, b: Int) -> Mask:
     same: Mask = a == b
     if facts.history.meta.abilities.commits_by_majority:
         return same
-    left_ids, right_ids = _term_ids(left), _term_ids(right)
+    left_ids = _term_ids(left)
+    right_ids = _term_ids(right)
     for number in sorted(set(left_ids) & set(right_ids)):
         if left_ids[number] != right_ids[number]:
             same = same & (a != number)
@@ -229,7 +232,8 @@ def _compare(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[
     scope = left.group
     _compare_epochs(facts, left, right, pair, findings)
     begin = max(left.begin, right.begin)
-    a, b = left.offset >= begin, right.offset >= begin
+    a = left.offset >= begin
+    b = right.offset >= begin
     rows = [np.flatnonzero(a), np.flatnonzero(b)]
     common = min(len(rows[0]), len(rows[1]))
     l, r = rows[0][:common], rows[1][:common]  # noqa: E741
@@ -253,7 +257,8 @@ def _compare(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[
     }
     _report_mismatches(facts, left, right, alike, rows, pair, findings)
     if agreed < common:
-        x, y = int(l[agreed]), int(r[agreed])
+        x = int(l[agreed])
+        y = int(r[agreed])
         offsets = (int(left.offset[x]), int(right.offset[y]))
         shown = f"{_record(facts, left, x)} on {left.node}, {_record(facts, right, y)} on {right.node}"
         if min(offsets) < committed:
@@ -298,7 +303,8 @@ def _report_mismatches(
     """Report records of the same index and term that differ, or that follow different records (Raft's log matching)."""
     a, b = rows
     shared, x, y = np.intersect1d(left.offset[a], right.offset[b], assume_unique=True, return_indices=True)
-    x, y = a[x], b[y]
+    x = a[x]
+    y = b[y]
     same_term = _same_terms(facts, left, right, left.epoch[x], right.epoch[y])
     equal = (left.digest[x] == right.digest[y]) & (left.size[x] == right.size[y])
     bad = np.flatnonzero(same_term & ~equal)
@@ -430,7 +436,9 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
     if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
         return
     furthest = _furthest_commits(facts, dump)
-    terms, top, place = sorted(furthest), None, 0
+    terms = sorted(furthest)
+    top = None
+    place = 0
     for epoch in sorted(dump.epochs, key=lambda entry: entry.number):
         while place < len(terms) and terms[place] < epoch.number:
             status = furthest[terms[place]]
@@ -442,7 +450,8 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
             f"{top.node} of {dump.group} had called {top.commit} committed in term {top.term}, and in the log of "
             f"{dump.node} term {epoch.number} begins at {epoch.start}: what was committed above has been replaced"
         )
-        ops, offsets = (top.index, dump.index), (epoch.start, top.commit)
+        ops = (top.index, dump.index)
+        offsets = (epoch.start, top.commit)
         findings.found(Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, (), offsets, ops, ops))
 
 

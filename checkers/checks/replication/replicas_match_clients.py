@@ -37,7 +37,9 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
     if not _has_positions(facts):
         return _compare_unordered(facts, left, right, findings)
     left, right = _without_trimmed(facts, left, right), _without_trimmed(facts, right, left)
-    history, common, ops = facts.history, min(len(left), len(right)), (left.index, right.index)
+    history = facts.history
+    common = min(len(left), len(right))
+    ops = (left.index, right.index)
     differing = np.flatnonzero(left.digest[:common] != right.digest[:common])
     agreed = int(differing[0]) if len(differing) else common
     severity = Severity.VIOLATION if _had_become_equal(facts, left.group) else Severity.UNDECIDED
@@ -52,11 +54,13 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
     elif len(left) != len(right):
         less, more = sorted((left, right), key=len)
         text = f"{less.node} has only the first {common} of the {len(more)} messages of {left.group} on {more.node}"
-        group, lacked = history.meta.groups.get(left.group), more.value[common:]
+        group = history.meta.groups.get(left.group)
+        lacked = more.value[common:]
         must_catch_up = group is not None and group.copies > 1 and group.elects != "leaderless" and not less.problem
         severity = severity if must_catch_up and facts.logs.promised[lacked[lacked >= 0]].any() else Severity.NOTE
         findings.found(Anomaly("unreconciled-tail", severity, text, left.group, ops=ops, core=ops))
-    nodes, ends = [left.node, right.node], [left.end, right.end]
+    nodes = [left.node, right.node]
+    ends = [left.end, right.end]
     return {"nodes": nodes, "agreed records": agreed, "agreed to": agreed, "ends": ends, "committed": None}
 
 
@@ -73,10 +77,12 @@ def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings
     """Compare two replicas of a queue without positions, whose messages may come in any order. Only acknowledged ones
     count, since another one may have arrived between the two readings."""
     held = [np.unique(dump.value[dump.value >= 0]) for dump in (left, right)]
-    group, ops = facts.history.meta.groups.get(left.group), (left.index, right.index)
+    group = facts.history.meta.groups.get(left.group)
+    ops = (left.index, right.index)
     must_catch_up = group is not None and group.copies > 1 and group.elects != "leaderless"
     severity = Severity.VIOLATION if _had_become_equal(facts, left.group) else Severity.UNDECIDED
-    only_left, only_right = np.setdiff1d(held[0], held[1]), np.setdiff1d(held[1], held[0])
+    only_left = np.setdiff1d(held[0], held[1])
+    only_right = np.setdiff1d(held[1], held[0])
     for less, more, lacked in ((left, right, only_right), (right, left, only_left)):
         is_owed = facts.logs.promised[lacked] & (facts.retention.due[lacked] > less.time)
         if len(promised := lacked[is_owed]) and not less.problem:
@@ -86,7 +92,9 @@ def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings
             )
             weight = severity if must_catch_up else Severity.NOTE
             findings.found(Anomaly("different-content", weight, text, left.group, ops=ops, core=ops))
-    agreed, nodes, ends = len(np.intersect1d(held[0], held[1])), [left.node, right.node], [left.end, right.end]
+    agreed = len(np.intersect1d(held[0], held[1]))
+    nodes = [left.node, right.node]
+    ends = [left.end, right.end]
     return {"nodes": nodes, "agreed records": agreed, "agreed to": agreed, "ends": ends, "committed": None}
 
 
@@ -127,7 +135,9 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
     That is judged only if every replica was read whole, from the beginning of its log, after all had become equal. A
     promised message that no log holds at all is reported as *under-replicated* instead.
     """
-    history, logs, drain = facts.history, facts.logs, facts.drain
+    history = facts.history
+    logs = facts.logs
+    drain = facts.drain
     read = _drained(facts)
     read = read[logs.offset[read] <= drain.sentinel[logs.queue[read]]]
     groups = np.array([facts.group_of(queue) for queue in range(len(history.queues))], dtype=object)
@@ -152,7 +162,8 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
             nowhere = facts.replicas.holders(group, len(history.values)) == 0
             bad = bad[~(logs.promised[logs.value[bad]] & nowhere[logs.value[bad]])]
         for row in bad[:KEPT_PER_TYPE].tolist():
-            name, value = facts.queue_name(int(logs.queue[row])), value_text(history, int(logs.value[row]))
+            name = facts.queue_name(int(logs.queue[row]))
+            value = value_text(history, int(logs.value[row]))
             at = _drain_of(facts, row)
             ops = tuple(sorted({*at, *(dump.index for dump in dumps)}))
             text = (
@@ -216,7 +227,8 @@ def _had_become_equal(facts: Facts, group: str) -> bool:
 
 def _drain_of(facts: Facts, row: int) -> tuple[int, int]:
     """Return the events of a final drain that showed a row of the log table."""
-    entries, reads = facts.history.entries, facts.history.reads
+    entries = facts.history.entries
+    reads = facts.history.reads
     entry = int(np.flatnonzero((facts.logs.entry_row == row) & facts.drain.final[entries.read])[0])
     at = int(entries.read[entry])
     return int(reads.invoked[at]), int(reads.returned[at])
@@ -224,7 +236,9 @@ def _drain_of(facts: Facts, row: int) -> tuple[int, int]:
 
 def _drained(facts: Facts) -> Int:
     """Return the rows of the log table that the final drains of decidable queues showed."""
-    history, logs, drain = facts.history, facts.logs, facts.drain
+    history = facts.history
+    logs = facts.logs
+    drain = facts.drain
     entries = history.entries
     if not len(entries):
         return np.zeros(0, dtype=np.int64)
@@ -255,7 +269,8 @@ def _place(queue: Int, offset: Int) -> Int:
 
 
 def _misplaced(facts: Facts, dump: Dump, row: int, read: Int, severity: Severity) -> Anomaly:
-    logs, value = facts.logs, int(dump.value[row])
+    logs = facts.logs
+    value = int(dump.value[row])
     read_row = int(read[np.flatnonzero(logs.value[read] == value)[0]])
     text = (
         f"the record of {value_text(facts.history, value)} at {int(dump.offset[row])} on {dump.node} is entry "

@@ -36,7 +36,8 @@ def confirmed_leaders(facts: Facts) -> list[Claim]:
                 continue
             if tells_ends and (following.end or 0) <= (one.end or 0):
                 continue
-            first, last = (one.asked, one.time), (following.asked, following.time)
+            first = (one.asked, one.time)
+            last = (following.asked, following.time)
             claim = Claim(group, one.term, node, STATUS, first, last, 1, (one.index, following.index))
             if (known := evidence.get((group, one.term, node))) is not None:
                 claim = replace(known, last=last, count=known.count + 1)

@@ -195,7 +195,8 @@ def _least_asking_ns(outage: Outage) -> float:
 def reads_show_outages(facts: Facts) -> bool:
     """Tell whether the reads of the consumers show their outages: they read their queues in order, and neither use
     gRPC, take time, nor are absent."""
-    history, meta = facts.history, facts.history.meta
+    history = facts.history
+    meta = facts.history.meta
     if history.lab("receive") or len(meta.consumer_groups) > 1:  # one group's reads would hide another's outage
         return False
     is_absent = any(absent_hosts(history, window) or window.has(Effect.CHANGES_CONSUMERS) for window in facts.windows)
@@ -206,7 +207,9 @@ def reads_show_outages(facts: Facts) -> bool:
 
 def waiting_scopes(facts: Facts) -> list[Scope]:
     """Return a scope of all messages of each group, and one for each queue unless the consumers know no queues."""
-    history, sends, meta = facts.history, facts.history.sends, facts.history.meta
+    history = facts.history
+    sends = facts.history.sends
+    meta = facts.history.meta
     is_grpc = bool(history.lab("receive"))
     if is_grpc:
         progress = {RECEIVERS: deliveries_to(history, RECEIVERS)}
@@ -264,7 +267,8 @@ def message_waits(name: str, ready: Int, done: Int) -> Scope:
     is_served = done < NEVER
     order = np.flatnonzero(is_served | (ready > done[is_served].max(initial=-1)))
     order = order[np.argsort(done[order], kind="stable")]
-    ready, done = ready[order], done[order]
+    ready = ready[order]
+    done = done[order]
     first_ready = np.minimum.accumulate(ready[::-1])[::-1]
     previous = np.concatenate([[0], done])[: len(done)]
     begin = np.where(done < NEVER, np.clip(first_ready, previous, done), ready)

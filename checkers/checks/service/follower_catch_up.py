@@ -90,11 +90,15 @@ def longest_without_commit(facts: Facts, group: str, voters: Sequence[str], quor
 
 def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum: int, span: tuple[int, int]) -> int:
     """Return for how long at most `outside_quorum` nodes can have known of a higher position."""
-    highest, since, longest = -1, span[0], 0
+    highest = -1
+    since = span[0]
+    longest = 0
     last_asked: dict[str, int] = {}
     for status, position in positions:
         if position > highest:
-            highest, since, last_asked = position, max(status.time, span[0]), {}
+            highest = position
+            since = max(status.time, span[0])
+            last_asked = {}
         elif status.time <= span[1]:
             last_asked[status.node] = status.asked
             if len(last_asked) > outside_quorum:
@@ -110,7 +114,8 @@ def _progress_text(answers: Sequence[Status], leader: str, goal: int) -> str | N
         return None
     if any(late[0] < early[0] or late[1] < early[1] for early, late in pairwise(positions)):
         return None
-    (end, commit), (first_end, first_commit) = positions[-1], positions[0]
+    end, commit = positions[-1]
+    first_end, first_commit = positions[0]
     if end > goal or commit > end:
         return None
     if end == commit == goal:

@@ -37,7 +37,8 @@ def check_monitoring(facts: Facts) -> Record:
     bound = facts.history.meta.bounds.detect_s
     pauses = () if bound is None else machine_pauses(facts)
     for notice in fault_notices:
-        window, after = notice.window, notice.after_s
+        window = notice.window
+        after = notice.after_s
         if after is not None:
             findings.metrics[f"noticed {window.id} after s"] = (round(after[0], 3), round(after[1], 3))
         text, severity = _judged(notice, bound, pauses, facts.span.load_begin)
@@ -73,7 +74,8 @@ def check_monitoring(facts: Facts) -> Record:
 def _judged(notice: Notice, bound: float | None, pauses: Sequence[Span], load_begin: int) -> tuple[str, Severity]:
     """Return what is wrong with how a fault was noticed, as text (empty if nothing is), and the severity. The
     monitoring watches from `load_begin` on."""
-    window, after = notice.window, notice.after_s
+    window = notice.window
+    after = notice.after_s
     fault = f"{window.title} ({window.id})"
     if after is None:
         lasted = (window.heal_begin - window.inject_end) / 1e9

@@ -88,7 +88,8 @@ def _overlapping(
     is visited once."""
     i = j = 0
     while i < len(left) and j < len(right):
-        a, b = left[i], right[j]
+        a = left[i]
+        b = right[j]
         if min(a.last, b.last) > max(a.first, b.first):
             yield a, b
         if a.last <= b.last:

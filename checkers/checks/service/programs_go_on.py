@@ -110,7 +110,8 @@ def _add_stored_findings(findings: Findings, facts: Facts) -> None:
     """A severity that is not known makes a finding undecided."""
     severities = {severity.value: severity for severity in Severity}
     for event in facts.history.lab(PROGRAM_FINDING):
-        value, place = event.value if isinstance(event.value, dict) else {}, (event.index,)
+        value = event.value if isinstance(event.value, dict) else {}
+        place = (event.index,)
         severity = severities.get(str(value.get("severity")), Severity.UNDECIDED)
         kind = str(value["kind"]) if value.get("kind") in KINDS else UNPROVEN
         findings.found(Anomaly(kind, severity, str(value.get("text")), ops=place, core=place))

@@ -101,7 +101,8 @@ def check_progress(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     meta = facts.history.meta
     settings = meta.progress
-    findings.metrics["grace s"], findings.metrics["window s"] = settings.grace_s, settings.window_s
+    findings.metrics["grace s"] = settings.grace_s
+    findings.metrics["window s"] = settings.window_s
     if settings.grace_s > GRACE_MOST_S and not settings.because:
         findings.doubt(
             f"a grace period of {settings.grace_s:g} s hides stalls: more than {GRACE_MOST_S:g} s must be explained by "
@@ -151,7 +152,8 @@ def _awaited_leader_text(facts: Facts, group: str) -> str:
     meta = facts.history.meta
     if not meta.claims.restarted_need_leader:
         return ""
-    voters, done = meta.groups[group].electors, _sends(facts, group)[0]
+    voters = meta.groups[group].electors
+    done = _sends(facts, group)[0]
     starting = [restart for restart in restarts(facts) if restart[0] in voters]
     for window in facts.cluster_windows:
         end = min(window.heal_begin, last_send(facts))
@@ -183,7 +185,8 @@ def _recording_doubts(facts: Facts) -> Iterator[str]:
 def _voter_doubts(facts: Facts, group: str) -> Iterator[str]:
     """Yield why the quorums of a group cannot be judged."""
     configured = facts.history.meta.groups[group]
-    voters, votes = len(configured.electors), configured.votes
+    voters = len(configured.electors)
+    votes = configured.votes
     if voters > MAX_VOTERS:
         yield f"{group} has more than {MAX_VOTERS} voters, which is not judged"
     if not voters // 2 < votes <= voters:
@@ -201,7 +204,9 @@ def _fault_doubts(facts: Facts) -> Iterator[str]:
 
 def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str, Any]:
     """Return an obligation with the stalls of its group within it, for the record. Times are in seconds."""
-    group, begin, end = obligation.group, obligation.begin, obligation.end
+    group = obligation.group
+    begin = obligation.begin
+    end = obligation.end
     inside = [stall for stall in stalls if stall.group == group and begin <= stall.begin and stall.end <= end]
     return {
         "group": group,
@@ -308,7 +313,8 @@ def _sends(facts: Facts, group: str) -> tuple[Int, Int]:
     """Return when promises of a group were given, and when any send that might go to it was invoked. A group that
     promises nothing because it has no slave by plan makes progress with every message that it stores. The sends of an
     absent client have not reached the group."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     mine = _queues_of(facts, group)[facts.send_queue]
     alone = not has_slave(facts, group) and group in groups_without_promises(facts)
     progress = facts.promised | facts.weak if alone else served_writes(facts)
@@ -389,7 +395,8 @@ def _overload_excuse(facts: Facts, stall: Stall) -> str:
     Too much load makes a group slow. But a group hangs if it commits no message for longer than it may take to elect a
     leader and to sync.
     """
-    settings, roles = facts.history.meta.progress, participants(facts, stall.group, stall.begin)
+    settings = facts.history.meta.progress
+    roles = participants(facts, stall.group, stall.begin)
     span = (stall.begin - round(settings.grace_s * 1e9), stall.end)
     longest = (settings.grace_s + settings.window_s + SYNC_S) * 1e9
     longest += facts.idle.idle_ns(max(span[0], facts.span.load_begin), span[1])
@@ -416,7 +423,8 @@ def _last_roles_text(facts: Facts, stall: Stall) -> str:
 
 def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
     """Return the events of the first sends inside a stall, none of which got its promise while the stall lasted."""
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     mine = np.flatnonzero(_queues_of(facts, stall.group)[facts.send_queue])
     begun = time[sends.invoked[mine]]
     inside = mine[(begun >= stall.begin) & (begun < stall.end)]
@@ -479,7 +487,8 @@ def _hang(facts: Facts, group: str) -> Anomaly | None:
 def _cure_by_restart(facts: Facts, group: str) -> Anomaly | None:
     """Return a finding if a healed group was stuck for longer than its recovery may take, and the lab's restart of all
     nodes has ended that. So the group had lacked nothing else."""
-    restart, meta = facts.restart, facts.history.meta
+    restart = facts.restart
+    meta = facts.history.meta
     if restart is None or group not in restart.cured or not _is_healed(facts, group) or _lost_for_good(facts, group):
         return None
     hang = next(hang for hang in restart.hangs if hang.group == group)
@@ -517,7 +526,8 @@ def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
         return None
     if group in groups_without_promises(facts) and not meta.abilities.owes_progress:
         return None  # its settings may allow no acknowledgement at all
-    (done, tried), end = _sends(facts, group), max(step.time for step in steps)
+    done, tried = _sends(facts, group)
+    end = max(step.time for step in steps)
     changes = [
         *(window.heal_end if window.heal_seen else window.inject_end for window in facts.cluster_windows),
         *(until for _, _, until in restarts(facts)),
@@ -547,7 +557,8 @@ def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
 def _lost_for_good(facts: Facts, group: str) -> str:
     """Return why a group need not recover by itself, whatever is healed, for example since too many of its voters lost
     their disks. Empty if it must."""
-    meta, roles = facts.history.meta, participants(facts, group, int(NEVER))
+    meta = facts.history.meta
+    roles = participants(facts, group, int(NEVER))
     destroyed = {node for window in facts.windows if window.has(Effect.LOSES_STORE) for node in window.targets}
     for nodes, needed in ((roles.voters, roles.quorum), *roles.needed_roles):
         gone = [node for node in nodes if node in destroyed and node in facts.drain.excluded]

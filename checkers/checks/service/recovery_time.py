@@ -104,7 +104,8 @@ def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
     The sends of an absent client show nothing of the service. One that was under way counts until its client left.
     Clients that start during the load are reported separately.
     """
-    sends, time = facts.history.sends, facts.history.events.time
+    sends = facts.history.sends
+    time = facts.history.events.time
     begin = time[sends.invoked]
     load = (sends.sentinel == 0) & (begin <= facts.span.load_end) & ~sends_of_new_clients(facts.history)
     end = np.where(sends.returned >= 0, time[sends.returned], NEVER)
@@ -112,7 +113,8 @@ def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
         left = window.inject_begin
         is_cut = is_hit & (begin < left) & (end > left)
         load &= ~(is_hit & (begin >= left) & (begin <= window.heal_end)) & ~(is_cut & (left - begin < WAIT_NS))
-        end, answer = np.where(is_cut, left, end), np.where(is_cut, UNANSWERED, answer)
+        end = np.where(is_cut, left, end)
+        answer = np.where(is_cut, UNANSWERED, answer)
     if facts.history.meta.traits.model is not None:
         load &= ~failed_beside_service(begin, end, answer == PROMISED)
     return load, begin, end, answer
@@ -149,8 +151,11 @@ def _deliveries(facts: Facts) -> Scope:
     """Return the deliveries to consumers as a scope: reads with a new message succeed, failing ones fail, and empty
     ones do not count. Nor does a failure after the last send, when the lab breaks off slow reads, or one in
     idle time while no message waits."""
-    history, logs = facts.history, facts.logs
-    reads, entries, time = history.reads, history.entries, history.events.time
+    history = facts.history
+    logs = facts.logs
+    reads = history.reads
+    entries = history.entries
+    time = history.events.time
     wanted = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & (
         time[reads.invoked] <= facts.span.load_end if len(reads) else np.zeros(0, bool)
     )
@@ -171,7 +176,8 @@ def _deliveries(facts: Facts) -> Scope:
     rows = np.flatnonzero(wanted & np.where(reads.type == OK, fresh, ~is_late & ~is_needless))
     _, first = np.unique(reads.invoked[rows], return_index=True)
     rows = rows[np.sort(first)]
-    begin, end = time[reads.invoked[rows]], time[reads.returned[rows]]
+    begin = time[reads.invoked[rows]]
+    end = time[reads.returned[rows]]
     return Scope(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True, idle=idle)
 
 
@@ -179,8 +185,10 @@ def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
     """Return the idle time in which no message waited for the readers. `deliveries` marks the entries that they got."""
     if not facts.idle.steps:
         return facts.idle
-    history, time = facts.history, facts.history.events.time
-    sends, entries = history.sends, history.entries
+    history = facts.history
+    time = facts.history.events.time
+    sends = history.sends
+    entries = history.entries
     deliveries = deliveries & (entries.value >= 0)
     first = np.full(len(history.values), NEVER, dtype=np.int64)
     np.minimum.at(first, entries.value[deliveries], time[history.reads.returned[entries.read[deliveries]]])
@@ -213,7 +221,8 @@ def recoveries(
         row = Recovery(
             window, scope.name, RecoveryState.NONE_VISIBLE, nothing, whole_gap, gap, answers, idle=scope.idle
         )
-        own, older_end = outages_of(period, found), 0
+        own = outages_of(period, found)
+        older_end = 0
         if standstills is not None:
             older_end = max((one.possible[1] for one in own if standstills.began_before(one, window)), default=0)
             own = [outage for outage in own if standstills.began_with(outage, window, period)]
@@ -257,7 +266,8 @@ def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_en
 
     Clients choose the queues, so that a gap in one queue may be chance. A gap in all sends or in all deliveries is not.
     """
-    window, idle = row.window, row.idle
+    window = row.window
+    idle = row.idle
     longest = max(own, key=lambda outage: idle.seconds(outage.possible))
     back = longest.possible[1]
     seen_until = longest.certain[1] if idle.idle_ns(longest.certain[1], back) else back
@@ -314,10 +324,12 @@ def check_recovery_time(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     if not facts.windows:
         findings.judged_nothing = "the run had no fault"
-    waiting, standstills = waiting_scopes(facts), Standstills(facts)
+    waiting = waiting_scopes(facts)
+    standstills = Standstills(facts)
     among = scopes(facts, waiting)
     if (standstill := standstills.without_fault(waiting)) is not None:
-        (begin, end), is_open = span_seconds(standstill.certain), standstill.possible[1] == NEVER
+        begin, end = span_seconds(standstill.certain)
+        is_open = standstill.possible[1] == NEVER
         lower, upper = (round(waiting[0].idle.seconds(span), 3) for span in (standstill.certain, standstill.possible))
         seconds = [lower, None if is_open else upper]
         findings.details["standstill"] = {"from": begin, "to": end, "seconds": seconds}

@@ -47,7 +47,8 @@ def check_routes(facts: Facts) -> Record:
     for group in sorted(facts.history.meta.groups):
         judge.group(group)
     findings.counts["answers"] = len(routes)
-    findings.counts["held against the leader due"], findings.counts["exempt"] = judge.judged, judge.exempted
+    findings.counts["held against the leader due"] = judge.judged
+    findings.counts["exempt"] = judge.exempted
     findings.details["staleness"] = judge.staleness
     _disagreement(facts, routes, findings)
     _client_view(judge.staleness, findings)
@@ -229,7 +230,8 @@ class _Judge:
         """Tell whether a fault may have kept a name server from learning of a leader during a span."""
         key = (ns, leader)
         if key not in self._troubles:
-            a, b = self._meta.host_of(ns), self._meta.host_of(leader)
+            a = self._meta.host_of(ns)
+            b = self._meta.host_of(leader)
             spans = (
                 (window.inject_begin, self._until(window, ns, leader))
                 for window in self._facts.windows

@@ -81,10 +81,8 @@ class Readers:
             begin = min(max(low, int(self.acked[waiting].min())), high)
             # The messages may be meant for any one member, so all of them must have asked: for a whole window, or in
             # vain again and again between the messages of other queues.
-            asking_ns, in_vain_ns = (
-                min(self._members.asking_ns(begin, high)),
-                min(self._members.in_vain_ns(begin, high)),
-            )
+            asking_ns = min(self._members.asking_ns(begin, high))
+            in_vain_ns = min(self._members.in_vain_ns(begin, high))
             has_waited = asking_ns > window or (asking_ns >= STANDSTILL_NS and in_vain_ns > window)
             return (begin if has_waited else high), count
         since = np.full(max(int(self.queue.max()), int(self.asked.queue.max(initial=0))) + 1, NEVER, dtype=np.int64)
@@ -102,7 +100,8 @@ class Readers:
 def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
     """Return each consumer group, even one that never got anything, and the other readers that a group has during the
     load. `of_group` marks the queues of the group."""
-    history, reads = facts.history, facts.history.reads
+    history = facts.history
+    reads = facts.history.reads
     others = np.ones(len(reads), dtype=bool)
     result = []
     for consumer_group in history.meta.consumer_groups:
@@ -125,7 +124,8 @@ def _ordinary(facts: Facts) -> Mask:
 
 def _is_there(facts: Facts) -> Mask:
     """Mark the sends whose messages are neither lost, nor missing after a fault that may have taken them."""
-    lost, sends = facts.lost, facts.history.sends
+    lost = facts.lost
+    sends = facts.history.sends
     last_fault = max((window.heal_end for window in facts.cluster_windows), default=-1)
     is_there = np.ones(len(sends), dtype=bool)
     is_there[lost.lost] = is_there[lost.vanished] = False
@@ -135,8 +135,11 @@ def _is_there(facts: Facts) -> Mask:
 
 def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> Readers:
     """Return the readers that made the reads which `mine` marks."""
-    history, time = facts.history, facts.history.events.time
-    reads, entries, sends = history.reads, history.entries, history.sends
+    history = facts.history
+    time = facts.history.events.time
+    reads = history.reads
+    entries = history.entries
+    sends = history.sends
     # A delivery need not name its queue, so the send says to which one a message belongs.
     sent_to = np.full(len(history.values) + 1, -1, dtype=np.int64)
     sent_to[sends.value] = delivering_queues(history, sends.queue.astype(np.int64), consumer_group)
@@ -150,7 +153,8 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
         return times
 
     ordinary = mine & _ordinary(facts)
-    first, first_ever = first_times(usable & ordinary[entries.read]), first_times(usable)
+    first = first_times(usable & ordinary[entries.read])
+    first_ever = first_times(usable)
     ordinary &= of_group[reads.queue]
     # A reader that reads by offset may well read again what others have read.
     by_offset = ordinary & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
@@ -174,7 +178,9 @@ def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> R
 def _questions(facts: Facts, polls: Mask) -> Questions | None:
     """Return when these readers asked, None if that is not recorded. A reader that has lost its position asks for
     that first."""
-    history, reads, time = facts.history, facts.history.reads, facts.history.events.time
+    history = facts.history
+    reads = facts.history.reads
+    time = facts.history.events.time
     if not bool(polls.any()) or bool((reads.mode[polls] == MODE_SUBSCRIBE).any()):
         return None
     places = []

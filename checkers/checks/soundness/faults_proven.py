@@ -236,7 +236,8 @@ def _contradicted(facts: Facts, findings: Findings, window: Window) -> None:
 
 def _idle_consumers(facts: Facts, findings: Findings) -> None:
     """Report the faults of consumers if none of them hit a host that had worked on a message."""
-    history, events = facts.history, facts.history.events
+    history = facts.history
+    events = facts.history.events
     aimed = [window for window in facts.windows if "consumer" in window.asked and absent_hosts(history, window)]
     if not aimed or not history.lab(EVENT):
         return
@@ -283,10 +284,8 @@ def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
     roles_of_brokers = {meta.role_of(node) for group in meta.groups.values() for node in group.nodes}
     brokers = [node for node in targets if meta.group_of_node(node) or meta.role_of(node) in roles_of_brokers]
     nodes = brokers or [node for node in targets if meta.stores_data(node)]
-    holders, asked = (
-        as_strings(stores.get("with_messages" if brokers else "with_data")),
-        as_strings(stores.get("asked")),
-    )
+    holders = as_strings(stores.get("with_messages" if brokers else "with_data"))
+    asked = as_strings(stores.get("asked"))
     for node in nodes:
         role = meta.role_of(node)
         if node in holders or (node not in asked and any(brokers or meta.role_of(other) == role for other in holders)):
@@ -327,7 +326,8 @@ def _event_of_stopped_client(facts: Facts, window: Window) -> int | None:
     """Return the first invocation by a client that a fault had stopped, None if there is none."""
     if window.has(Effect.CHANGES_CONSUMERS):
         return work_of_absent_member(facts.history, window)
-    history, events = facts.history, facts.history.events
+    history = facts.history
+    events = facts.history.events
     for host in absent_hosts(history, window) if stops_clients(window) else ():
         for begin, end in surely_down(facts, host):
             inside = (events.time > max(begin, window.inject_end)) & (events.time < min(end, window.heal_begin))
@@ -340,7 +340,8 @@ def _event_of_stopped_client(facts: Facts, window: Window) -> int | None:
 def _unknown_targets(facts: Facts, window: Window) -> list[str]:
     """Return the targets that are neither nodes nor hosts nor groups of the run; empty if the run does not name all
     of its own."""
-    meta, observed = facts.history.meta, facts.observed
+    meta = facts.history.meta
+    observed = facts.observed
     if not (meta.groups and meta.clients and meta.entry_nodes()):
         return []
     known = {*meta.groups, *meta.name_servers, *meta.clients, *meta.hosts, *meta.hosts.values()}

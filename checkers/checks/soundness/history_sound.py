@@ -152,10 +152,13 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     these alone count: neither many reads nor many faults must hide a broker that leaves sends unanswered."""
     history = facts.history
     invoked, outcome, _ = operations(history)
-    time, partner = history.events.time, history.events.partner[invoked]
-    begin, end = time[invoked] - history.meta.recovery_ns, np.where(partner >= 0, time[partner], NEVER)
+    time = history.events.time
+    partner = history.events.partner[invoked]
+    begin = time[invoked] - history.meta.recovery_ns
+    end = np.where(partner >= 0, time[partner], NEVER)
     # Producers may learn of a fault in idle time only by sending, so their time to recover counts under load.
-    is_send, idle = np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0]), facts.idle
+    is_send = np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0])
+    idle = facts.idle
     loaded_begin = idle.history_times(idle.load_times(time[invoked]) - history.meta.recovery_ns)
     begin = np.where(is_send, np.minimum(begin, loaded_begin), begin)
     outside = ~inside_windows(facts, begin, end)
@@ -179,14 +182,16 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
 def _repeated_drains(reads: Reads) -> Int:
     """Return the invocations of the drains that failed before one of the same queue and round succeeded. A queue
     without positions cannot be read until it has taken back the messages of the reader before."""
-    attempt, is_drain = reads.queue.astype(np.int64) * 256 + reads.round, reads.kind == DRAIN
+    attempt = reads.queue.astype(np.int64) * 256 + reads.round
+    is_drain = reads.kind == DRAIN
     has_succeeded = np.isin(attempt, attempt[is_drain & (reads.type == OK)])
     repeated: Int = reads.invoked[is_drain & (reads.type == INFO) & has_succeeded].astype(np.int64)
     return repeated
 
 
 def _activity(facts: Facts, findings: Findings) -> None:
-    history, gates = facts.history, facts.history.meta.gate_values()
+    history = facts.history
+    gates = facts.history.meta.gate_values()
     _, outcome, f = operations(history)
     for number, name in enumerate(history.functions):
         for kind in (OK, FAIL, INFO):
@@ -239,7 +244,8 @@ def _activity(facts: Facts, findings: Findings) -> None:
 
 def _load_marks(facts: Facts, findings: Findings) -> None:
     """Doubt a history that does not tell correctly when the load was, since many checks judge the load only."""
-    span, sends = facts.span, facts.history.sends
+    span = facts.span
+    sends = facts.history.sends
     if missing := [mark for mark in LOAD_MARKS if mark not in span.seen]:
         text = f"the history does not mark {' and '.join(missing)}, so nobody knows what belongs to the load"
         findings.doubt(text, ReasonKind.NOT_READ_BACK if missing == ["load-end"] else ReasonKind.UNDECIDED)
@@ -270,7 +276,8 @@ def _count_failure_reasons(facts: Facts, findings: Findings) -> None:
 
 def _deliveries(history: History) -> int:
     """Count the distinct messages that ordinary reads and handlers were given."""
-    entries, reads = history.entries, history.reads
+    entries = history.entries
+    reads = history.reads
     ordinary = (reads.kind[entries.read] != DRAIN) & (entries.value >= 0)
     return int(np.count_nonzero(mask_of(entries.value[ordinary], len(history.values))))
 
@@ -367,7 +374,8 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
     """Apply the gates before the first fault and after the last heal, unless the load was idle then."""
     if not facts.windows:
         return
-    history, gates = facts.history, facts.history.meta.gate_values()
+    history = facts.history
+    gates = facts.history.meta.gate_values()
     sends = history.sends
     when = history.events.time[sends.invoked]
     first = warm_up_end(facts)

@@ -25,14 +25,18 @@ TOTALS: Final = "invariants-checked"
 
 def check_invariants(facts: Facts) -> Record:
     """Run C25."""
-    findings, history = Findings(NAME, TITLE), facts.history
+    findings = Findings(NAME, TITLE)
+    history = facts.history
     for event in history.lab(BROKEN):
-        value, place = _fields(event), (event.index,)
+        value = _fields(event)
+        place = (event.index,)
         text = f"at {seconds_text(event.time)} {value.get('text')}"
-        kind, node = str(value.get("invariant")), str(value.get("node"))
+        kind = str(value.get("invariant"))
+        node = str(value.get("node"))
         findings.found(Anomaly(kind, Severity.VIOLATION, text, scope=node, ops=place, core=place))
     for event in history.lab(SUSPENDED):
-        value, place = _fields(event), (event.index,)
+        value = _fields(event)
+        place = (event.index,)
         text = f"{value.get('group')} is not checked from {seconds_text(event.time)} on: {value.get('reason')}"
         findings.found(Anomaly("suspended", Severity.NOTE, text, scope=str(value.get("group")), ops=place, core=place))
     totals = history.lab(TOTALS)

@@ -40,10 +40,12 @@ SEVERITIES: Final[Mapping[str, Severity]] = {
 def check_process_health(facts: Facts) -> Record:
     """Run C20."""
     findings = Findings(NAME, TITLE)
-    exits, failures = 0, {(one.node, str(one.pid)): one for one in failed_starts(facts.history)}
+    exits = 0
+    failures = {(one.node, str(one.pid)): one for one in failed_starts(facts.history)}
     for event in facts.history.lab("node-exit"):
         value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
-        node, exits = str(value.get("node", "?")), exits + 1
+        node = str(value.get("node", "?"))
+        exits = exits + 1
         expected = value.get("expected")  # the supervisor of the nodes knows which ones it has stopped
         if expected is True or (expected is None and _is_explained(facts, node, event.time, DEADLY)):
             continue
@@ -104,7 +106,8 @@ def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[i
 
 
 def _vanished(facts: Facts, outcome: CrashOutcome) -> Anomaly:
-    severity, ops = Severity.VIOLATION if outcome.excuse is None else Severity.NOTE, (outcome.index,)
+    severity = Severity.VIOLATION if outcome.excuse is None else Severity.NOTE
+    ops = (outcome.index,)
     text = f"{vanished_text([outcome], facts.history.meta.words)} {excuse_text(outcome)}".rstrip()
     return Anomaly(
         str(outcome.finding), severity, text, outcome.crash.node, ops=ops, core=ops, fault=outcome.crash.fault
@@ -117,7 +120,8 @@ def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
     read what the node has kept; after a repair it is only a note."""
     is_final = failure.is_final or failure.node not in facts.history.meta.supervised
     is_proven = bool(failure.ending) and is_final and not excuse
-    severity, ops = Severity.VIOLATION if is_proven or failure.awaited else Severity.UNDECIDED, (failure.index,)
+    severity = Severity.VIOLATION if is_proven or failure.awaited else Severity.UNDECIDED
+    ops = (failure.index,)
     if excuse and severity is Severity.UNDECIDED and is_repaired(facts, failure):
         severity = Severity.NOTE
     text = f"{failure.sentence} {failure.quotation} {excuse}".rstrip()
@@ -127,7 +131,8 @@ def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
 def _recent_fault(facts: Facts, time: int) -> str:
     """Return the last fault that lasted at an instant, or whose nodes had been ready for less than the grace period;
     empty if there is none."""
-    grace, starting = round(facts.history.meta.progress.grace_s * 1e9), restarts(facts)
+    grace = round(facts.history.meta.progress.grace_s * 1e9)
+    starting = restarts(facts)
     for window in reversed(facts.cluster_windows):
         over = window.inject_end if window.permanent and not window.heal_seen else window.heal_end
         over = max([over, *(until for _, since, until in starting if since == window.heal_end)])

@@ -149,7 +149,11 @@ class RawHistory:
             request = last_request or Call(f, process, -1, line, time=0)
             call = Call(f, process, request.invoked, request.line, None, time=request.time)
             self.calls.append(call)
-        call.kind, call.completed, call.result, call.completed_line, call.key = OK, position, value, line, key
+        call.kind = OK
+        call.completed = position
+        call.result = value
+        call.completed_line = line
+        call.key = key
         call.completed_time, call.batch = time, (call.line, position)
 
     def all_notes(self) -> list[str]:
@@ -209,8 +213,12 @@ class RawHistory:
         if call.f != f:
             self.problems.add(line, f"completes {f}, but process {process} invoked {call.f} in line {call.line}")
             return
-        call.kind, call.completed, call.result, call.error = kind, position, value, error
-        call.completed_line, call.completed_time = line, time
+        call.kind = kind
+        call.completed = position
+        call.result = value
+        call.error = error
+        call.completed_line = line
+        call.completed_time = time
         if key is not None and key != call.key:
             if call.key is None:
                 call.key = key

@@ -279,7 +279,8 @@ class _Forms:
         return self._source.error(self._line if line is None else line, reason)
 
     def _scan(self, text: str, *, final: bool) -> Iterator[tuple[int, Any]]:
-        position, end = 0, len(text)
+        position = 0
+        end = len(text)
         counted = 0
         nest = self._nest
         while position < end:
@@ -298,7 +299,8 @@ class _Forms:
             if len(nest.stack) == 1:
                 self._line += text.count("\n", counted, position)
                 counted = position
-                self._start, self._size = self._line, 0
+                self._start = self._line
+                self._size = 0
                 if self._closed:
                     raise self._error("something stands after the end of the history's vector")
                 if not self._around and token[0] in "[(" and not nest.stack[0].skip:

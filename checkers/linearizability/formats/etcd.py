@@ -71,7 +71,8 @@ class _Reader:
 
     def collect_keys(self, _line: int, report: Object) -> None:
         """Note the keys and the leases of a report."""
-        request, response = report["Input"], report.get("Output") or {}
+        request = report["Input"]
+        response = report.get("Output") or {}
         txn = request.get("Txn") or {}
         for operation in (*(txn.get("OperationsOnSuccess") or ()), *(txn.get("OperationsOnFailure") or ())):
             if operation.get("Type") == "put-operation":
@@ -84,7 +85,8 @@ class _Reader:
 
     def add_operations(self, line: int, report: Object) -> None:
         """Add the transaction of a report; of one without an answer, a pending one for each branch that writes."""
-        request, response = report["Input"], report.get("Output") or {}
+        request = report["Input"]
+        response = report.get("Output") or {}
         error = (
             response.get("Error") or response.get("ClientError") or ("persisted" if response.get("Persisted") else "")
         )

@@ -91,7 +91,8 @@ class _Reader:
 
     def finish(self) -> None:
         """Complete what is only known after the last event."""
-        raw_history, calls = self.raw_history, self.raw_history.calls
+        raw_history = self.raw_history
+        calls = self.raw_history.calls
         if raw_history.problems.reasons:
             pass  # further messages would only follow from these mistakes
         elif self.gaps and raw_history.orphan_completions:
@@ -259,7 +260,8 @@ class _Reader:
         elif index.__class__ is not int:
             add_problem(line, f"not an event of a history: the index is a whole number, not {value_text(index)}")
         elif self.index is None and self.raw_history.events > 1:
-            self.index, self.told_mixed = index, True
+            self.index = index
+            self.told_mixed = True
             add_problem(line, "this event has an index, but those before it have none")
         elif self.index is not None and index <= self.index:
             order_text = "for the second time" if index == self.index else f"after {self.index}"
@@ -292,11 +294,13 @@ class _Reader:
 
     def add_operation(self, line: int, operation: Mapping[str, Any]) -> None:
         """Add a whole operation, which tells when it started and when it ended."""
-        names, add_problem = self.names, self.raw_history.problems.add
+        names = self.names
+        add_problem = self.raw_history.problems.add
         self.raw_history.timed = True
         process = self._process(line, operation) if "process" in names.members else f"line {line}"
         name = self._f(line, operation)
-        start, end = self._time(line, operation, "start"), names.get(operation, "end")
+        start = self._time(line, operation, "start")
+        end = names.get(operation, "end")
         never_returned = end.__class__ is int and end in NO_END and (end > 0 or (start or 0) > end)
         end = None if never_returned else self._time(line, operation, "end")
         if start is None:

@@ -104,7 +104,8 @@ def read(
         and "keyed" not in stated
         and (keyed_recording := _split_keys(recording, pairs)) is not None
     ):
-        recording, notes = keyed_recording, (KEYED,)
+        recording = keyed_recording
+        notes = (KEYED,)
     if recording.keys is not None and (model not in ENCODED or not _has_keys(recording.keys, pairs)):
         return None
     if model is not None and not set(recording.names) <= set(functions(model)):
@@ -134,7 +135,8 @@ def read(
 def _has_usable_times(recording: Recording, pairs: Pairs) -> bool:
     """Tell whether every event has a time, which one without has as its number, and no operation ends before it
     begins."""
-    time, is_completed = recording.time, pairs.complete >= 0
+    time = recording.time
+    is_completed = pairs.complete >= 0
     return bool(
         (time != recording.line - 1)[1:].all()
         and (time[pairs.invoke[is_completed]] <= time[pairs.complete[is_completed]]).all()

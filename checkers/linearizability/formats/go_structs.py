@@ -66,12 +66,16 @@ def flattened(
     first = next(objects, None)
     if first is None:
         return objects, fields
-    objects, event = chain([first], objects), first[1]
+    objects = chain([first], objects)
+    event = first[1]
     if event.get("Kind").__class__ is bool and {"Id", "Value"} <= event.keys():
-        objects, fields = _paired(raw_history, objects), _names_of_paired(fields)
-        input_name, output_name = "Input", "Output"
+        objects = _paired(raw_history, objects)
+        fields = _names_of_paired(fields)
+        input_name = "Input"
+        output_name = "Output"
     else:
-        input_name, output_name = _member(event, "input") or "", _member(event, "output") or "Output"
+        input_name = _member(event, "input") or ""
+        output_name = _member(event, "output") or "Output"
         has_own_f = any(_member(event, word) for word in ("f", *KNOWN["f"])) or "." not in fields.members.get("f", ".")
         is_nested = event.get(input_name).__class__ is dict and any(
             _member(event, w) for w in ("start", *KNOWN["start"])
@@ -103,7 +107,8 @@ def _paired(raw_history: RawHistory, events: Iterable[Numbered]) -> Iterator[Num
     operations: list[Numbered] = []
     pending: dict[str, dict[str, Any]] = {}
     for position, (line, event) in enumerate(events):
-        identity, kind = str(event.get("Id")), event.get("Kind")
+        identity = str(event.get("Id"))
+        kind = event.get("Kind")
         if kind is False and identity not in pending:
             pending[identity] = {"process": event.get("ClientId", 0), "Input": event.get("Value"), "Call": position}
             operations.append((line, pending[identity]))
@@ -232,7 +237,8 @@ def _with_values(raw_history: RawHistory, call: Call, *, denied: bool, false_is_
         argument = None if _is_zero(call.argument) else call.argument
         return replace(call, argument=argument, result=None if is_absent and call.kind == OK else call.result)
     if call.f == "cas":
-        expected, new = _field(call, "input", _EXPECTED), _field(call, "input", _NEW)
+        expected = _field(call, "input", _EXPECTED)
+        new = _field(call, "input", _NEW)
         argument = call.argument
         if (expected, new) != (None, None):  # the field that holds the value of a write may hold one of the two
             argument = [argument if expected is None else expected, argument if new is None else new]

@@ -26,7 +26,8 @@ def read(source: Source, fields: Fields, *, own: bool = False) -> RawHistory:
         except edn_to_json.Irregular:
             raw_history = read_calls(str(source.path), _maps(source.again()), fields)
             with_plain_values(raw_history)
-    raw_history.from_jepsen, raw_history.failed_cas = True, "dropped"
+    raw_history.from_jepsen = True
+    raw_history.failed_cas = "dropped"
     return raw_history
 
 
@@ -48,7 +49,8 @@ def with_plain_values(raw_history: RawHistory) -> None:
     for call in calls:
         if call.result.__class__ is edn.Keyword and call.kind in (FAIL, INFO):
             # old versions write the reason as the value: :value :timed-out
-            call.error, call.result = call.error or str(call.result), UNSET
+            call.error = call.error or str(call.result)
+            call.result = UNSET
         for value in (call.argument, call.result, call.key):
             edn.names_in(value, keywords, texts)
     both = keywords & texts

@@ -37,8 +37,14 @@ class OpenLine(Line, gc=False, forbid_unknown_fields=False):
     """A line that may have members that the format does not know."""
 
 
-_INDEX, _PROCESS, _TYPE, _F = attrgetter("index"), attrgetter("process"), attrgetter("type"), attrgetter("f")
-_VALUE, _TIME, _ERROR, _KEY = attrgetter("value"), attrgetter("time"), attrgetter("error"), attrgetter("key")
+_INDEX = attrgetter("index")
+_PROCESS = attrgetter("process")
+_TYPE = attrgetter("type")
+_F = attrgetter("f")
+_VALUE = attrgetter("value")
+_TIME = attrgetter("time")
+_ERROR = attrgetter("error")
+_KEY = attrgetter("key")
 
 FIELDS: Final = ("index", *(field.name for field in msgspec.structs.fields(Line) if field.name != "index"))
 

@@ -85,7 +85,8 @@ def _document(source: Source) -> Iterator[tuple[int, Any]]:
                 raise source.error(line, f"the file ends inside an array: {CUT}")
             return
         if (text[at] == "[") is not in_array and text[at] in "[]":
-            in_array, at = not in_array, at + 1
+            in_array = not in_array
+            at = at + 1
             continue
         try:
             value, at = decoder.raw_decode(text, at)

@@ -137,7 +137,8 @@ def _events(source: Source, reader: CompiledReader | None) -> tuple[HistoryBuild
     blank: list[int] = []
     last = 0
     for first, count, block in source.blocks():
-        before, last = builder.count, first + count
+        before = builder.count
+        last = first + count
         text = block if block.endswith(b"\n") else block + b"\n"
         try:
             for events in decode_block(source.path, text, decoder, take, before):
@@ -154,7 +155,10 @@ def _events(source: Source, reader: CompiledReader | None) -> tuple[HistoryBuild
 
 def _out_of_range(history: History, model: str) -> list[int]:
     """Return the events with an offset or a length out of range, or without a queue that the model needs."""
-    sends, reads, entries, ends = history.sends, history.reads, history.entries, history.ends
+    sends = history.sends
+    reads = history.reads
+    entries = history.entries
+    ends = history.ends
     is_log = model == "append-log"  # `why_no_logs` then deals with missing queues and positions
     lowest = -1 if is_log and history.meta.claims.by else 0  # a system file need not tell positions
     lacks_queue = (sends.queue < 0) & (not is_log)
@@ -221,7 +225,9 @@ def _sends(history: History, code: Code) -> _Rows:
 
 def _log(history: History) -> tuple[_Rows, dict[int, Int]]:
     """Return the operations with their recorded positions, and by queue all positions that have had a message."""
-    reads, entries, ends = history.reads, history.entries, history.ends
+    reads = history.reads
+    entries = history.entries
+    ends = history.ends
     usable = np.flatnonzero(((reads.type != FAIL) & (reads.kind != HANDLE))[entries.read] & (entries.offset >= 0))
     read = entries.read[usable]
     messages_read = _Rows.of(
@@ -265,7 +271,8 @@ def _may_be_trimmed(history: History) -> bool:
 
 def _skipped(history: History, positions: Mapping[int, Int]) -> tuple[Int, Int]:
     """Return the rows of complete drains, and for each a position that it skipped although a message was there."""
-    reads, entries = history.reads, history.entries
+    reads = history.reads
+    entries = history.entries
     lab_events = [*history.nemesis, *history.lab("drain-step")]
     untrimmed = {_untrimmed_scope(event) for event in lab_events if isinstance(event.process, str)} - {None}
     if _may_be_trimmed(history):  # the lab does not ask a system file what it has trimmed
@@ -286,7 +293,8 @@ def _skipped(history: History, positions: Mapping[int, Int]) -> tuple[Int, Int]:
 
 
 def _fifo(history: History) -> _Rows:
-    reads, entries = history.reads, history.entries
+    reads = history.reads
+    entries = history.entries
     usable = np.flatnonzero((reads.type != FAIL)[entries.read])
     read = entries.read[usable]
     message = reads.queue[read].astype(np.int64) * (len(history.values) + 1) + entries.value[usable]
@@ -296,7 +304,8 @@ def _fifo(history: History) -> _Rows:
     earliest = np.minimum.reduceat(call[order], begins) if len(begins) else call
     first = order[begins]  # of the deliveries of each message
     order_of_first = np.argsort(first)
-    first, earliest = first[order_of_first], earliest[order_of_first]
+    first = first[order_of_first]
+    earliest = earliest[order_of_first]
     read = read[first]
     dequeues = _Rows.of(
         code=int(Code.DEQUEUE), outcome=OK, queue=reads.queue[read], call=earliest, event=reads.returned[read],
@@ -321,7 +330,8 @@ class LabOperations(LazyOperations):
 
     def parts(self) -> dict[str, Operations]:
         """Return the columns of each queue, in the order in which the queues first occur."""
-        rows, queues = self._rows, self.history.queues
+        rows = self._rows
+        queues = self.history.queues
         spans = sorted(_places_by_queue(rows.queue).values(), key=lambda span: int(span[0]))
         return {queues[rows.queue[span[0]]]: self._columns(span) for span in spans}
 
@@ -344,10 +354,15 @@ class LabOperations(LazyOperations):
         return len(self._rows.call)
 
     def operation_at(self, place: int) -> Operation:
-        rows, history = self._rows, self.history
-        code, outcome = Code(int(rows.code[place])), _OUTCOMES[int(rows.outcome[place])]
-        call, event = int(rows.call[place]), int(rows.event[place])
-        number, at, node = int(rows.value[place]), int(rows.offset[place]), int(rows.node[place])
+        rows = self._rows
+        history = self.history
+        code = Code(int(rows.code[place]))
+        outcome = _OUTCOMES[int(rows.outcome[place])]
+        call = int(rows.call[place])
+        event = int(rows.event[place])
+        number = int(rows.value[place])
+        at = int(rows.offset[place])
+        node = int(rows.node[place])
         value = None if number == NULL else history.values[number]
         offset = None if at == NULL else at
         argument: Any = None
@@ -357,9 +372,11 @@ class LabOperations(LazyOperations):
         elif code == Code.DEQUEUE:
             result = value
         elif code == Code.APPEND:
-            argument, result = [None, value], [offset, value] if outcome == "ok" else None
+            argument = [None, value]
+            result = [offset, value] if outcome == "ok" else None
         else:
-            argument, result = [offset, None], [offset, value]
+            argument = [offset, None]
+            result = [offset, value]
         ended = event >= 0
         return Operation(
             f=_NAMES[code],

@@ -38,7 +38,9 @@ def read(source: Source, _fields: Fields) -> RawHistory:
             )
             continue
         raw_history.events += 1
-        client, f, parts = int(match[1]), match[2], match[4].split("\t")
+        client = int(match[1])
+        f = match[2]
+        parts = match[4].split("\t")
         if match[3] in ("REQUEST", "invoke"):
             value, key = (*parts, "null")[:2] if match[3] == "REQUEST" else (parts[0], "null")
             raw_history.add_event(number, client, INVOKE, f, _value(value), key=_value(key), time=_time(parts[2:3]))
@@ -82,9 +84,12 @@ def _settle(raw_history: RawHistory) -> None:
     for call in raw_history.calls:
         if call.f == "dequeue" and call.kind == FAIL:
             if call.invoked > last_message:
-                call.kind, call.result, emptied = OK, None, emptied + 1
+                call.kind = OK
+                call.result = None
+                emptied = emptied + 1
             else:
-                call.error, call.result = "nothing came", UNSET
+                call.error = "nothing came"
+                call.result = UNSET
     if emptied:
         raw_history.notes.append(
             f"{emptied} dequeues after the last message found nothing, which is taken for an empty queue"

@@ -148,7 +148,8 @@ def interpret_failures(calls: Iterable[Call], dequeue: str | None, enqueue: str 
 
 def _enqueue_of_batch(batch: Call, place: int) -> Call:
     """Return the enqueue of one value of a batch. It was refused if the answer is a list with `false` in its place."""
-    value, answers = batch.argument[place], batch.result
+    value = batch.argument[place]
+    answers = batch.result
     call = replace(batch, argument=value, result=None if batch.kind == OK else UNSET, batch=(batch.line, place))
     has_own_answer = batch.kind == OK and answers.__class__ is list and len(answers) == len(batch.argument)
     return as_refused(call) if has_own_answer and answers[place] is False and value is not False else call

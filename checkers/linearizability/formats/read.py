@@ -232,7 +232,8 @@ def _objects(source: Source, fields: Fields, *, whole_structs: bool) -> RawHisto
         operations, fields = go_structs.flattened(raw_history, operations, fields)
     events.read_calls(raw_history.name, operations, fields, raw_history)
     if is_array and raw_history.usual_names and not raw_history.timed:  # Jepsen's events as elle-cli takes them
-        raw_history.from_jepsen, raw_history.failed_cas = True, "dropped"
+        raw_history.from_jepsen = True
+        raw_history.failed_cas = "dropped"
     return raw_history
 
 

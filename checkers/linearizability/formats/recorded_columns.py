@@ -124,7 +124,8 @@ class _QueueEncoder(_Encoder):
         """Return the columns."""
         _require(not self.values.pairs)
         invoked, completed = self.both(self.values.one)
-        enqueues, dequeues = self.writes, ~self.writes
+        enqueues = self.writes
+        dequeues = ~self.writes
         _require((invoked[dequeues] == NULL).all() and (invoked[enqueues] != NULL).all())
         _require((completed[dequeues & self.unknown] == NULL).all())
         is_acknowledged = enqueues & self.ok
@@ -145,7 +146,8 @@ class _RegisterEncoder(_Encoder):
         """Return the columns."""
         _require(not self.values.pairs)
         invoked, completed = self.both(self.values.one)
-        writes, reads = self.writes, ~self.writes
+        writes = self.writes
+        reads = ~self.writes
         _require((invoked[reads] == NULL).all() and (invoked[writes] != NULL).all())
         is_acknowledged = writes & self.ok
         _require(
@@ -165,7 +167,9 @@ class _LogEncoder(_Encoder):
         _require(self.values.nothing.isdisjoint(self.invoke.tolist() if self.values.nothing else ()))
         invoked_offset, completed_offset = self.both(self.values.first)
         invoked_value, completed_value = self.both(self.values.second)
-        appends, reads, ok = self.writes, ~self.writes, self.ok
+        appends = self.writes
+        reads = ~self.writes
+        ok = self.ok
         _require((invoked_offset[appends] == NULL).all() and (invoked_value[appends] != NULL).all())
         _require(
             (invoked_value[reads] == NULL).all()
@@ -176,7 +180,8 @@ class _LogEncoder(_Encoder):
             (completed_offset[unknown] == NULL).all()
             and ((completed_value[unknown] == NULL) | (completed_value[unknown] == invoked_value[unknown])).all()
         )
-        is_appended, is_read = appends & ok, reads & ok
+        is_appended = appends & ok
+        is_read = reads & ok
         _require(
             ((completed_offset[is_appended] >= 0) & (completed_offset[is_appended] < NEVER)).all()
             and (completed_value[is_appended] == invoked_value[is_appended]).all()

@@ -184,7 +184,8 @@ class Pairs:
 def pair(recording: Recording) -> Pairs:
     """Pair invocations with completions. Raises `Irregular` if the events of a process contradict each other."""
     order = np.argsort(recording.process, kind="stable")
-    process, kind = recording.process[order], recording.type[order]
+    process = recording.process[order]
+    kind = recording.type[order]
     is_invocation = kind == INVOKE
     follows = process[1:] == process[:-1]
     if (follows & is_invocation[1:] & is_invocation[:-1]).any():

@@ -240,7 +240,9 @@ class Semantics:
 
     def _find_ambiguities(self) -> None:
         """Find the ambiguities of the file."""
-        calls, model, raw_history = self.calls, self.model, self.raw_history
+        calls = self.calls
+        model = self.model
+        raw_history = self.raw_history
         if model is None or not calls:
             return
         ambiguities: list[Ambiguity] = []
@@ -401,7 +403,8 @@ def operation_synonyms(model: str) -> Mapping[str, str]:
 
 def _without_acknowledgement(call: Call) -> Call:
     """Return a write that answers "OK" or `[key, "OK"]` as one without a result."""
-    result, argument = call.result, call.argument
+    result = call.result
+    argument = call.argument
     if call.kind != OK or (call.f not in STORING and call.f != "txn"):
         return call
     if result.__class__ is list and len(result) == 2 and argument.__class__ is list and result[:1] == argument[:1]:

@@ -99,7 +99,8 @@ def _is_pair(value: Any) -> bool:
 
 def _keyed(call: Call) -> Call:
     """Return a transaction written `[key, steps]`, on one of several objects, with its key beside the steps."""
-    argument, result = call.argument, call.result
+    argument = call.argument
+    result = call.result
     if (
         argument.__class__ is not list
         or len(argument) != 2

@@ -47,7 +47,8 @@ class Column:
                 self.kind = kind
                 return
             self._plain = self.tolist()
-            self._parts, self.kind = [], "plain"
+            self._parts = []
+            self.kind = "plain"
         self._plain.extend(values)
 
     def extend(self, cells: Cells) -> None:

@@ -306,10 +306,14 @@ def _between_transactions(cycle: Sequence[Edge], count: int) -> list[Edge]:
     """Return the edges of a cycle from transaction to transaction, without the auxiliary nodes that it passes."""
     start = next(at for at, edge in enumerate(cycle) if edge[0] < count)
     edges: list[Edge] = []
-    source, kind, key_and_value = -1, THROUGH, None
+    source = -1
+    kind = THROUGH
+    key_and_value = None
     for edge in [*cycle[start:], *cycle[:start]]:
         if edge[0] < count:
-            source, kind, key_and_value = edge[0], edge[2], edge[3]
+            source = edge[0]
+            kind = edge[2]
+            key_and_value = edge[3]
         if edge[1] < count:
             edges.append((source, edge[1], kind, key_and_value))
     return edges
@@ -317,7 +321,8 @@ def _between_transactions(cycle: Sequence[Edge], count: int) -> list[Edge]:
 
 def _sentence(ops: Operations, source: int, target: int, kind: str, key_and_value: Any) -> str:
     """Return the sentence that explains one dependency."""
-    first, then = operation_text(ops, source), operation_text(ops, target)
+    first = operation_text(ops, source)
+    then = operation_text(ops, target)
     if kind == RT:
         return (
             f"the {first} returned at {return_text(ops, source)}, before the {then} was called at "

@@ -79,14 +79,16 @@ class Graph:
         """Add the real-time dependencies: a chain of auxiliary nodes, one a return, keeps their number linear."""
         returns = sorted((end, row) for row, end in enumerate(returned) if end is not None)
         calls = sorted((start, row) for row, start in enumerate(call))
-        index, last_link = 0, -1
+        index = 0
+        last_link = -1
         for start, row in calls:
             while index < len(returns) and returns[index][0] < start:
                 link = self.node()
                 self.edges.append((returns[index][1], link, RT, None))
                 if last_link >= 0:
                     self.edges.append((last_link, link, RT, None))
-                last_link, index = link, index + 1
+                last_link = link
+                index = index + 1
             if last_link >= 0:
                 self.edges.append((last_link, row, RT, None))
 

@@ -116,7 +116,8 @@ def _longest_reads(transactions: Sequence[Transaction]) -> tuple[dict[Key, list[
     for transaction in transactions:
         for key, items in transaction.reads:
             if key not in order or len(items) > len(order[key]):
-                order[key], reader[key] = items, transaction.row
+                order[key] = items
+                reader[key] = transaction.row
     return order, reader
 
 
@@ -214,7 +215,8 @@ def _add_dependencies(
     writers: list[int],
 ) -> None:
     """Add the dependencies that one list shows to the graph."""
-    graph, transactions = history.graph, history.transactions
+    graph = history.graph
+    transactions = history.transactions
     writer_rows = [writer[key, value] for value in order]
     for (earlier, later), value in zip(pairwise(writer_rows), order[1:], strict=True):
         graph.add(earlier, later, WW, (key, value))

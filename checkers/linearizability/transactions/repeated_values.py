@@ -62,7 +62,8 @@ def register_choices(transactions: Sequence[Transaction], first: Mapping[Key, Ke
         yield from (write.label for write in visible[key, value] if write.row != row)
 
     for transaction in labelled:
-        reads, transaction.reads = transaction.reads, []
+        reads = transaction.reads
+        transaction.reads = []
         for key, value in reads:
             if (key, value) not in writes:
                 transaction.reads.append((key, value))

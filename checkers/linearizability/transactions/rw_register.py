@@ -99,7 +99,8 @@ def infer_dependencies(transactions: list[Transaction], first: Mapping[Key, Key]
 
 def _check_read(history: RegisterHistory, transaction: Transaction, key: Key, value: Key) -> None:
     """Compare a read with the transaction that wrote its value."""
-    value_shown, key_text = value_text(original_value(value)), value_text(original_value(key))
+    value_shown = value_text(original_value(value))
+    key_text = value_text(original_value(key))
     writer_row = history.writer.get((key, value))
     if writer_row is None:
         history.anomalies.append(

@@ -61,7 +61,10 @@ class SerialSearch:
         Raises ExhaustedError when the clock passes `until`, or after `nodes` steps.
         """
         hashes = [int.from_bytes(blake2b(b"%d" % row, digest_size=16).digest(), "big") for row in range(self.count)]
-        total, hash_of_applied, index, steps = sum(self.happened), 0, 0, 0
+        total = sum(self.happened)
+        hash_of_applied = 0
+        index = 0
+        steps = 0
         tried: set[int] = set()
         applied: list[tuple[int, int, list[Key]]] = []
         while len(applied) < total:

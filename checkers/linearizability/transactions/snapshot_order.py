@@ -66,7 +66,8 @@ def has_snapshot_order(
 def _halves(transaction: Transaction, happened: bool) -> tuple[Transaction, Transaction]:
     """Return the snapshot and the commit of a transaction, with the rows 2r and 2r + 1 for its row r."""
     row = transaction.row
-    snapshot, commit = Transaction(2 * row, "ok"), Transaction(2 * row + 1, "ok")
+    snapshot = Transaction(2 * row, "ok")
+    commit = Transaction(2 * row + 1, "ok")
     if happened:
         snapshot.reads = transaction.reads
         snapshot.writes = {(LOCK, key): [row] for key in transaction.writes}

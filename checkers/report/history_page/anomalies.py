@@ -90,7 +90,9 @@ def _name(evidence: Evidence) -> str:
 
 
 def _by_model(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
-    model, anomaly, proof = evidence.model, evidence.witness.anomaly, evidence.proof
+    model = evidence.model
+    anomaly = evidence.witness.anomaly
+    proof = evidence.proof
     cycle: Sequence[Dependency] = evidence.witness.cycle
     if anomaly in etcd_revisions.ANOMALIES:  # the operations do not show their revisions
         return
@@ -103,7 +105,8 @@ def _by_model(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     elif proof and anomaly not in SEARCHED and model in _DESCRIBERS:
         yield from _DESCRIBERS[model](anomaly, proof, evidence)
     if anomaly in SEARCHED and (failing := evidence.failing) is not None:
-        count, name = len(evidence.example), _name_of_illegal(evidence, failing)
+        count = len(evidence.example)
+        name = _name_of_illegal(evidence, failing)
         subject = "The initial state does not allow" if count == 1 else f"No order of these {count} operations allows"
         for operation in (label(failing, model), f"the {failing.f}"):
             yield ExplainedAnomaly(name, f"{subject} {operation} by {who(failing)}{at(failing)}.", failing, ())
@@ -126,7 +129,8 @@ def _in_the_checkers_words(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     """Yield the checker's own sentence, with shorter words for its operations and without clock times."""
     if evidence.witness.anomaly in SEARCHED:
         return
-    text, proof = re.sub(r"(line \d+), -?\d+\.\d{6} s", r"\1", evidence.witness.text), evidence.proof
+    text = re.sub(r"(line \d+), -?\d+\.\d{6} s", r"\1", evidence.witness.text)
+    proof = evidence.proof
     for row in evidence.witness.rows[:WORDS_MAX]:
         if (op := evidence.rows.operation(row)) is not None:
             noun = "transaction" if op.f == "txn" else op.f
@@ -137,7 +141,8 @@ def _in_the_checkers_words(evidence: Evidence) -> Iterator[ExplainedAnomaly]:
 
 
 def _queue(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterator[ExplainedAnomaly]:
-    first, last = proof[0], proof[-1]
+    first = proof[0]
+    last = proof[-1]
     value = shown(first.argument)
     enqueues = [op for op in proof if op.f == "enqueue"]
     if anomaly == "duplicate":
@@ -160,7 +165,8 @@ def _queue(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterato
         )
         yield ExplainedAnomaly("out-of-order delivery", sentence, proof[2], (first, proof[1], last))
     elif anomaly == "lost":
-        overtaking, delivery = enqueues[-1], proof[len(enqueues)]
+        overtaking = enqueues[-1]
+        delivery = proof[len(enqueues)]
         missing = f"The value {value} was acknowledged{at(first)} and never delivered"
         if len(enqueues) > 2:
             missing = f"{len(enqueues) - 1} acknowledged values, more than unanswered dequeues can explain, never came"
@@ -196,7 +202,8 @@ def _values_taken(op: Operation) -> Sequence[Any]:
 def _log(anomaly: str, proof: list[Operation], _evidence: Evidence) -> Iterator[ExplainedAnomaly]:
     """Yield the description of an anomaly of a log: first by the nodes that answered, if the history names them."""
     for finding in _log_by_processes(anomaly, proof):
-        culprit, other = finding.culprit, finding.cited[0]
+        culprit = finding.culprit
+        other = finding.cited[0]
         is_of_two_answers = anomaly in ("clash", "disagreement", "stale")
         if is_of_two_answers and culprit and culprit.node and culprit.result and other.node and other.result:
             earlier, later = sorted((culprit, other), key=return_time)
@@ -212,7 +219,8 @@ def _log_answer(op: Operation) -> str:
 
 
 def _log_by_processes(anomaly: str, proof: list[Operation]) -> Iterator[ExplainedAnomaly]:
-    first, last = proof[0], proof[-1]
+    first = proof[0]
+    last = proof[-1]
     offset, value = last.result or last.argument
     first_offset, first_value = first.result or first.argument
     if anomaly == "clash":
@@ -254,7 +262,8 @@ def _log_by_processes(anomaly: str, proof: list[Operation]) -> Iterator[Explaine
 
 
 def _set(anomaly: str, proof: list[Operation], evidence: Evidence) -> Iterator[ExplainedAnomaly]:
-    add, read = proof[0], proof[-1]
+    add = proof[0]
+    read = proof[-1]
     if anomaly != "lost" or add.f != "add" or read.f != "read" or len(proof) < 2:
         return
     member = comparable(add.argument)

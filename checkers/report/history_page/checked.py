@@ -74,7 +74,9 @@ class CheckedHistory:
     @cached_property
     def _initial_states(self) -> tuple[Any, Mapping[Hashable, Any]]:
         """Return the initial state as `check` understands it: that of all objects, and those of single ones."""
-        init, model, operations = self.options.get("init", DEFAULT), self.model_name, self.history.operations
+        init = self.options.get("init", DEFAULT)
+        model = self.model_name
+        operations = self.history.operations
         if init.__class__ is not dict or model is None:
             return init, {}
         if model in initial_state.BY_KEY:

@@ -33,7 +33,8 @@ def describe(
     start = min(range(count), key=lambda place: transactions[place].invoked)
     transactions = (*transactions[start:], *transactions[:start])
     cycle = (*cycle[start:], *cycle[:start])
-    edges, clauses = [], []
+    edges = []
+    clauses = []
     for place, dependency in enumerate(cycle):
         following = (place + 1) % count
         names = f"T{place + 1}", f"T{following + 1}"
@@ -94,7 +95,8 @@ def _reason(dependency: Dependency, earlier: Operation, later: Operation, first:
     """Return why the transaction `earlier`, called `first`, has to precede `later`, called `then`."""
     if dependency.kind == "rt":
         return f"{first} returned{at(earlier)} before {then} began{call_at(later)}"
-    key, writer = _key(dependency.key), earlier if dependency.kind == "wr" else later
+    key = _key(dependency.key)
+    writer = earlier if dependency.kind == "wr" else later
     value = dependency.value
     value = shown(value if value is not None else next(iter(_values(writer, dependency.key, read=False)), None))
     verb = "appended" if any(step[0] == "append" for step in transaction_steps(writer)) else "wrote"

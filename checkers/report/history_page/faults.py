@@ -143,7 +143,8 @@ def _paired(events: Iterable[_Event]) -> list[Fault]:
         ending = _ENDING.match(f)
         killed = [name for name in open_faults if name.startswith(("kill", "crash"))]
         if f == ended[0]:
-            closed, ended = ended[1], ("", [])
+            closed = ended[1]
+            ended = ("", [])
         elif ending or (f == "start" and killed):
             subject = "pause" if f == "resume" else (ending and ending[1]) or ""
             names = killed if not ending else [name for name in open_faults if subject in name]
@@ -152,7 +153,8 @@ def _paired(events: Iterable[_Event]) -> list[Fault]:
             closed = [open_faults.pop(name) for name in names]
             ended = (f, closed)
         else:
-            closed, ended = [], ("", [])
+            closed = []
+            ended = ("", [])
             if f in open_faults:
                 faults[open_faults[f]] = replace(faults[open_faults[f]], detail=shortened(detail, DETAIL_SIZE))
             else:

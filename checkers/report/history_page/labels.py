@@ -73,7 +73,8 @@ def label(op: Operation, model: str | None, size: int = SHORT) -> str:
 
 def _argument_and_result(op: Operation, model: str | None, size: int) -> tuple[str, str | None]:
     """Return the texts of the argument and of the result, which is None if it says nothing more."""
-    argument, result = op.argument, op.result
+    argument = op.argument
+    result = op.result
     if model in _PAIRS and _is_pair(pair := result if _is_pair(result) else argument):
         if op.f in ("get", "read"):
             answer = "end of log" if pair[1] is None and op.f == "read" else shown(pair[1], size)
@@ -94,7 +95,8 @@ def _is_pair(value: Any) -> bool:
 
 def lines_text(op: Operation) -> str:
     """Return the lines of an operation in its file: `line 3` or `lines 3–7`; empty if it has none."""
-    first, last = op.invoked_line, op.returned_line
+    first = op.invoked_line
+    last = op.returned_line
     if first is None:
         return ""
     return f"line {first}" if last in (None, first) else f"lines {first}–{last}"

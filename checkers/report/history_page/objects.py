@@ -71,7 +71,8 @@ class Objects:
     def __init__(
         self, checked: CheckedHistory, operations: Sequence[Operation], proof: Sequence[Operation], tries: int
     ) -> None:
-        self.checked, self.tries = checked, tries
+        self.checked = checked
+        self.tries = tries
         self._parts: dict[Hashable, HistoryObject] = {}
         for number, op in enumerate(operations):
             part = self._part_of(op)
@@ -144,7 +145,8 @@ class Objects:
             return None
         place_of = {id(op): place for op, place in zip(given, places, strict=True)}
         by_identity: dict[Hashable, int] = {}
-        rows, order = decision.operations, []
+        rows = decision.operations
+        order = []
         for row in decision.order():
             op = rows.operation(row)
             assert op is not None
@@ -167,8 +169,11 @@ class Objects:
         operations = part.operations
         ends = sorted((op.returned, place) for place, op in enumerate(operations) if _is_answered(op))
         is_invalid = decision.validity is Validity.INVALID
-        low, high, high_is_illegal = -1, len(ends) - 1, is_invalid
-        guess, stride = 0, 1
+        low = -1
+        high = len(ends) - 1
+        high_is_illegal = is_invalid
+        guess = 0
+        stride = 1
         if decision.prefix is not None:
             guess = high = min(high, bisect_left(ends, (decision.prefix.event, -1)))
         elif is_invalid:
@@ -182,9 +187,13 @@ class Objects:
             given, places = self._beginning(operations, ends[middle][0] or 0)
             beginning = self._check_briefly(part, given, from_file=False)
             if _is_legal(beginning):
-                low, legal, guess = middle, (given, places, beginning), middle + stride
+                low = middle
+                legal = (given, places, beginning)
+                guess = middle + stride
             else:
-                high, high_is_illegal, guess = middle, beginning.validity is Validity.INVALID, middle - stride
+                high = middle
+                high_is_illegal = beginning.validity is Validity.INVALID
+                guess = middle - stride
             stride *= 4
         if high_is_illegal and high - low == 1:
             part.failing = ends[high][1]
@@ -217,7 +226,8 @@ class Objects:
         self, part: HistoryObject, proposed: list[Placed] | None, shown_places: Collection[int], size: int
     ) -> None:
         """Replay the order that `find_end` proposed, and keep what is legal; describe the states of `shown_places`."""
-        checked, operations = self.checked, part.operations
+        checked = self.checked
+        operations = part.operations
         delivery = checked.interpreted[1] or "exactly-once"
         null_unknown = checked.options.get("null_read") == "unknown"
         state = first_state(
@@ -256,7 +266,8 @@ class Objects:
 
     def _exempt(self, part: HistoryObject, proposed: Collection[int], end: int | None) -> list[int]:
         """Return the answered operations that an order need not have, by the delivery contract or the reads of null."""
-        model, operations = self.checked.model_name, part.operations
+        model = self.checked.model_name
+        operations = part.operations
         if self.checked.options.get("null_read") == "unknown" and model in ("register", "cas-register"):
             return [place for place, op in enumerate(operations) if op.f == "read" and op.result is None]
         if self.checked.options.get("null_read") == "unknown" and model in ("kv", "kv-append"):

@@ -65,11 +65,13 @@ class Replay:
 
     def legal_part(self, proposed: Sequence[Placed]) -> int:
         """Return how many steps from the beginning of a proposed order are legal, by the model and by real time."""
-        operations, state = self.operations, self.first.copy()
+        operations = self.operations
+        state = self.first.copy()
         due = sorted((return_time(op), place) for place, op in enumerate(operations) if self.required[place])
         due.append((NEVER, -1))
         placed: set[int] = set()
-        first_due, latest_call = 0, -NEVER
+        first_due = 0
+        latest_call = -NEVER
         for count, (place, action) in enumerate(proposed):
             while due[first_due][1] in placed:
                 first_due += 1
@@ -108,8 +110,10 @@ class PartialOrders:
     """
 
     def __init__(self, replay: Replay, legal: Sequence[Placed], is_pure: Callable[[Operation], bool]) -> None:
-        self.replay, self.is_pure = replay, is_pure
-        self.fixed, self.seed = legal[:-STEPS_BACK], tuple(legal[-STEPS_BACK:])
+        self.replay = replay
+        self.is_pure = is_pure
+        self.fixed = legal[:-STEPS_BACK]
+        self.seed = tuple(legal[-STEPS_BACK:])
         self.state = replay.first.copy()
         self.beginning = replay.described(self.fixed, self.state)
         placed = {place for place, _ in self.fixed}
@@ -119,7 +123,8 @@ class PartialOrders:
             if place not in placed
             and (replay.required[place] or (is_pending(op) and not is_pure(op) and op.f != "drain"))
         ]
-        self.tries_left, self.deadline = 0, 0.0
+        self.tries_left = 0
+        self.deadline = 0.0
         self.seen: set[tuple[frozenset[int], object]] = set()
         self.best = _Path((-NEVER, 0), ())
         self.best_with: dict[int, _Path] = {}
@@ -138,7 +143,8 @@ class PartialOrders:
         for length in range(len(self.seed), -1, -1):
             self._search(self.seed[:length], states[length])
         main = self._order(self.best.steps, 0)
-        main.steps[:0], main.shared = self.beginning.steps, 0
+        main.steps[:0] = self.beginning.steps
+        main.shared = 0
         in_main = {place for place, _ in self.best.steps}
         others = {id(path): path for place, path in sorted(self.best_with.items()) if place not in in_main}
         branches = []
@@ -160,8 +166,10 @@ class PartialOrders:
 
     def _candidates(self, placed: Collection[int]) -> tuple[list[int], int]:
         """Return the operations that real time allows next, the most urgent first, and the time of the next return."""
-        operations, required = self.replay.operations, self.replay.required
-        candidates, due = [], NEVER
+        operations = self.replay.operations
+        required = self.replay.required
+        candidates = []
+        due = NEVER
         for place in self.open:
             if operations[place].invoked > due:
                 break

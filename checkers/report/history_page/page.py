@@ -52,7 +52,8 @@ def render_page(
     `command` is the command line that checked it, and `commands` has one for each interpretation that the decision
     lists. `fields` are the names of the members in its file, and `notes` further remarks for its readers.
     """
-    history, decision = checked.history, checked.decision
+    history = checked.history
+    decision = checked.decision
     faults = read_faults(history, fields or Fields())
     with garbage_collection_paused():
         viewer = ViewerData(checked, example, faults or ())
@@ -98,7 +99,8 @@ def _headline(decision: Decision) -> str:
 
 def _sentence(checked: CheckedHistory, viewer: ViewerData) -> str:
     """Return the sentence for a history without a counter-example."""
-    decision, objects = checked.decision, viewer.objects.all
+    decision = checked.decision
+    objects = viewer.objects.all
     if decision.verdict == "valid":
         if not any(part.orders for part in objects):
             return f"No operation breaks the rules of {decision.model}. They promise no single order, so none is drawn."
@@ -151,7 +153,8 @@ def _notes(checked: CheckedHistory, viewer: ViewerData, *, has_faults: bool) -> 
 
 
 def _facts(checked: CheckedHistory, command: str) -> Mapping[str, str]:
-    history, decision = checked.history, checked.decision
+    history = checked.history
+    decision = checked.decision
     facts = {
         "command": command,
         "file": history.path and f"{history.path} ({history.format})",

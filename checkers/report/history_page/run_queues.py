@@ -121,11 +121,13 @@ class _Queue:
 
     def _offsets_to_show(self, facts: Facts, count: int) -> tuple[int, int]:
         """Return the first and the last of about `count` offsets."""
-        offsets, rows = self.offsets, self.rows
+        offsets = self.offsets
+        rows = self.rows
         proofs = [offsets[list(witness.rows)] for witness in self.decision.witnesses]
         proof = min((found for each in proofs if len(found := each[each != NULL])), key=np.max, default=None)
         if proof is not None:
-            low, high = int(proof.min()), int(proof.max())
+            low = int(proof.min())
+            high = int(proof.max())
         else:
             begin = facts.windows[0].inject_begin if facts.windows else 0
             is_later = facts.history.events.time[rows.call] >= begin
@@ -136,7 +138,8 @@ class _Queue:
 
     def _operations_at(self, first: int, last: int) -> list[Operation]:
         """Return the operations at some offsets, and the appends without an offset whose messages were read there."""
-        rows, offsets = self.rows, self.offsets
+        rows = self.rows
+        offsets = self.offsets
         assert rows.a is not None
         is_inside = (offsets >= first) & (offsets <= last)
         is_inside |= (offsets == NULL) & np.isin(rows.a, rows.a[is_inside])

@@ -82,7 +82,9 @@ class Register(State):
     """A register, or one key of `kv` or `kv-append`, whose arguments and results are pairs of key and value."""
 
     def __init__(self, value: Any, *, pairs: bool, strings: bool) -> None:
-        self.value, self.pairs, self.strings = (value or "") if strings else value, pairs, strings
+        self.value = (value or "") if strings else value
+        self.pairs = pairs
+        self.strings = strings
 
     def refusal(self, op: Operation) -> str | None:
         if op.f in ("read", "get") and not is_pending(op):
@@ -144,7 +146,9 @@ class Queue(State):
         self, values: Sequence[Any], delivered: Collection[Hashable], line_of: Callable[[Any], Hashable]
     ) -> None:
         self.lines: OrderedDict[Hashable, deque[Any]] = OrderedDict()
-        self.delivered, self.line_of, self.count = frozenset(delivered), line_of, 0
+        self.delivered = frozenset(delivered)
+        self.line_of = line_of
+        self.count = 0
         for value in values:
             self._put(value)
 
@@ -160,7 +164,8 @@ class Queue(State):
             return None if self.count else "the queue is empty"
         if op.result is None:
             return f"it found the queue empty, but {shown(next(self._values()), LONG)} is in it" if self.count else None
-        wanted, line = comparable(op.result), self.lines.get(self.line_of(op.result), deque())
+        wanted = comparable(op.result)
+        line = self.lines.get(self.line_of(op.result), deque())
         if wanted not in map(comparable, line):
             return f"it returned {shown(op.result, LONG)}, which is not in the queue"
         if comparable(line[0]) != wanted:
@@ -168,7 +173,8 @@ class Queue(State):
         return None
 
     def _refusal_of_drain(self, op: Operation) -> str | None:
-        drained, inside = Counter(map(comparable, op.result or ())), Counter(map(comparable, self._values()))
+        drained = Counter(map(comparable, op.result or ()))
+        inside = Counter(map(comparable, self._values()))
         if extra := drained - inside:
             value = next(value for value in op.result if comparable(value) in extra)
             return f"it returned {shown(value, LONG)}, which is not in the queue as often"
@@ -334,7 +340,8 @@ class Bank(State):
             return None
         read = balances_of(op.result)
         for account in {**self.balances, **read}:
-            held, expected = read.get(account, 0), self.balances.get(account, 0)
+            held = read.get(account, 0)
+            expected = self.balances.get(account, 0)
             if self.known and held != expected:
                 return f"it read {held} for account {account}, which holds {expected}"
             if not self.known and held - expected + self.lowest.get(account, 0) < 0:
@@ -342,7 +349,8 @@ class Bank(State):
         return None
 
     def _after(self, transfer: dict[str, Any]) -> dict[str, int]:
-        source, target = str(transfer["from"]), str(transfer["to"])
+        source = str(transfer["from"])
+        target = str(transfer["to"])
         changed = {account: self.balances.get(account, 0) for account in (source, target)}
         changed[source] -= transfer["amount"]
         changed[target] += transfer["amount"]
@@ -369,12 +377,14 @@ class Store(State):
     def __init__(self, values: dict[Any, Any], *, lists: bool, null_unknown: bool) -> None:
         self.values = {comparable(key): value for key, value in values.items()}
         self.leases: dict[Hashable, Hashable] = {}
-        self.lists, self.null_unknown = lists, null_unknown
+        self.lists = lists
+        self.null_unknown = null_unknown
 
     def _run(self, op: Operation, values: dict[Hashable, Any], leases: dict[Hashable, Hashable]) -> str | None:
         """Run the steps and note their changes in `values` and `leases`; return why a read is illegal, if one is."""
         for name, recorded_key, value in transaction_steps(op):
-            key, kind = comparable(recorded_key), STEPS.get(name, name)
+            key = comparable(recorded_key)
+            kind = STEPS.get(name, name)
             held = values.get(key, self.values.get(key))
             if kind == "read":
                 read, held = (value or [], held or []) if self.lists else (value, held)
@@ -384,7 +394,8 @@ class Store(State):
             elif kind == "append":
                 values[key] = [*(held or ()), value]
             elif kind == "write":
-                values[key], leases[key] = value, None
+                values[key] = value
+                leases[key] = None
             elif kind == "lease":
                 leases[key] = comparable(value)
             elif leases.get(key, self.leases.get(key)) == comparable(value):
@@ -414,7 +425,8 @@ class UserState(State):
     """The state of a model that a user wrote, which is never changed in place."""
 
     def __init__(self, model: Any) -> None:
-        self.model, self.state = model, model.init()
+        self.model = model
+        self.state = model.init()
 
     def refusal(self, op: Operation) -> str | None:
         if self.model.step(self.state, op)[0]:

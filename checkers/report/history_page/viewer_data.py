@@ -50,11 +50,13 @@ class ViewerData:
     def __init__(
         self, checked: CheckedHistory, example: CounterExample | None, faults: Sequence[Fault], *, tries: int = TRIES
     ) -> None:
-        self.checked, self.faults = checked, faults
+        self.checked = checked
+        self.faults = faults
         self.operations = list(checked.interpreted[0].operations)
         proof = () if example is None else example.operations
         self.objects = Objects(checked, self.operations, proof, tries)
-        wanted, calls = {identity(op) for op in proof}, {op.invoked for op in proof}
+        wanted = {identity(op) for op in proof}
+        calls = {op.invoked for op in proof}
         self.example = [at for at, op in enumerate(self.operations) if op.invoked in calls and identity(op) in wanted]
         self._proposed: dict[HistoryObject, list[Placed] | None] = {}
 
@@ -74,7 +76,8 @@ class ViewerData:
         low = 0 if focus is None else max(0, min(focus - limit * 3 // 4, total - limit))
         numbers = sorted({*range(low, low + limit), *self.example[-limit // 10 :]})
         where = "from its beginning" if focus is None else "around where its legal order ends"
-        first_line, last_line = self.operations[low].invoked_line, self.operations[low + limit - 1].invoked_line
+        first_line = self.operations[low].invoked_line
+        last_line = self.operations[low + limit - 1].invoked_line
         lines = "" if first_line is None else f", invoked in lines {first_line:,} to {last_line:,}"
         sentence = (
             f"The page shows {len(numbers):,} of the history's {total:,} operations: those {where}{lines}"
@@ -206,7 +209,8 @@ class _Axis:
     def band(self, fault: Fault, *, clipped: bool) -> dict[str, Any] | None:
         """Return the band of a fault; None if it has no place, or lies outside of an axis that is `clipped`."""
         last = len(self.positions) - 0.5
-        begin, end = self._place(fault.begin), last if fault.end is None else self._place(fault.end)
+        begin = self._place(fault.begin)
+        end = last if fault.end is None else self._place(fault.end)
         if begin is None or end is None or (clipped and (end < 0 or begin >= last)):
             return None
         lines = [moment.line for moment in (fault.begin, fault.end) if moment is not None and moment.line]

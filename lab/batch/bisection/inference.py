@@ -97,7 +97,8 @@ class Bisection:
         """Return the release to run next; None if no further run is of use now. `running` has the release of each run
         that has not ended."""
         tallies = _as_expected(tallies, running)
-        good, newest = tallies[0], tallies[-1]
+        good = tallies[0]
+        newest = tallies[-1]
         suspects, probabilities = _suspects(tallies)
         if not suspects:
             return self._first_open([newest])

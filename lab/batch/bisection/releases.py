@@ -48,7 +48,8 @@ def releases_to_try(plan: Plan, good: str, named: Sequence[str] = ()) -> list[st
     """
     failed = product_of(plan).version(plan)
     good = _as_in_plans(good, failed)
-    first, last = version_numbers(good), version_numbers(failed)
+    first = version_numbers(good)
+    last = version_numbers(failed)
     if first > last or good == plan.cluster.version:
         raise PlanError(f"--good {good} is not older than {failed}, on which the run failed")
     known = [_as_in_plans(release, failed) for release in named] or _published(plan.cluster.system, good, failed)

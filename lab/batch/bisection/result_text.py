@@ -62,8 +62,10 @@ def render_json(result: BisectionResult) -> str:
 
 
 def _answer_lines(result: BisectionResult) -> Iterator[str]:
-    conclusion, title = result.conclusion, result.title
-    candidates, sure = conclusion.candidates, _sure_text(conclusion.confidence)
+    conclusion = result.conclusion
+    title = result.title
+    candidates = conclusion.candidates
+    sure = _sure_text(conclusion.confidence)
     if conclusion.answer is Answer.NOT_REPRODUCED:
         yield f"no answer: the failure has not occurred again on {title} {result.tallies[-1].release}"
     elif conclusion.answer is Answer.GOOD_FAILS:

@@ -261,7 +261,8 @@ def _symptom(failed: Sequence[_Record], outcome: Outcome, folder: RunDir) -> tup
     first_checks = (SURVIVAL, HEALTH) if outcome.crashes else (SURVIVAL,)
     record = min(failed, key=lambda record: (record.checker not in first_checks, record.checker in STALL_CHECKS))
     anomalies = record.violations
-    check, known_loss = name_of(record.checker), next(iter(outcome.known_losses), "")
+    check = name_of(record.checker)
+    known_loss = next(iter(outcome.known_losses), "")
     evidence = tuple(
         check_sentence(name_of(other.checker), reason).text
         for other in dict.fromkeys([record, *(other for other in failed if other.checker not in STALL_CHECKS)])

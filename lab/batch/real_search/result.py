@@ -197,7 +197,8 @@ def _assumptions(group: Group, envelope: Envelope | None) -> tuple[str, ...]:
 
 
 def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions: tuple[str, ...]) -> FailureGroup:
-    first, repetitions = group.runs[0], group.repetitions(runs)
+    first = group.runs[0]
+    repetitions = group.repetitions(runs)
     failed = [run for run in repetitions if run.outcome.symptom == group.symptom]
     shown = min((run.outcome for run in (*failed, *group.runs)), key=lambda outcome: outcome.has_posix_state)
     why, evidence = _explanation(shown, group.symptom.category)

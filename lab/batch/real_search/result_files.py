@@ -21,7 +21,8 @@ def write_result(result: RealSearchResult, secrets: Collection[str], sources: Ma
     """Write all files of the result, and remove those of findings that have joined another. Only the plans keep the
     ``secrets``; ``sources`` has the user's own files by name. Returns the result without the secrets. Raises
     SetupError."""
-    folder, shown = Path(result.page).parent, without_secrets(result, secrets)
+    folder = Path(result.page).parent
+    shown = without_secrets(result, secrets)
     files = {
         Path(finding.plan): finding.plan_text.encode()
         for finding in (*result.findings, *result.stalls, *result.accepted)

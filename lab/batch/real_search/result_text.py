@@ -199,7 +199,9 @@ def _repair_rows(seeds: Sequence[int]) -> Iterator[tuple[str, str]]:
 
 def _coverage_lines(coverage: FileCoverage) -> Iterator[str]:
     """Yield at how many kinds of file operation nodes have crashed, and the others; nothing if none was seen."""
-    hit, unjudged, untried = len(coverage.crashed_at), len(coverage.without_verdict), coverage.untried
+    hit = len(coverage.crashed_at)
+    unjudged = len(coverage.without_verdict)
+    untried = coverage.untried
     if seen := hit + unjudged + len(untried):
         yield f"crashed at {hit} of {many(seen, 'kind')} of file operation"
     if unjudged:

@@ -132,7 +132,8 @@ class Search:
 
     def prepare_findings(self) -> None:
         """Shrink the plan of each finding in its share of the time that is left for that, and repeat the result."""
-        left_s, prepared = self._limits.shrink_within.s, list[Group]()
+        left_s = self._limits.shrink_within.s
+        prepared = list[Group]()
         while waiting := [group for group in self._unaccepted if group not in prepared]:
             group = waiting[0]
             prepared.append(group)
@@ -217,7 +218,8 @@ class Search:
         self._changed(self)
 
     def _show_progress(self) -> None:
-        drawn, limits = self._drawn, self._limits
+        drawn = self._drawn
+        limits = self._limits
         proven = sum(sum(run.outcome.proven.values()) for run in drawn)
         stalls = sum(group.symptom.category is Category.STALL for group in self._unaccepted)
         counts = [

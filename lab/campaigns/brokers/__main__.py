@@ -37,7 +37,9 @@ def main(
         sys.exit(_update_stalls(only or tuple(CLUSTERS), again, path, out / "stalls"))
     if events:
         sys.exit(_repeat_events(only or tuple(CLUSTERS), events, path, out, jobs))
-    chosen, progress, kept = only or tuple(CLUSTERS), out / "columns.json", path.with_suffix(".json")
+    chosen = only or tuple(CLUSTERS)
+    progress = out / "columns.json"
+    kept = path.with_suffix(".json")
     finished = {name: column for name, column in _current_columns(progress).items() if not (again and name in chosen)}
     write_columns(progress, finished)
     for name in (name for name in chosen if name not in finished):
@@ -73,7 +75,8 @@ def _repeat_events(chosen: tuple[str, ...], events: tuple[str, ...], path: Path,
 
 def _update_stalls(chosen: tuple[str, ...], again: bool, path: Path, out: Path) -> int:
     """Measure the chosen clusters that have no stalls yet, write the page after each, and return the exit code."""
-    columns, stalls = _current_columns(path.with_suffix(".json")), read_stalls(stalls_file(path))
+    columns = _current_columns(path.with_suffix(".json"))
+    stalls = read_stalls(stalls_file(path))
 
     def measure(name: str) -> None:
         stalls[name] = measure_stalls(name, out)
@@ -110,8 +113,10 @@ def _assessed(name: str, out: Path, jobs: int | None, events: tuple[str, ...] = 
 
     Raises LabError, and KeyboardInterrupt after Ctrl-C.
     """
-    cluster, load_before = CLUSTERS[name], os.getloadavg()[0]
-    plan, began = cluster.write_plan(out / f"{name}.toml"), time.monotonic()
+    cluster = CLUSTERS[name]
+    load_before = os.getloadavg()[0]
+    plan = cluster.write_plan(out / f"{name}.toml")
+    began = time.monotonic()
     advice = cluster.is_shipped and not events
     assessment = assess(plan, only=events, advice=advice, zones=cluster.zones, latency=False, jobs=jobs, out=out)
     wall_s = round(time.monotonic() - began, 1)

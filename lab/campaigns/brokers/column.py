@@ -104,7 +104,8 @@ def _cells(rows: Iterable[Row]) -> dict[str, Cell]:
 def _cell(row: Row) -> Cell:
     shown = phrases.shown_row(row)
     *_, producers_down, consumers_down = shown.figures
-    reason, operator = sentence(row.reason), sentence(row.operator)
+    reason = sentence(row.reason)
+    operator = sentence(row.operator)
     return Cell(
         row.title,
         row_result(row),

@@ -137,7 +137,8 @@ def _forecasts(columns: Iterable[Column]) -> Iterator[str]:
 
 
 def _overview(name: str, columns: Mapping[str, Column]) -> tuple[str, ...]:
-    cluster, column = CLUSTERS[name], columns.get(name)
+    cluster = CLUSTERS[name]
+    column = columns.get(name)
     if cluster.recommended == name:
         recommended = "the same cluster"
     else:

@@ -120,7 +120,8 @@ def _table(comparison: ComparisonTable, cells: Sequence[Cell], results: Sequence
 
     Rows in which all systems have the same result are only counted.
     """
-    rows, equal_rows = [], Counter[str]()
+    rows = []
+    equal_rows = Counter[str]()
     for client, library in comparison.clients.items():
         for fault, title in comparison.faults.items():
             names = [cell.name for cell in cells if (cell.fault, cell.client) == (fault, client)]

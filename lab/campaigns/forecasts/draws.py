@@ -65,8 +65,10 @@ def draw_of(system: str, seed: int, out: Path) -> Draw:
     Raises PlanError if the audit refuses a deployment, or if none meets the demand, as with an audit that forecasts
     harm everywhere. Raises SetupError if the files cannot be written.
     """
-    choices, rng = choices_of(system), random.Random(f"{system}-{seed}")
-    demand, folder = choices.demands[seed % len(choices.demands)], out / f"{system}-{seed}" / "files"
+    choices = choices_of(system)
+    rng = random.Random(f"{system}-{seed}")
+    demand = choices.demands[seed % len(choices.demands)]
+    folder = out / f"{system}-{seed}" / "files"
     for _ in range(MOST_DEPLOYMENTS):
         deployment = drawn_deployment(system, choices, rng)
         _write_files(deployment, folder)

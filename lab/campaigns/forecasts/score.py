@@ -39,7 +39,8 @@ class MeasuredDraw:
     @property
     def agreement(self) -> Agreement:
         """The result. An assessment calls a run unknown if its fault risked nothing, so that is undecided, too."""
-        row, forecast = self.row, self.draw.forecast
+        row = self.row
+        forecast = self.draw.forecast
         if self.contradiction:
             return Agreement.CONTRADICTED
         if row.result is Result.NO_START:
@@ -58,7 +59,9 @@ class MeasuredDraw:
 
 def progress_line(comparison: MeasuredDraw) -> str:
     """Return one line with the draw's event, its forecast, what was measured, and the result."""
-    draw, row, forecast = comparison.draw, comparison.row, comparison.draw.forecast
+    draw = comparison.draw
+    row = comparison.row
+    forecast = comparison.draw.forecast
     expected = f"{forecast.loss_text}, service {SERVICE_TEXT[forecast.service]}"
     return f"{draw.name} {forecast.event}: {comparison.agreement} (forecast: {expected}; run: {_measured_text(row)})"
 
@@ -74,7 +77,8 @@ def report_lines(comparisons: Sequence[MeasuredDraw]) -> Iterator[str]:
     """Yield each draw that needs a look with the command that repeats it, and then the score of each broker."""
     for comparison in comparisons:
         if comparison.agreement in (Agreement.CONTRADICTED, Agreement.OTHER_HARM, Agreement.UNDECIDED):
-            row, draw = comparison.row, comparison.draw
+            row = comparison.row
+            draw = comparison.draw
             details = (comparison.contradiction, row.reason, ", ".join(draw.deployment.options), draw.command)
             yield progress_line(comparison)
             yield from (f"  {text}" for text in (*details, row.report) if text)

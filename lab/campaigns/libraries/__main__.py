@@ -38,7 +38,8 @@ def main(only: tuple[str, ...], setting: str | None, again: bool, only_builds: b
     """
     try:
         libraries = read_libraries()
-        chosen, settings = chosen_libraries(libraries, only), [Setting(setting)] if setting else [*Setting]
+        chosen = chosen_libraries(libraries, only)
+        settings = [Setting(setting)] if setting else [*Setting]
         cases = [Case(library, each) for library in chosen for each in settings]
         if only_builds:
             click.echo("\n".join(str(built_folder(library, out / "programs")) for library in chosen))
@@ -104,8 +105,10 @@ def _results_of_cluster(cases: Sequence[Case], out: Path) -> list[Result]:
             folders[name] = built_folder(library, out / "programs")
         except LabError as error:
             problems[name] = str(error)
-    began, load = datetime.now(UTC).strftime("%Y-%m-%d %H:%M"), round(os.getloadavg()[0], 1)
-    circumstances, measured = Circumstances(began, commit(), load, machine()), list[Result]()
+    began = datetime.now(UTC).strftime("%Y-%m-%d %H:%M")
+    load = round(os.getloadavg()[0], 1)
+    circumstances = Circumstances(began, commit(), load, machine())
+    measured = list[Result]()
     if built := [case for case in cases if case.library.name in folders]:
         try:
             measured = measured_together(built, folders, circumstances, out, Plain())

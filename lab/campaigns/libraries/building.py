@@ -19,7 +19,8 @@ LOG: Final = "build.log"
 def built_folder(library: Library, programs: Path) -> Path:
     """Return the folder below `programs` in which the library's commands run. An earlier build of the same sources is
     used again. Raises SetupError."""
-    source, folder = EXAMPLES / library.folder, (programs / library.name).absolute()
+    source = EXAMPLES / library.folder
+    folder = (programs / library.name).absolute()
     files = _source_files(source)
     digest = hashlib.sha256(repr([library.build, *((name, (source / name).read_bytes()) for name in files)]).encode())
     if (folder / STAMP).is_file() and (folder / STAMP).read_text() == digest.hexdigest():

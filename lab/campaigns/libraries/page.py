@@ -122,7 +122,8 @@ def _circumstances(results: Sequence[Result]) -> Iterator[str]:
     if not results:
         return
     runs = [result.circumstances for result in results]
-    loads, times = [run.load for run in runs], [run.began for run in runs]
+    loads = [run.load for run in runs]
+    times = [run.began for run in runs]
     facts = {
         "command": "`make libraries`; [programs share clusters](../../examples/libraries/measured.toml)",
         "time": f"{min(times)} to {max(times)} UTC",

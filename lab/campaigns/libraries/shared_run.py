@@ -60,7 +60,8 @@ def measured_together(
 ) -> list[Result]:
     """Return a result for each of these cases, which have one plan. `folders` has the built programs by the name of
     their library. Faults aim at the topic of the first case. Raises LabError if the cluster or a fault fails."""
-    first, source = cases[0], read_source(cases[0].library.plan_file)
+    first = cases[0]
+    source = read_source(cases[0].library.plan_file)
     checked, plan = checked_trial(source.tables, source, Application((), "", first.topic))
     if first.library.creates_topic:
         cluster = Cluster(with_probe_topic(checked.plan), [], out)

@@ -202,7 +202,8 @@ def _clean_one(record: Path) -> Cleaned:
         return Cleaned(str(record), False, (), (f"{record}: not readable: {error}",))
     if owner.alive():
         return Cleaned(manifest, True, (), ())
-    removed, kept = [], []
+    removed = []
+    kept = []
     for kind, path in reversed(entries):
         reason = _remove(kind, path)
         if reason is None:

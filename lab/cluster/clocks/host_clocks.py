@@ -140,11 +140,9 @@ def static_program(argv: Sequence[str]) -> str | None:
         )
     if data[:4] != ELF or data[4] != 2 or data[5] != 1:
         return None
-    table, size, count = (
-        int.from_bytes(data[32:40], "little"),
-        int.from_bytes(data[54:56], "little"),
-        int.from_bytes(data[56:58], "little"),
-    )
+    table = int.from_bytes(data[32:40], "little")
+    size = int.from_bytes(data[54:56], "little")
+    count = int.from_bytes(data[56:58], "little")
     segment_types = {
         int.from_bytes(data[table + size * index : table + size * index + 4], "little") for index in range(count)
     }

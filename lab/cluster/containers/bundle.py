@@ -51,7 +51,8 @@ def account_of(container: Container) -> Account:
     A lab without root has one user only, so a start script that begins as root could neither give away files nor change
     its user. Such a container begins as the image's service account, if it has one; all files belong to that account.
     """
-    users, groups = _database(container, "/etc/passwd", 6), _database(container, "/etc/group", 4)
+    users = _database(container, "/etc/passwd", 6)
+    groups = _database(container, "/etc/group", 4)
     name, _, group = (container.user or container.image.user).partition(":")
     uid = _number(name or "0", users, "user")
     if uid == 0 and not is_machine_root():
@@ -128,7 +129,8 @@ def configuration_of(container: Container, host_name: str, root: Path, sources: 
 
     It names neither a network namespace nor a cgroup, so the container stays in those in which the runtime is started.
     """
-    account, given = account_of(container), {mount.target: mount for mount in container.all_mounts}
+    account = account_of(container)
+    given = {mount.target: mount for mount in container.all_mounts}
     mounts = [
         _mount("/proc", "proc", "nosuid", "noexec", "nodev"),
         _mount("/dev", "tmpfs", "nosuid", "mode=755", "size=64m"),

@@ -85,7 +85,8 @@ def _relay() -> Path | None:
 
 def _relayed(relay: Path, argv: Sequence[str], timeout_s: float) -> subprocess.CompletedProcess[str]:
     with tempfile.TemporaryDirectory(prefix="brokerlab-podman-") as name:
-        folder, deadline = Path(name), time.monotonic() + timeout_s
+        folder = Path(name)
+        deadline = time.monotonic() + timeout_s
         (folder / "arguments").write_bytes(b"\0".join(map(os.fsencode, argv[1:])))
         (folder / "code").touch()
         relay.write_bytes(os.fsencode(f"{folder}\n"))

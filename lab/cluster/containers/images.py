@@ -104,7 +104,9 @@ def _is_named(image: Listed, name: str) -> bool:
 def _from_folder(name: str, folder: Path) -> tuple[Path, str]:
     if not folder.is_dir():
         raise SetupError(f"{VARIABLE} names {folder}, which is not a folder")
-    damaged, skipped, listed = [], [], []
+    damaged = []
+    skipped = []
+    listed = []
     for path in sorted(folder.iterdir()):
         if (path.name.lower().endswith(SUFFIXES) and path.is_file()) or (path / "index.json").is_file():
             try:
@@ -196,7 +198,8 @@ def _from_engine(name: str) -> tuple[Path, str]:
 
 def _save(engine: str, name: str, link: Path, user: pwd.struct_passwd | None) -> None:
     with _scratch() as scratch:
-        path, origin = scratch / "saved.tar", f"what `{engine} save {name}` wrote"
+        path = scratch / "saved.tar"
+        origin = f"what `{engine} save {name}` wrote"
         saved = None if user else run_engine([engine, "save", "--output", str(path), name], SAVE_S)
         if saved is None or saved.returncode:  # neither a user nor a snap's Docker may write into this folder
             saved = run_engine([engine, "save", name], SAVE_S, path, user)

@@ -44,7 +44,8 @@ def resolved(root: Path, path: str) -> Path:
     The place need not exist. Nobody may change the folder meanwhile. Raises OSError for a loop of links.
     """
     steps: list[str] = []
-    left, links = path.split("/")[::-1], 0
+    left = path.split("/")[::-1]
+    links = 0
     while left:
         step = left.pop()
         if step == "..":

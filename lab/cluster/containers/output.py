@@ -25,7 +25,8 @@ class Masker:
         ends the stream."""
         data = self._held + piece
         end = len(data) - (self._open_bytes(data) if piece else 0)
-        parts, position = [], 0
+        parts = []
+        position = 0
         for match in self._pattern.finditer(data):
             if match.start() >= end:
                 break

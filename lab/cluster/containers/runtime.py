@@ -133,7 +133,8 @@ class Containers:
 
     async def run_in(self, name: str, argv: Sequence[str], timeout_s: float) -> Completed:
         """Run a command in a running container. Raises OSError."""
-        node, file = self._nodes[name], f"command-{next(self._numbers)}"
+        node = self._nodes[name]
+        file = f"command-{next(self._numbers)}"
         process = json.dumps(process_of(node.container, node.host_name, argv), ensure_ascii=False)
 
         def start() -> subprocess.Popen[bytes]:

@@ -218,7 +218,8 @@ def _fill(path: Path) -> None:
     fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         free = os.fstatvfs(fd)
-        end, piece = os.fstat(fd).st_size, free.f_bfree * free.f_frsize
+        end = os.fstat(fd).st_size
+        piece = free.f_bfree * free.f_frsize
         while piece >= BLOCK:
             try:
                 os.posix_fallocate(fd, end, piece)
@@ -240,7 +241,8 @@ def _with_mapped_write(look: DiskProbe, layer: BindMount, number: int) -> DiskPr
 
 
 def _look(path: Path) -> DiskProbe:
-    step, began = "write", 0.0
+    step = "write"
+    began = 0.0
     try:
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         try:

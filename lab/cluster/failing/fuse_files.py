@@ -212,7 +212,8 @@ class Files:
                 path, uid if valid & fuse_protocol.SET_OWNER else -1, gid if valid & fuse_protocol.SET_GROUP else -1
             )
         if valid & (fuse_protocol.SET_ATIME | fuse_protocol.SET_MTIME):
-            status, now = os.stat(path), time.time_ns()
+            status = os.stat(path)
+            now = time.time_ns()
             read = now if valid & fuse_protocol.SET_ATIME_NOW else atime * 10**9 + atime_ns
             written = now if valid & fuse_protocol.SET_MTIME_NOW else mtime * 10**9 + mtime_ns
             times = (
@@ -241,8 +242,10 @@ class Files:
 
     def _open(self, node: int, body: Body) -> bytes:
         flags, _ = fuse_protocol.OPEN.unpack_from(body)
-        handle, entry = self._opened(node, _plain(flags)), self._nodes[node]
-        caching, entry.is_cache_wrong = 0 if entry.is_cache_wrong else fuse_protocol.KEEP_CACHE, False
+        handle = self._opened(node, _plain(flags))
+        entry = self._nodes[node]
+        caching = 0 if entry.is_cache_wrong else fuse_protocol.KEEP_CACHE
+        entry.is_cache_wrong = False
         return fuse_protocol.OPENED.pack(handle, caching, 0)
 
     def identity(self, node: int) -> tuple[int, int]:

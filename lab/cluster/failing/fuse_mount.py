@@ -87,7 +87,8 @@ class FuseMount:
             os.close(namespace)
             server_end.close()
         lab_end.settimeout(ANSWER_S)
-        self._control, self._unanswered = lab_end, 0
+        self._control = lab_end
+        self._unanswered = 0
         if self.faults.any:
             self.go_wrong(self.faults)
 

@@ -109,7 +109,9 @@ HOLDS_S: Final = 3600
 
 def attributes(status: os.stat_result) -> bytes:
     """Return file attributes as a struct fuse_attr."""
-    atime, mtime, ctime = status.st_atime_ns, status.st_mtime_ns, status.st_ctime_ns
+    atime = status.st_atime_ns
+    mtime = status.st_mtime_ns
+    ctime = status.st_ctime_ns
     billion = 1_000_000_000
     return ATTRIBUTES.pack(
         status.st_ino, status.st_size, status.st_blocks,

@@ -61,7 +61,8 @@ class Server:
     def serve(self) -> None:
         """Handle requests and commands until the end."""
         buffer = bytearray(fuse_protocol.WRITE_MAX + 4096)
-        view, buffers = memoryview(buffer), [buffer]
+        view = memoryview(buffer)
+        buffers = [buffer]
         poll = select.poll()
         poll.register(self._device, select.POLLIN)
         poll.register(self._control, select.POLLIN)
@@ -180,11 +181,13 @@ class Server:
             if not self._wrong.spares_old_data:
                 self._written.clear()
             if not self._wrong.hold:
-                requests, self._held = self._held, []
+                requests = self._held
+                self._held = []
                 for request in requests:
                     self._take(memoryview(request))
             if not self._wrong.sync_delay_s:
-                later, self._later = self._later, []
+                later = self._later
+                self._later = []
                 for _, _, request in sorted(later):
                     self._take(memoryview(request))
             elif self._wrong.sync_delay_s >= FOR_EVER_S:  # delayed syncs that are under way must not return either

@@ -85,7 +85,8 @@ def detach(target: Path) -> None:
 
 def die_with_parent(parent_pid: int) -> None:
     """Ask the kernel to kill this process when the thread that forked it ends. Forked workers call this first."""
-    pr_set_pdeathsig, sigkill = 1, 9
+    pr_set_pdeathsig = 1
+    sigkill = 9
     _libc.prctl(pr_set_pdeathsig, sigkill, 0, 0, 0)
     if os.getppid() != parent_pid:  # the parent ended before the death signal was set
         os._exit(1)

@@ -121,7 +121,8 @@ class NameServer:
             listener.sendto(self._answer(query), sender)
 
     def _answer(self, query: bytes) -> bytes:
-        labels, end = [], _DNS_HEADER.size
+        labels = []
+        end = _DNS_HEADER.size
         while size := query[end]:
             labels.append(query[end + 1 : end + 1 + size].decode(errors="replace"))
             end += 1 + size

@@ -107,7 +107,8 @@ class _ProbeRun:
         rates = {}
         bits = (BURST_BYTES + _PROBE.size + WIRE_BYTES) * 8
         for pair in chosen:
-            number, impairment = self._pairs.index(pair), self._lines[pair]
+            number = self._pairs.index(pair)
+            impairment = self._lines[pair]
             count = max(BURST[0], min(BURST[1], int(rate_bps * BURST_S / bits)))
             for _ in range(count):
                 self._send_probe(pair, number, IN_BURST, BURST_BYTES)

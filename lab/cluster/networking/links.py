@@ -294,7 +294,8 @@ class LabLinks:
         self._nft.run(
             f"flush map ip {TABLE} lines\n" + (f"add element ip {TABLE} lines {{ {elements} }}\n" if elements else "")
         )
-        self._faults, self._degraded = faults, combined
+        self._faults = faults
+        self._degraded = combined
 
 
 def route_marked(switch_fd: int, device: str, mark: int, *, far: str = "") -> None:

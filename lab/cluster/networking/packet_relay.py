@@ -22,7 +22,8 @@ import sys
 import time
 
 TUNSETIFF = 0x400454CA
-IFF_TUN, IFF_NO_PI = 0x0001, 0x1000
+IFF_TUN = 0x0001
+IFF_NO_PI = 0x1000
 PR_SET_TIMERSLACK = 29
 PACKET_MAX = 65_536
 BATCH = 64  # packets read before others are written
@@ -48,7 +49,9 @@ def relay(tun: int) -> None:
     rules: dict[bytes, Rule] = {}
     free: dict[bytes, float] = {}  # when the link of a pair will have sent all queued packets
     waiting: list[tuple[float, int, bytes]] = []
-    rng, now, number = random.Random(1), time.perf_counter, 0
+    rng = random.Random(1)
+    now = time.perf_counter
+    number = 0
     while True:
         pause = max(0.0, waiting[0][0] - now()) if waiting else None
         readable, _, _ = select.select([tun, 0], [], [], pause)
@@ -65,7 +68,8 @@ def relay(tun: int) -> None:
                     packet = os.read(tun, PACKET_MAX)
                 except BlockingIOError:
                     break
-                arrived, addresses = now(), packet[12:20]
+                arrived = now()
+                addresses = packet[12:20]
                 delay, jitter, loss, duplicate, reorder, rate = rules.get(addresses, (0.0,) * 6)
                 copies = 1 + (duplicate > 0 and rng.random() < duplicate) - (loss > 0 and rng.random() < loss)
                 for _ in range(copies):

@@ -30,7 +30,8 @@ class LabPortFilter:
 
     async def block(self, fault_id: str, pairs: frozenset[Pair], port: int) -> str:
         """See `PortFilter`."""
-        table, address = f"ports{next(self._numbers)}", self._hosts.address
+        table = f"ports{next(self._numbers)}"
+        address = self._hosts.address
         elements = ", ".join(f"{address(source)} . {address(destination)}" for source, destination in sorted(pairs))
         self._run(
             f"table ip {table} {{\n chain forward {{\n type filter hook forward priority 0; policy accept;\n"

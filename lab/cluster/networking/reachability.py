@@ -134,7 +134,8 @@ class ReachabilityProber:
                 break
             far.close()
         far.setblocking(False)
-        self._flows[a, b], self._flows[b, a] = near, far
+        self._flows[a, b] = near
+        self._flows[b, a] = far
 
     def _segments_received(self, pair: Pair) -> int:
         """Segments that the second host of the pair has received from the first on their connection."""

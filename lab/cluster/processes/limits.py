@@ -36,9 +36,11 @@ class Limits:
     def __init__(self, supervisor: Supervisor, manifest: Manifest | None = None) -> None:
         cgroups = supervisor.cgroups
         if cgroups.folder is not None and cgroups.has_limits:
-            self._tree, self._prefix = Tree(cgroups.folder, cgroups.folder, 2), ""
+            self._tree = Tree(cgroups.folder, cgroups.folder, 2)
+            self._prefix = ""
         elif (tree := find_tree()) is not None and tree.version == 1:
-            self._tree, self._prefix = tree, f"brokerlab-{os.getpid()}-{os.urandom(4).hex()}-"
+            self._tree = tree
+            self._prefix = f"brokerlab-{os.getpid()}-{os.urandom(4).hex()}-"
         else:
             raise LeverError("this process cannot limit CPU time or memory; `lab doctor` says what to change")
         self._supervisor = supervisor
@@ -61,7 +63,8 @@ class Limits:
 
     async def limit(self, node: str, share: Share) -> str:
         """See ``nemesis.world.Limits``."""
-        cpu, memory = self._cpu(node), self._memory(node)
+        cpu = self._cpu(node)
+        memory = self._memory(node)
         period = PERIOD_US if share.cpu is None else max(PERIOD_US, round(TURN_US / share.cpu))
         quota = -1 if share.cpu is None else max(TURN_US, round(share.cpu * period))
         try:
@@ -79,9 +82,11 @@ class Limits:
     async def look(self, node: str) -> LimitProbe:
         """See ``nemesis.world.Limits``. A busy loop competes with the node for a moment, to use all the CPU time
         that the limit allows."""
-        cpu, memory = self._cpu(node), self._memory(node)
+        cpu = self._cpu(node)
+        memory = self._memory(node)
         try:
-            used, began = self._used_ns(node), time.monotonic_ns()
+            used = self._used_ns(node)
+            began = time.monotonic_ns()
             with _busy(cpu):
                 await asyncio.sleep(LOOK_S)
                 share = (self._used_ns(node) - used) / (time.monotonic_ns() - began)

@@ -45,7 +45,8 @@ def private_folders() -> dict[Path, str]:
     Java takes the home folder from the user database and not from HOME. It names its files of counters after process
     ids, which repeat from host to host.
     """
-    homes, folders = [os.environ.get("HOME", "")], {TEMPORARY / "rmqstore": "rmqstore"}
+    homes = [os.environ.get("HOME", "")]
+    folders = {TEMPORARY / "rmqstore": "rmqstore"}
     with contextlib.suppress(KeyError):
         user = pwd.getpwuid(os.geteuid())
         homes.append(user.pw_dir)
@@ -190,7 +191,8 @@ class Machines:
 
     def close(self) -> None:
         """End all processes of all hosts, after the supervisor has collected its own. Blocking; may be called twice."""
-        machines, self._machines = self._machines.values(), {}
+        machines = self._machines.values()
+        self._machines = {}
         for machine in machines:
             machine.power_off()
         for machine in machines:

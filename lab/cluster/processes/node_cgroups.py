@@ -63,7 +63,8 @@ class NodeCgroups:
         """Remove all cgroups, after their processes have ended. May be called twice."""
         for folder in reversed(list(self._created)):
             self.remove(Cgroup(folder))
-        self.folder, self.has_limits = None, False
+        self.folder = None
+        self.has_limits = False
 
     def _create(self, folder: Path) -> Cgroup:
         if self._manifest is not None:

@@ -132,7 +132,10 @@ def _open_way(folder: Path, user: User) -> None:
 
 def main() -> None:
     """Run ``other_user UID FOLDER COMMAND...``."""
-    parent, user, folder, argv = os.getppid(), find_user(int(sys.argv[1])), Path(sys.argv[2]), sys.argv[3:]
+    parent = os.getppid()
+    user = find_user(int(sys.argv[1]))
+    folder = Path(sys.argv[2])
+    argv = sys.argv[3:]
     env = json.loads(os.environ[ENVIRONMENT])
     for number in (signal.SIGPIPE, signal.SIGXFSZ):  # Python ignores them, and the program would inherit that
         signal.signal(number, signal.SIG_DFL)

@@ -76,7 +76,8 @@ class Sampler:
         try:
             process = self._known.setdefault(pid, psutil.Process(pid))
             with process.oneshot():
-                times, memory = process.cpu_times(), process.memory_info()
+                times = process.cpu_times()
+                memory = process.memory_info()
                 row: dict[str, object] = {
                     "t_ns": time.monotonic_ns(),
                     "node": node,

@@ -160,7 +160,8 @@ class Supervisor(NodeTable[NodeProcess]):
 
     async def ready(self, node: str, timeout_s: float) -> None:
         """Wait until the node answers on its port. Raises NodeNotReadyError, at once if the node ends meanwhile."""
-        deadline, pause_s = time.monotonic() + timeout_s, READY_POLL_S
+        deadline = time.monotonic() + timeout_s
+        pause_s = READY_POLL_S
         while True:
             process = self._running(node)
             if process is None:
@@ -225,7 +226,8 @@ class Supervisor(NodeTable[NodeProcess]):
 
     async def _kill(self, node: str, fault_id: str) -> str:
         process = self._running_process(node)
-        process.ended_by, process.fault = signal.SIGKILL, fault_id
+        process.ended_by = signal.SIGKILL
+        process.fault = fault_id
         process.send(signal.SIGKILL)
         async with self.eased(node):
             await self._until_exit(node, process)
@@ -261,7 +263,8 @@ class Supervisor(NodeTable[NodeProcess]):
 
     async def _terminate(self, node: str, grace_s: float, fault_id: str | None, by: signal.Signals) -> str:
         process = self._running_process(node)
-        process.ended_by, process.fault = by, fault_id
+        process.ended_by = by
+        process.fault = fault_id
         if (container := self.spec(node).container) is None:
             process.send(by)
         else:  # as an engine does, to the first process alone
@@ -398,7 +401,8 @@ class Supervisor(NodeTable[NodeProcess]):
         return popen, cgroup
 
     def _launch(self, spec: NodeSpec) -> subprocess.Popen[bytes]:
-        argv, cwd = list(spec.argv), spec.cwd
+        argv = list(spec.argv)
+        cwd = spec.cwd
         env = dict(spec.env) if spec.whole_env else {**os.environ, **spec.env, **self.environment(spec)}
         if spec.uid:
             (argv, env), cwd = other_user.command(spec.uid, spec.folder, argv, env), Path("/")

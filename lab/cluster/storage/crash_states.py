@@ -77,7 +77,8 @@ def commits_journal(state: CrashState) -> bool:
 
 def survivor(state: CrashState, key: str, unsynced: Unsynced) -> Survivor:
     """Return what one file keeps. ``key`` tells it from the other files of the store, and is the same in each run."""
-    rng, (begin, end) = random.Random(f"{state.number} data {key}"), (unsynced.begin, unsynced.end)
+    rng = random.Random(f"{state.number} data {key}")
+    begin, end = (unsynced.begin, unsynced.end)
     (form,) = rng.choices(FORMS, random.Random(f"{state.number} mix").choice(MIXES))
     if state.is_journaled:
         return _journaled_survivor(rng, form, unsynced, commits_journal(state))
@@ -104,7 +105,9 @@ def survivor(state: CrashState, key: str, unsynced: Unsynced) -> Survivor:
 
 def _journaled_survivor(rng: random.Random, form: str, unsynced: Unsynced, commits: bool) -> Survivor:
     """Return what one file keeps if its pages are written back one by one. Without ``commits``, its length stays."""
-    begin, end, durable_size = unsynced.begin, unsynced.end, unsynced.durable_size
+    begin = unsynced.begin
+    end = unsynced.end
+    durable_size = unsynced.durable_size
     if commits and (form == "all" or unsynced.size < durable_size):  # a truncation is a change in the journal, too
         return Survivor(((begin, end),), unsynced.size, f"all {end - begin} unsynced bytes")
     ranges: tuple[tuple[int, int], ...] = ((begin, end),) if form == "all" else ()
@@ -184,7 +187,8 @@ def _around_holes(rng: random.Random, unit: int, begin: int, end: int) -> tuple[
     for _ in range(rng.randint(1, HOLES_MOST)):
         first = (begin + int(rng.random() * (end - begin))) // unit * unit
         holes.append((first, first + unit * rng.choice((1, 1, 4, 64))))
-    ranges, position = [], begin
+    ranges = []
+    position = begin
     for first, last in (*sorted(holes), (end, end)):
         if first > position:
             ranges.append((position, first))

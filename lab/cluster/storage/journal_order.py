@@ -25,10 +25,12 @@ def judge_order(kept: Sequence[Change], lost: Sequence[Change]) -> tuple[Arises,
     """Return where a crash can keep these changes and lose those, and the reason unless it is on ext4 or XFS."""
     if not kept or not lost:
         return Arises.ON_EXT4_OR_XFS, ""
-    newer, older = max(kept, key=lambda change: change.earliest_ns), min(lost, key=lambda change: change.latest_ns)
+    newer = max(kept, key=lambda change: change.earliest_ns)
+    older = min(lost, key=lambda change: change.latest_ns)
     if older.latest_ns < newer.earliest_ns:
         return Arises.BY_POSIX, f"it keeps {newer.description}, and loses {older.description}, which came earlier"
-    newer, older = max(kept, key=lambda change: change.latest_ns), min(lost, key=lambda change: change.earliest_ns)
+    newer = max(kept, key=lambda change: change.latest_ns)
+    older = min(lost, key=lambda change: change.earliest_ns)
     if newer.latest_ns < older.earliest_ns:
         return Arises.ON_EXT4_OR_XFS, ""
     return Arises.PERHAPS, f"it keeps {newer.description}, and loses {older.description}, which may have come earlier"

@@ -106,7 +106,8 @@ class PowerCuts:
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
         """Cut the node's power, then mount its disk again. Raises LeverError."""
-        disk, layer = self._disk(node), self._layer(node)
+        disk = self._disk(node)
+        layer = self._layer(node)
         copies = disk.image.with_suffix(".before")
         written: Written | None = None
 

@@ -256,7 +256,8 @@ def _lost(old: int, new: int) -> tuple[int, int] | None:
 
 def _equal_bytes(one: bytes, other: bytes) -> int:
     """Return the length of the common beginning of two different strings of the same length."""
-    low, high = 0, len(one)
+    low = 0
+    high = len(one)
     while high - low > 1:
         middle = (low + high) // 2
         low, high = (middle, high) if one[low:middle] == other[low:middle] else (low, middle)

@@ -136,7 +136,8 @@ class _DefectRuns:
 
         Its seed and rate are placeholders, since every run has those of its plan.
         """
-        name, kind = result.defect.id, _TRY if result.showing_try is None else _CONTROL
+        name = result.defect.id
+        kind = _TRY if result.showing_try is None else _CONTROL
         taken = {run.key for run in self._runs.ended if run.fingerprint == prepared.fingerprint}
         keys = ((name, f"{kind} {number}") for number in itertools.count(len(result.open_series) + 1))
         key = next(key for key in keys if key not in taken)

@@ -59,7 +59,8 @@ def ending_of_control(defect: KnownLoss, outcome: Outcome) -> Ending:
     """
     if not _is_decided(outcome):
         return Ending.OTHERWISE
-    control, symptom = defect.effective_control, defect.symptom
+    control = defect.effective_control
+    symptom = defect.symptom
     if defect.id in outcome.known_losses:
         return Ending.FAILS
     symptom_decides = defect.evidence is None or control.kind is ControlKind.RELEASE

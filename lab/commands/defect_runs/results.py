@@ -132,7 +132,8 @@ def _runs_text(result: DefectResult) -> str:
     if not result.defect.control_run:
         text += "; no control"
     elif result.controls:
-        shown, passed = _count(result.controls, Ending.FAILS), _count(result.controls, Ending.PASSES)
+        shown = _count(result.controls, Ending.FAILS)
+        passed = _count(result.controls, Ending.PASSES)
         text += f"; by the control in {shown} of {shown + passed}"
     if in_vain := _count([*result.tries, *result.controls], Ending.OTHERWISE):
         text += f"; {many(in_vain, 'further run')} proved nothing"

@@ -30,12 +30,14 @@ def services_in(projects: Projects) -> Iterator[Workload]:
     """Yield the services of all compose projects."""
     for project, document in projects.documents.items():
         services = document.table("services")
-        is_swarm, of_own_hosts = _is_swarm(services), _with_profile_for_each_host(services)
+        is_swarm = _is_swarm(services)
+        of_own_hosts = _with_profile_for_each_host(services)
         for name in services:
             service = services.table(name)
             container = _with_files_of_variables(_container(name, service, project), service, projects, project)
             container = _with_dockerfile(_with_drivers(container, document), service, projects.files)
-            place, host_name = container.place, service.text("hostname")
+            place = container.place
+            host_name = service.text("hostname")
             together = None if is_swarm or name in of_own_hosts else Fact(Spread.TOGETHER, place)
             pin = _pinned_host(service)
             hosts = Fact(Spread.TOGETHER, pin.place) if pin else together

@@ -142,7 +142,9 @@ def _value(variables: Mapping[str, Placed], found: re.Match[str]) -> str:
     """A variable without a value stays a placeholder, since the user's shell may have one."""
     if found[1]:
         return "$"
-    name, operator, operand = found[2] or found[3], found[4] or "", found[5] or ""
+    name = found[2] or found[3]
+    operator = found[4] or ""
+    operand = found[5] or ""
     is_set = name in variables and bool(variables[name].text or ":" not in operator)
     if "+" in operator:
         return _interpolated(operand, variables) if is_set else ""

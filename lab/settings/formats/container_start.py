@@ -50,7 +50,9 @@ class Start:
     """The start of a container in the replica with this ``ordinal``. Raises FormatError."""
 
     def __init__(self, workload: Workload, container: Container, ordinal: int = 0, pod: _Pod | None = None) -> None:
-        self.workload, self.container, self.ordinal = workload, container, ordinal
+        self.workload = workload
+        self.container = container
+        self.ordinal = ordinal
         self._pod = pod or _Pod()
         for earlier in workload.init_containers if pod is None else ():
             Start(workload, earlier, ordinal, self._pod)
@@ -137,7 +139,9 @@ class Start:
         return ESCAPE_OR_REFERENCE.sub(lambda found: self.public_value(found[1], found[0]) if found[1] else "$", text)
 
     def _expansion(self, found: re.Match[str]) -> str:
-        name, operator, operand = found[1] or found[2] or HOST_NAME, found[3], found[4]
+        name = found[1] or found[2] or HOST_NAME
+        operator = found[3]
+        operand = found[4]
         value = self.public_value(name, found[0])
         if operator == "##*":
             return value.rpartition(operand)[2] if operand and "$" not in value else found[0]
@@ -213,9 +217,11 @@ class Start:
         words = self._without_assignments(words, command)
         if not words:
             return
-        program, arguments = posixpath.basename(words[0].text), words[1:]
+        program = posixpath.basename(words[0].text)
+        arguments = words[1:]
         operands = [word for word in arguments if not word.text.startswith("-")]
-        piped, self._output = self._output if command.is_piped else None, None
+        piped = self._output if command.is_piped else None
+        self._output = None
         if depth > DEPTH_MAX:
             self._pod.doubts.append(words[0].place)
         elif words[0].text in self._functions:
@@ -277,10 +283,12 @@ class Start:
 
     def _filtered(self, words: list[Placed], command: Command, piped: list[Placed] | None) -> list[Placed] | None:
         """Return the output of one of the `FILTERS`, and write the files that it names."""
-        program, options = posixpath.basename(words[0].text), [word.text[:2] for word in words[1:]]
+        program = posixpath.basename(words[0].text)
+        options = [word.text[:2] for word in words[1:]]
         operands = [word for word in words[1:] if not word.text.startswith("-")]
         count = {"cat": 0, "sed": max(1, options.count("-e"))}.get(program, len(operands))
-        own, paths = operands[:count], operands[count:]
+        own = operands[:count]
+        paths = operands[count:]
         if "<" in command.redirections:
             paths.append(self._redirected(command, "<", words[0]))
         files = [file for path in paths if (file := self.file(path.text)) is not None]
@@ -311,7 +319,8 @@ class Start:
 
     def _write(self, target: Placed, command: Command, *, appends: bool, is_copy: bool) -> None:
         """Write the last output to a file. A branch is taken if it makes a missing file, or appends an existing one."""
-        (files, key), present = self._location(target.text), self.file(target.text)
+        files, key = self._location(target.text)
+        present = self.file(target.text)
         is_certain = self._output is not None and not command.is_conditional
         if not is_certain and CONFIGURATION.search(target.text):
             self._pod.doubts.append(target.place)

@@ -23,7 +23,8 @@ def built(
     if not stages:
         return container
     steps = steps[stages[-1] :]
-    last, folder = dict(steps), "/"
+    last = dict(steps)
+    folder = "/"
     mounts: list[Mount] = []
     volumes: list[str] = []
     variables: dict[str, Placed] = {}

@@ -45,7 +45,8 @@ def add_gradle_file(folders: dict[str, GradleFolder], file: TextFile) -> None:
         name = posixpath.dirname(name) if posixpath.basename(name) == "gradle" else name
         folders.setdefault(name, GradleFolder()).aliases |= _aliases_in(file)
         return
-    folder, text = folders.setdefault(name, GradleFolder()), without_comments("\n".join(file.lines), file.name)
+    folder = folders.setdefault(name, GradleFolder())
+    text = without_comments("\n".join(file.lines), file.name)
     text = re.sub(r"[ \t]+", " ", re.sub(r"(?m)^#.*", "", text))
     folder.variables |= {key.removeprefix("ext."): value for key, value in _VARIABLE.findall(text)}
     folder.overruled += _BOOT_PROPERTY.findall(text)
@@ -133,7 +134,8 @@ def _aliases_in(catalog: TextFile) -> dict[str, list[tuple[str, str]]]:
 def _of_catalog(entry: Any, versions: Mapping[str, Any], *, is_plugin: bool) -> tuple[str, str]:
     """Return the package and the version of an entry in any of its forms."""
     if isinstance(entry, str):
-        steps, length = entry.split(":"), 1 if is_plugin else 2
+        steps = entry.split(":")
+        length = 1 if is_plugin else 2
         return ":".join(steps[:length]), "".join(steps[length:])
     package = entry.get("module") or entry.get("id") or f"{entry.get('group')}:{entry.get('name')}"
     version = entry.get("version", "")

@@ -44,7 +44,8 @@ def workloads_in(resources: Resources, mark: str) -> Iterator[Workload]:
 
 
 def _has_owner(resources: Resources, resource: Resource, owner: Table) -> bool:
-    kind, name = owner.text("kind"), owner.text("name")
+    kind = owner.text("kind")
+    name = owner.text("name")
     if kind == "ReplicaSet" and resources.named("Deployment", name.rpartition("-")[0], resource):
         return True
     return kind == "Job" or bool(resources.named(kind, name, resource))
@@ -53,7 +54,8 @@ def _has_owner(resources: Resources, resource: Resource, owner: Table) -> bool:
 def _workload(resource: Resource, resources: Resources) -> Workload:
     is_pod = resource.kind == "Pod"
     template = resource.body if is_pod else resource.spec.table("template")
-    pod, place = template.table("spec"), resource.body.text("kind").placed.place
+    pod = template.table("spec")
+    place = resource.body.text("kind").placed.place
     is_stable = is_pod or resource.kind == "StatefulSet" or bool(pod.text("hostname"))
     nodes = NodeSet(resource.name, has_stable_names=Fact(is_stable, place))
     nodes = with_rollout(nodes, resource.kind, resource.spec, pod)
@@ -147,7 +149,8 @@ def _value(variable: Table, user: Resource, resources: Resources) -> Placed:
 
 def _mounts(mount: Table, pod: Table, resource: Resource) -> Iterator[Mount]:
     """Yield the folder that a container mounts, or each file of a ConfigMap that it takes under another name."""
-    name, target = str(mount.text("name")), str(mount.text("mountPath"))
+    name = str(mount.text("name"))
+    target = str(mount.text("mountPath"))
     inner = str(mount.text("subPath") or mount.text("subPathExpr"))
     claims = [one for one in resource.spec.tables("volumeClaimTemplates") if one.text("metadata", "name") == name]
     volume = next((one for one in pod.tables("volumes") if one.text("name") == name), mount.with_members({}))

@@ -65,7 +65,8 @@ class Resource:
     def nearest(self, others: Sequence["Resource"], namespace: str = "") -> list["Resource"]:
         """Return those of several resources with one name that this one means: they are in its namespace, or in the
         given one, and in the nearest file. So the environments of a repository are never mixed."""
-        namespace, path = namespace or self.namespace, self.body.file.name.split("/")
+        namespace = namespace or self.namespace
+        path = self.body.file.name.split("/")
         ranks = {
             other: (common_length(path, other.body.file.name.split("/")), other.namespace == namespace)
             for other in others

@@ -34,8 +34,11 @@ def ecosystem_of_lock(base: str) -> Ecosystem | None:
 def locked_packages(file: TextFile) -> Iterator[Dependency]:
     """Yield the packages of a file that has an `ecosystem_of_lock`."""
     ecosystem, pattern = _FORMATS[file.name.rpartition("/")[2]]
-    text, line, counted = "\n".join(file.lines), 1, 0
+    text = "\n".join(file.lines)
+    line = 1
+    counted = 0
     for found in re.finditer(pattern, text, re.MULTILINE):
-        line, counted = line + text.count("\n", counted, found.start()), found.start()
+        line = line + text.count("\n", counted, found.start())
+        counted = found.start()
         package = usual_name(found[1]) if ecosystem is Ecosystem.PYPI else found[1]
         yield Dependency(package, version_in(found[2]), file.place(line))

@@ -50,8 +50,10 @@ class Pom:
 
 def pom_of(file: TextFile) -> Pom:
     """Parse a pom.xml. Raises FormatError."""
-    parser, top = expat.ParserCreate("utf-8"), _Element("", file.place())
-    open_elements, skipped_lines = [top], len(re.findall("\n", file.text[: file.text.find("<")]))
+    parser = expat.ParserCreate("utf-8")
+    top = _Element("", file.place())
+    open_elements = [top]
+    skipped_lines = len(re.findall("\n", file.text[: file.text.find("<")]))
 
     def start(name: str, _: object) -> None:
         if len(open_elements) > DEPTH_MAX:
@@ -63,7 +65,8 @@ def pom_of(file: TextFile) -> Pom:
     def refuse_entity(*_: object) -> None:
         raise FormatError(file.name, "it declares entities")
 
-    parser.StartElementHandler, parser.EntityDeclHandler = start, refuse_entity
+    parser.StartElementHandler = start
+    parser.EntityDeclHandler = refuse_entity
     parser.EndElementHandler = lambda _: open_elements.pop()
     parser.CharacterDataHandler = lambda text: open_elements[-1].texts.append(text)
     try:

@@ -31,8 +31,12 @@ class Parser:
     path and line; ``variables`` has the keys to which values refer."""
 
     def __init__(self, text_of: Callable[[str], str | None], environment: Mapping[str, str]) -> None:
-        self._text_of, self._environment = text_of, environment
-        self._text, self._path, self._at, self._line = "", "", 0, 1
+        self._text_of = text_of
+        self._environment = environment
+        self._text = ""
+        self._path = ""
+        self._at = 0
+        self._line = 1
         self._scopes: list[dict[str, Any]] = []
         self._includes = 0
         self.problems: list[tuple[str, int, str]] = []
@@ -47,7 +51,10 @@ class Parser:
             self.problems.append((*self._place(), f"it includes {posixpath.basename(path)}, which is not here"))
         if self._includes > INCLUDES_MAX:
             self.problems.append((*self._place(), f"more than {INCLUDES_MAX} files are included"))
-        self._text, self._path, self._at, self._line = text or "", path, 0, 1
+        self._text = text or ""
+        self._path = path
+        self._at = 0
+        self._line = 1
         table = self._table(depth, is_file=True)
         self._text, self._path, self._at, self._line = outer
         return table
@@ -64,18 +71,22 @@ class Parser:
         return ""
 
     def _table(self, depth: int, *, is_file: bool = False) -> Block:
-        table, begin, key = Block(), self._place(), ""
+        table = Block()
+        begin = self._place()
+        key = ""
         self._scopes.append(table)
         while depth < DEPTH_MAX and (key := self._token(KEY)) not in ("", "}"):
             if key == "{":  # a file in the style of JSON
                 continue
-            place, value = self._place(), self._value(self._token(VALUE), depth + 1)
+            place = self._place()
+            value = self._value(self._token(VALUE), depth + 1)
             if key.lower() == "include":
                 included = self.file(posixpath.join(posixpath.dirname(self._path), str(value)), depth + 1)
                 table.update(included)
                 table.places |= included.places
             else:
-                table[_unquoted(key).lower()], table.places[_unquoted(key).lower()] = value, place
+                table[_unquoted(key).lower()] = value
+                table.places[_unquoted(key).lower()] = place
         if depth >= DEPTH_MAX:
             self.problems.append((*begin, f"blocks and included files are nested more than {DEPTH_MAX} deep"))
         elif not is_file and not key:

@@ -72,7 +72,8 @@ def _of_python_project(file: TextFile) -> Iterator[Dependency]:
         tables = tomllib.loads("\n".join(file.lines))
     except (ValueError, RecursionError):
         raise FormatError(file.name, "it is no valid TOML") from None
-    lines, listed = _first_lines(file), _table(tables, "project").get("dependencies")
+    lines = _first_lines(file)
+    listed = _table(tables, "project").get("dependencies")
     texts = [str(text) for text in listed] if isinstance(listed, list) else []
     for name, wanted in {**_table(tables, "tool", "poetry", "dependencies"), **_table(tables, "packages")}.items():
         details = wanted if isinstance(wanted, dict) else {"version": wanted}

@@ -68,9 +68,11 @@ def _json_lines(before: str, value: Any, after: str, origin: Place) -> Iterator[
         yield Placed(f"{before}{value.text}{after}", value.place)
         return
     if isinstance(value, dict):
-        brackets, members = "{}", [(f"{json.dumps(key)}: ", member) for key, member in value.items()]
+        brackets = "{}"
+        members = [(f"{json.dumps(key)}: ", member) for key, member in value.items()]
     else:
-        brackets, members = "[]", [("", member) for member in value]
+        brackets = "[]"
+        members = [("", member) for member in value]
     yield Placed(before + brackets[0], origin)
     for number, (label, member) in enumerate(members, 1):
         yield from _json_lines(label, member, "," if number < len(members) else "", origin)

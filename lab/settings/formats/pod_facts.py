@@ -33,7 +33,8 @@ def with_pod_facts(nodes: NodeSet, pod: Table, labels: Sequence[Labels], replica
     count = nodes.count.value if nodes.count else int(_number(replicas))
     pods = count if count > 1 else ENOUGH_ZONES  # a single pod is kept apart from those of other workloads
     anywhere = Fact(Spread.NONE, pod.place, KUBERNETES)
-    hosts, zones = _spread(pod, HOST, labels, pods), _spread(pod, ZONE, labels)
+    hosts = _spread(pod, HOST, labels, pods)
+    zones = _spread(pod, ZONE, labels)
     if hosts and hosts.value is Spread.TOGETHER:
         zones = hosts
     elif zones and zones.value is not Spread.TOGETHER and not (hosts and hosts.value is Spread.REQUIRED):
@@ -114,7 +115,8 @@ def probe_of(container: Table) -> str:
 
 def with_rollout(nodes: NodeSet, kind: str, spec: Table, pod: Table) -> NodeSet:
     """Return the nodes with how a workload of this kind replaces and starts its pods."""
-    containers, policy = pod.tables("containers"), spec.text("podManagementPolicy")
+    containers = pod.tables("containers")
+    policy = spec.text("podManagementPolicy")
     probes = (one.table(key) for one in containers for key in ("readinessProbe", "startupProbe"))
     delay_s = max((_number(probe.text("initialDelaySeconds")) for probe in probes), default=0.0)
     hooks = filter(None, (one.table("lifecycle", "preStop") for one in containers))
@@ -135,7 +137,8 @@ def _spread(pod: Table, domain: str, labels: Sequence[Labels], pods: int = 0) ->
     """Return how the rules keep pods apart. With a number of ``pods``, each needs a host or a zone of its own."""
     if pin := _pinned(pod, domain):
         return Fact(Spread.TOGETHER, pin.placed.place)
-    apart, constraints = pod.table("affinity", "podAntiAffinity"), pod.tables("topologySpreadConstraints")
+    apart = pod.table("affinity", "podAntiAffinity")
+    constraints = pod.tables("topologySpreadConstraints")
     strict = [constraint for constraint in constraints if _is_strict(constraint, pod, domain, pods)]
     rules = {
         Spread.REQUIRED: [*apart.tables(REQUIRED), *strict],
@@ -163,7 +166,8 @@ def _is_strict(constraint: Table, pod: Table, domain: str, pods: int) -> bool:
     a single one satisfies it, unless minDomains or a list says that there are more."""
     if constraint.text("whenUnsatisfiable") == "ScheduleAnyway" or constraint.text("maxSkew") != "1":
         return False
-    least, listed = _number(constraint.text("minDomains")), len(_listed(pod, domain))
+    least = _number(constraint.text("minDomains"))
+    listed = len(_listed(pod, domain))
     return max(least, listed) >= pods if pods else least >= ENOUGH_ZONES or listed > 0
 
 

@@ -60,7 +60,8 @@ def _is_harmless(piece: str) -> bool:
 
 def _continues_secret(lines: Sequence[str], index: int) -> bool:
     """Return whether a line is the value or the rest of the one before, or is nested in a suspect one."""
-    line, before = lines[index], lines[index - 1].rstrip() if index else ""
+    line = lines[index]
+    before = lines[index - 1].rstrip() if index else ""
     if not line.strip(f"{_PUNCTUATION}{{}}"):
         return False
     is_value = re.match(r"""\W*value\b|\s*#|\W*\w+\W*$""", line) and not _OPENING.search(line.rstrip())

@@ -39,15 +39,21 @@ class Command:
 
 def commands_of(lines: Sequence[Placed]) -> list[Command]:
     """Return the commands of a script in the order in which they are written."""
-    commands, depth = [Command()], 0
-    function, function_depth, previous = "", 0, ""
+    commands = [Command()]
+    depth = 0
+    function = ""
+    function_depth = 0
+    previous = ""
     for kind, token, document in _tokens(lines):
-        command, text = commands[-1], token.text
+        command = commands[-1]
+        text = token.text
         if text == "{" and not function and (defined := FUNCTION.search(previous)):
-            function, function_depth = defined[1] or defined[2], depth + 1
+            function = defined[1] or defined[2]
+            function_depth = depth + 1
         previous = f"{previous[-200:]} {text}"
         if kind == "array":
-            command.array, command.words = text.removesuffix("("), []
+            command.array = text.removesuffix("(")
+            command.words = []
         elif kind == "end":
             if not (command.array and text == "\n"):
                 is_tested = bool(command.words) and (command.is_conditional or command.words[0].text in TESTS)
@@ -70,14 +76,20 @@ def commands_of(lines: Sequence[Placed]) -> list[Command]:
 
 def _tokens(lines: Sequence[Placed]) -> Iterator[tuple[str, Placed, Sequence[Placed]]]:
     """Yield each token with its kind. The word behind a redirection has that as its kind, and may have a document."""
-    script, position, number, redirection = text_of(lines), 0, 0, ""
+    script = text_of(lines)
+    position = 0
+    number = 0
+    redirection = ""
     skipped: Sequence[Placed] = ()  # the document that begins at the next line break, with its last line
     while found := TOKEN.search(script, position):
-        kind, token = str(found.lastgroup), Placed(found[0], lines[number].place)
-        position, number = found.end(), number + found[0].count("\n")
+        kind = str(found.lastgroup)
+        token = Placed(found[0], lines[number].place)
+        position = found.end()
+        number = number + found[0].count("\n")
         if found[0] == "\n":
             position += sum(len(line.text) + 1 for line in skipped)
-            number, skipped = number + len(skipped), ()
+            number = number + len(skipped)
+            skipped = ()
         if kind == "redirection":
             redirection = found[0].removeprefix("1").removesuffix("-")
         elif kind == "word" and redirection:
@@ -109,8 +121,11 @@ def fields_of(word: str, expanded: Callable[[str], str]) -> list[str]:
 
 def split_words(text: Placed) -> list[Placed]:
     """Return the words of a command line that no shell reads, so that only quotes and blanks count."""
-    lines, words = text.lines(), []
-    script, position, number = text_of(lines), 0, 0
+    lines = text.lines()
+    words = []
+    script = text_of(lines)
+    position = 0
+    number = 0
     for found in re.finditer(r"""(?:'[^']*+'|"(?:\\.|[^"\\])*+"|\\.|\S)++""", script, re.DOTALL):
         position, number = found.start(), number + script.count("\n", position, found.start())
         plain = re.sub(r"""'([^']*+)'|"((?:\\.|[^"\\])*+)"|\\(.)""", _unquoted, found[0], flags=re.DOTALL)

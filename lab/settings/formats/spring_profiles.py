@@ -35,7 +35,8 @@ def holds(condition: str, active: Collection[str]) -> bool:
 
 
 def _value_of_expression(tokens: deque[str], active: Collection[str]) -> bool:
-    operands, operators = [_value_of_operand(tokens, active)], set()
+    operands = [_value_of_operand(tokens, active)]
+    operators = set()
     while tokens and tokens[0] in ("&", "|"):
         operators.add(tokens.popleft())
         operands.append(_value_of_operand(tokens, active))

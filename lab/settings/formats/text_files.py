@@ -75,7 +75,8 @@ def unwrapped_file(name: str, origin: Place, lines: Iterable[tuple[str, Place]])
     must be unique in its cluster. ``origin`` is where a setting belongs that the file lacks.
     """
     placed = [(line, place) for text, place in lines for line in re.split(r"\r\n|\r|\n", text)]
-    text, places = "\n".join(line for line, _ in placed), tuple(place for _, place in placed)
+    text = "\n".join(line for line, _ in placed)
+    places = tuple(place for _, place in placed)
     name = name.lstrip("/")
     return TextFile(name, text, path=UNWRAPPED / name, origin=origin, places=places)
 
@@ -97,7 +98,8 @@ def decoded_file(raw: bytes, name: str, path: Path) -> TextFile:
     try:
         text, encoding = _decoded(raw)
     except UnicodeDecodeError:
-        text, encoding = raw.removeprefix(codecs.BOM_UTF8).decode("latin-1"), "utf-8-sig"
+        text = raw.removeprefix(codecs.BOM_UTF8).decode("latin-1")
+        encoding = "utf-8-sig"
     return TextFile(name, text, encoding, path)
 
 

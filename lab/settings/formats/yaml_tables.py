@@ -63,7 +63,9 @@ class Text(str):
     def with_text(self, text: str) -> "Text":
         """Return another text at the same place."""
         other = Text(text)
-        other.file, other.line, other.style = self.file, self.line, self.style
+        other.file = self.file
+        other.line = self.line
+        other.style = self.style
         return other
 
 
@@ -73,7 +75,9 @@ class Table(dict[str, Any]):
     __slots__ = ("file", "is_flow", "line", "replacing")
 
     def __init__(self, file: TextFile, line: int, is_flow: bool = False) -> None:
-        self.file, self.line, self.is_flow = file, line, is_flow
+        self.file = file
+        self.line = line
+        self.is_flow = is_flow
         self.replacing: tuple[str, ...] = ()  # the keys that Compose's tags keep from being merged with earlier values
 
     @property
@@ -98,7 +102,9 @@ class Table(dict[str, Any]):
         if isinstance(value := self.at(*path), Text):
             return value
         empty = Text()
-        empty.file, empty.line, empty.style = self.file, self.line, ""
+        empty.file = self.file
+        empty.line = self.line
+        empty.style = ""
         return empty
 
     def tables(self, *path: str) -> list["Table"]:
@@ -152,7 +158,8 @@ class _Builder:
     """An alias shares the value of its anchor. Its size counts all the same, since readers walk through it."""
 
     def __init__(self, file: TextFile, text: str, first_line: int) -> None:
-        self._file, self._first_line = file, first_line
+        self._file = file
+        self._first_line = first_line
         self._next = LOADER(SURROGATES.sub(lambda pair: json.loads(f'"{pair[0]}"'), text)).get_event
         self._anchors: dict[str, tuple[Any, int, int]] = {}  # each with its size and its height
         self._size = self._aliased = self._deepest = 0
@@ -167,7 +174,9 @@ class _Builder:
             return self._new_value(event, depth)
         if type(event) is yaml.AliasEvent:
             return self._alias(event, depth)
-        size, deepest, self._deepest = self._size, self._deepest, depth
+        size = self._size
+        deepest = self._deepest
+        self._deepest = depth
         value = self._new_value(event, depth)
         self._anchors[event.anchor] = value, self._size - size, self._deepest - depth
         self._deepest = max(deepest, self._deepest)
@@ -177,7 +186,9 @@ class _Builder:
         if type(event) is yaml.ScalarEvent:
             text = Text(event.value)
             assert event.start_mark is not None
-            text.file, text.line, text.style = self._file, self._first_line + event.start_mark.line, event.style or ""
+            text.file = self._file
+            text.line = self._first_line + event.start_mark.line
+            text.style = event.style or ""
             self._size += 1 + len(text) // LETTERS_PER_VALUE
             return text if text.style or text not in NULLS else None
         self._size += 1

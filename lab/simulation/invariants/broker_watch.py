@@ -110,9 +110,14 @@ class BrokerWatch:
 
     def attach(self, broker: Broker, loop: HostLoop) -> None:
         """Go on with a new process."""
-        self._broker, self._loop = broker, loop
-        self._has_recovered, self._claims, self._decoders, self._crashes = False, _NO_CLAIMS, {}, []
-        loop.after_step, loop.on_send = self._after_step, self._sent
+        self._broker = broker
+        self._loop = loop
+        self._has_recovered = False
+        self._claims = _NO_CLAIMS
+        self._decoders = {}
+        self._crashes = []
+        loop.after_step = self._after_step
+        loop.on_send = self._sent
 
     @property
     def _syncs(self) -> bool:
@@ -173,7 +178,8 @@ class BrokerWatch:
         """Take over the changes of the log; return whether it has lost records."""
         if not self._has_changed:
             return False
-        self._has_changed, self._claims = False, _NO_CLAIMS
+        self._has_changed = False
+        self._claims = _NO_CLAIMS
         dropped, added = self._log.refresh()
         self._note_records(dropped, added, is_deliberate=not self._has_failed())
         return bool(dropped)
@@ -196,8 +202,10 @@ class BrokerWatch:
 
     def _check_claims(self) -> None:
         """Check the positions that the store and the Raft core hold, if they or the disk have changed."""
-        store, member = self._broker.store, self._broker.core.member
-        flushed_end, visible_end = store.flushed_end, store.visible_end
+        store = self._broker.store
+        member = self._broker.core.member
+        flushed_end = store.flushed_end
+        visible_end = store.visible_end
         claims: _Claims = (flushed_end, visible_end, 0, 0, None, 0)
         if member is not None:
             raft = member.raft
@@ -206,7 +214,8 @@ class BrokerWatch:
             claims = (flushed_end, visible_end, raft.durable, raft.committed, raft.role, raft.term)
         if claims == self._claims:
             return
-        self._claims, self._synced_end = claims, flushed_end
+        self._claims = claims
+        self._synced_end = flushed_end
         log = self._log
         synced_end = log.synced_end()
         if store.flushed_end > synced_end:
@@ -214,7 +223,8 @@ class BrokerWatch:
             self._broken("false-sync", text)
         if self._member is not None and self._group.raft is not None:
             self._member.check_claims()
-            safe_end, safe = self._group.raft.committed.end, "committed"
+            safe_end = self._group.raft.committed.end
+            safe = "committed"
             if log.begin > safe_end:
                 self._broken("committed-changed", f"has deleted its log up to {log.begin}, committed are {safe_end}")
         else:
@@ -256,7 +266,9 @@ class BrokerWatch:
 
     def _check_send_ok(self, offset: int, *, has_waited: bool) -> None:
         self._findings.checked["answers SEND_OK"] += 1
-        record, raft, core = self._log.record_at(offset), self._group.raft, self._broker.core
+        record = self._log.record_at(offset)
+        raft = self._group.raft
+        core = self._broker.core
         copies = (core.config.in_sync_replicas or 2) if core.serving.role is BrokerRole.SYNC_MASTER else 1
         if record is None:
             problem = "is not in its log"
@@ -274,7 +286,8 @@ class BrokerWatch:
     # --- the disk
 
     def _disk_event(self, event: DiskEvent, path: str, offset: int) -> None:
-        group, name = self._group, path.removeprefix(f"{self._root}/")
+        group = self._group
+        name = path.removeprefix(f"{self._root}/")
         if event is DiskEvent.DAMAGED:
             group.suspend(f"a fault has flipped a bit on the disk of {self._node}")
         elif event is DiskEvent.POWER_LOST:
@@ -299,7 +312,8 @@ class BrokerWatch:
         if chooser is None or self._loop.stopped_by or self._volume.failures or self._group.is_suspended:
             return
         kind = _kind_of(event)
-        before, self._last_event = self._last_event, kind
+        before = self._last_event
+        self._last_event = kind
         if chooser.is_due((before, kind), self._loop.time(), len(self._log.records)):
             crash, volume = crashed_volume(self._volume, chooser.rng)
             promised = (0, "") if self._member is None else self._member.promised

@@ -79,7 +79,8 @@ class DiskLog:
 
     def refresh(self) -> tuple[list[Record], list[Record]]:
         """Read what has changed; return the records that are gone from the log's end, and the new ones."""
-        changed_from, self._changed_from = self._changed_from, None
+        changed_from = self._changed_from
+        self._changed_from = None
         if changed_from is None:
             return [], []
         folder = self._volume.find(self.folder)
@@ -90,8 +91,10 @@ class DiskLog:
         kept = bisect_right(self._ends, changed_from) if self.records and self.records[0].offset >= self.begin else 0
         position = self._ends[kept - 1] if kept else self.begin
         self._synced_end = min(self._synced_end, position)
-        old, new = self.records[kept:], self._read(files, position)
-        self.records[kept:], self._ends[kept:] = new, [record.end for record in new]
+        old = self.records[kept:]
+        new = self._read(files, position)
+        self.records[kept:] = new
+        self._ends[kept:] = [record.end for record in new]
         same = common_length(old, new)
         return old[same:], new[same:]
 
@@ -110,7 +113,8 @@ class DiskLog:
         position = max(self._synced_end, self.begin)
         if position >= self.end:
             return self.end
-        seen, stable = self._volume.find(self.folder), self._volume.find_stable(self.folder)
+        seen = self._volume.find(self.folder)
+        stable = self._volume.find_stable(self.folder)
         while position < self.end and isinstance(seen, Folder) and isinstance(stable, Folder):
             start = position - position % self._segment_size
             inode = seen.seen.get(_name(start))
@@ -143,7 +147,8 @@ class DiskLog:
 
     def _read_file(self, content: bytearray, start: int, position: int, records: list[Record]) -> int:
         """Append the records from `position` on of the file that begins at `start`; return where they end."""
-        has_at, length = content.startswith, len(content)
+        has_at = content.startswith
+        length = len(content)
         while (at := position - start) + FILLER_MIN <= length:
             known = self.parsed.get(position)
             if known is None or not has_at(known.data, at):

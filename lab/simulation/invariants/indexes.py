@@ -22,7 +22,8 @@ def queue_mismatch(store: MessageStore, log: DiskLog) -> str:
         if queue not in by_queue and store.next_offset(*queue):
             return f"queue {_name(queue)} goes on at offset {store.next_offset(*queue)}, but the log has none of it"
     for queue, records in by_queue.items():
-        first, last = records[0].queue_offset, records[-1].queue_offset
+        first = records[0].queue_offset
+        last = records[-1].queue_offset
         if store.next_offset(*queue) != last + 1:
             return f"queue {_name(queue)} goes on at offset {store.next_offset(*queue)}, but its log ends with {last}"
         visible_end = store.visible_end

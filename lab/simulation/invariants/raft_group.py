@@ -74,7 +74,8 @@ class RaftGroup:
         entry = Entry(record.end, before.term, before.earlier_terms, before.voters, before.membership_end, previous)
         control = json.loads(record.control) if record.control else {}
         if "voters" in control:
-            entry.voters, entry.membership_end = frozenset(control["voters"]), record.end
+            entry.voters = frozenset(control["voters"])
+            entry.membership_end = record.end
             self._unchecked_changes.append((node, before, entry))
         elif control:
             entry.term, entry.earlier_terms = control["term"], {**before.earlier_terms, before.term: before.end}
@@ -102,7 +103,8 @@ class RaftGroup:
         """Check a member that has begun to lead, or that has sent what only a leader sends."""
         if self.leaders.get(term) == member:
             return
-        broken, last = self._findings.broken, self.last_entries.get(member)
+        broken = self._findings.broken
+        last = self.last_entries.get(member)
         self._findings.checked["elections"] += 1
         if self.leaders.setdefault(term, member) != member:
             broken("two-leaders", node, f"leads term {term}, which {self.leaders[term]} has won")
@@ -125,7 +127,8 @@ class RaftGroup:
         """
         if self.committed.holds(entry):
             return
-        broken, term = self._findings.broken, entry.term
+        broken = self._findings.broken
+        term = entry.term
         self._findings.checked["commits"] += 1
         if not entry.holds(self.committed):
             text = f"commits its log up to byte {entry.end}, but other records up to {self.committed.end} are committed"

@@ -46,14 +46,16 @@ class RaftMember:
     def started(self, raft: Raft, config: BrokerConfig) -> None:
         """Check the state with which a new process begins. A roll may have changed its configuration."""
         self._syncs = config.flush_disk_type is FlushDiskType.SYNC_FLUSH
-        self._raft, self._committed = raft, None
+        self._raft = raft
+        self._committed = None
         status = raft.status()
         if forgotten := forgotten_promise(self.promised, status.term, status.vote):
             self._broken("vote-forgotten", f"has started with {forgotten}")
 
     def log_changed(self, dropped: list[Record], added: list[Record], *, is_deliberate: bool) -> None:
         """Check a change of the log. `is_deliberate` is false if a crash or a failed disk may have dropped records."""
-        group, log = self._group, self._log
+        group = self._group
+        log = self._log
         for record in added:
             group.written(self._node, log, record)
         group.last_entries[self.name] = group.entry_before(log, log.end)
@@ -69,7 +71,9 @@ class RaftMember:
 
     def check_claims(self) -> None:
         """Check what the Raft core holds as true; all its orders to the store must have been carried out."""
-        raft, group, last = self._raft, self._group, self._group.last_entries[self.name]
+        raft = self._raft
+        group = self._group
+        last = self._group.last_entries[self.name]
         assert raft is not None
         durable_end = self._durable_end()
         if raft.durable > durable_end:
@@ -87,13 +91,15 @@ class RaftMember:
                 counted, logged = (", ".join(sorted(names)) for names in (raft.membership.voter_names, last.voters))
                 self._broken("wrong-membership", f"counts {counted} as voters, but its log says {logged}")
         if self._owed is not None and self.saved_state().get("joined"):
-            owed, self._owed = self._owed, None
+            owed = self._owed
+            self._owed = None
             if last is not None and owed.term <= raft.term and not (last.holds(owed) and durable_end >= owed.end):
                 text = f"votes as a full member, although its new disk lacks committed records up to byte {owed.end}"
                 self._broken("joined-too-early", text)
 
     def _check_commit(self, raft: Raft, durable_end: int, *, leads: bool) -> None:
-        before, self._committed = self._committed, raft.committed
+        before = self._committed
+        self._committed = raft.committed
         if raft.committed > self._log.end or raft.committed < (before or 0):
             text = f"has moved its commit from byte {before or 0} to {raft.committed}; its log ends at {self._log.end}"
             self._broken("committed-changed", text)
@@ -159,7 +165,8 @@ class RaftMember:
         self.promised = max(self.promised, (term, candidate))
 
     def _asks(self, request: messages.PreVote | messages.Vote) -> None:
-        group, claimed = self._group, (request.last_term, request.end)
+        group = self._group
+        claimed = (request.last_term, request.end)
         key = (isinstance(request, messages.Vote), request.term, self.name, request.to)
         offered, voter_last = group.requests.get(key, (claimed, group.last_entries.get(request.to)))
         group.requests[key] = max(offered, claimed), voter_last
@@ -183,7 +190,9 @@ class RaftMember:
             self._broken("vote-for-older-log", text)
 
     def _acknowledges(self, reply: messages.AppendReply) -> None:
-        group, key, durable_end = self._group, (reply.term, self.name), self._durable_end()
+        group = self._group
+        key = (reply.term, self.name)
+        durable_end = self._durable_end()
         self._findings.checked["acknowledgements of followers"] += 1
         entry = group.entry_before(self._log, reply.match)
         said = f"acknowledged the log up to byte {reply.match} in term {reply.term}"

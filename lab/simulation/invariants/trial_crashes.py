@@ -48,7 +48,8 @@ class CrashChooser:
 
     def is_due(self, kind: tuple[str, str], now_s: float, records: int) -> bool:
         """Return whether to try a crash at this moment, at which the log has so many records."""
-        since_s, self._last_s[kind] = now_s - self._last_s.get(kind, 0.0), now_s
+        since_s = now_s - self._last_s.get(kind, 0.0)
+        self._last_s[kind] = now_s
         every_s = EVERY_S * (1 + records / RECORDS_DOUBLING) if since_s < FREQUENT_S else EVERY_S
         return self.rng.random() < min(SHARE_MAX, since_s / every_s)
 
@@ -70,7 +71,8 @@ def crashed_volume(volume: Volume, rng: random.Random) -> tuple[str, Volume]:
     if rng.random() < KILL_SHARE:
         copy.root = _after_kill(volume.root, {})
         return "a kill", copy
-    names_kept, writes_kept = rng.choice((0.0, 0.5, 1.0)), rng.choice((0.0, 0.5, 1.0))
+    names_kept = rng.choice((0.0, 0.5, 1.0))
+    writes_kept = rng.choice((0.0, 0.5, 1.0))
     copy.root = _after_power_cut(volume.root, rng, names_kept, writes_kept)
     kept = f"{names_kept:.0%} of the unsynced names and {writes_kept:.0%} of the unsynced writes"
     return f"a power cut that keeps about {kept}", copy
@@ -119,7 +121,8 @@ def recovery_failures(
     `log_after` is the log at the end of the step that the crash has interrupted: a record that the step has dropped
     or added may be there or not.
     """
-    disk, settings = ProcessDisk(crash.volume, loop, loop, Path()), store_config(config)
+    disk = ProcessDisk(crash.volume, loop, loop, Path())
+    settings = store_config(config)
     store = MessageStore(disk, settings, clock, EventLog("trial"), config.flaws)
     log = DiskLog(crash.volume, settings.commit_log_folder, settings.segment_size, log_after.parsed)
     files = GroupFiles(disk, settings.root, config.dledger_group, config.dledger_self_id)
@@ -146,7 +149,8 @@ def recovery_failures(
     if store.flushed_end > log.synced_end():
         yield "false-sync", f"would count its log as synced up to byte {store.flushed_end}, not {log.synced_end()}"
     same = common_length(crash.records, log.records)
-    before, recovered = crash.records[same:], set(log.records[same:])
+    before = crash.records[same:]
+    recovered = set(log.records[same:])
     compared_from = log.records[same - 1].end if same else 0
     after = {record for record in log_after.records if record.offset >= compared_from}
     for record in before:

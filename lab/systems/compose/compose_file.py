@@ -30,7 +30,8 @@ def compose_file_at(path: Path, *, may_start: bool) -> tuple["ComposeFile", list
     """Return a compose file, and what the user has yet to see before the start. Its services are started for a survey
     if none is in the cache and ``may_start`` is set. Raises PlanError and SetupError."""
     project = read_project(path)
-    findings, announcement = cached_findings(project), project.announcement()
+    findings = cached_findings(project)
+    announcement = project.announcement()
     if findings is None and not may_start:
         raise NotSurveyedError(path.name, [*announcement, *project.remarks])
     if findings is None:
@@ -101,7 +102,8 @@ class ComposeFile(SystemFile):
 
     def own_assignments(self) -> list[Assignment]:
         """Return the driver's defaults, what the survey has read from the servers, and the settings of x-brokerlab."""
-        name, surveyed = self.project.path.name, self.findings.survey.settings
+        name = self.project.path.name
+        surveyed = self.findings.survey.settings
         running = [
             replace(one, origin=Origin(Layer.FILE, f"the servers of {name}")) if one.key in surveyed else one
             for one in super().own_assignments()
@@ -137,7 +139,8 @@ class ComposeFile(SystemFile):
     def edits(self, advice: Iterable[Mapping[str, str]]) -> dict[str, str]:
         """Return, for those of these settings that belong to the servers, a sentence with the line to add and its
         place."""
-        survey, services = self.findings.survey, self.project.services
+        survey = self.findings.survey
+        services = self.project.services
         pairs = [(key, str(value)) for settings in advice for key, value in settings.items()]
         edits = {
             key: topology_step(key, value) if is_of_topology(key) else self.driver.advice(survey, services, key, value)
@@ -147,7 +150,8 @@ class ComposeFile(SystemFile):
 
     def topic_remarks(self, plan: Plan) -> list[str]:
         """Return the sentence that says which topic the survey has chosen; none if the user has overruled that."""
-        survey, given = self.findings.survey, self._chosen(plan)
+        survey = self.findings.survey
+        given = self._chosen(plan)
         is_overruled = any(key in given for key in ("topic.replicas", *survey.settings) if key.startswith("topic."))
         return [survey.topic_remark] if survey.topic_remark and not is_overruled else []
 
@@ -181,8 +185,10 @@ class ComposeFile(SystemFile):
 
     def _lacking(self) -> dict[str, str]:
         """Return the services that the cluster needs and lacks, each with the words that follow its name."""
-        project, survey = self.project, self.findings.survey
-        services, drivers = {**project.without_image, **project.services}, drivers_of(project)
+        project = self.project
+        survey = self.findings.survey
+        services = {**project.without_image, **project.services}
+        drivers = drivers_of(project)
         images = {services[name].image for name in survey.members}
         reasons = {name: f" {failure}" for name, failure in self.failures.items()}
         for name, service in project.without_image.items():

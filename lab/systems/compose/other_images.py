@@ -28,7 +28,8 @@ def image_name(project: Project, findings: Findings, node: str, version: str) ->
 
 def container_in(project: Project, findings: Findings, node: str, version: str) -> Container:
     """Return how a node runs in this version. Raises MissingImageError and SetupError."""
-    container, name = project.container(node), image_name(project, findings, node, version)
+    container = project.container(node)
+    name = image_name(project, findings, node, version)
     return container if name == project.services[node].image else replace(container, image=load_image(name))
 
 

@@ -106,7 +106,8 @@ class OwnDriver(Driver):
     def _status_errors(self, names: Sequence[str], running: Mapping[str, RunningService]) -> dict[str, str]:
         """Call status() for each service; return why it failed, or an empty string. Raises UnsupportedError for a
         mistake in the file."""
-        file, errors = self.file, dict.fromkeys(names, "")
+        file = self.file
+        errors = dict.fromkeys(names, "")
         peers = {name: running[name].address for name in names}
         defaults = getattr(file.system, "settings", {})
         settings = Settings({key: property_text(value) for key, value in defaults.items()})

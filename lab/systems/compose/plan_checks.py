@@ -21,7 +21,8 @@ def with_services(plan: Plan, source: Source, tables: Mapping[str, Any], *, may_
     from lab.systems.system_files.calls.plan_checks import with_default_workload
 
     file, remarks = compose_file_at(Path(plan.cluster.system), may_start=may_start)
-    roles, name = file.findings.roles(file.project), file.project.path.name
+    roles = file.findings.roles(file.project)
+    name = file.project.path.name
     counts = {role: len(nodes) for role, nodes in roles.items() if role not in (BROKER, HELPER)}
     fixed: dict[tuple[str, ...], object] = {("cluster", "replicas"): len(roles[BROKER]), ("cluster", "roles"): counts}
     if partitions := file.findings.survey.partitions:

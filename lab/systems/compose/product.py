@@ -123,7 +123,8 @@ class ComposeProduct(FileProduct):
 
     def claims(self, plan: Plan) -> Claims:
         """Advice for the servers needs an edit of the compose file."""
-        claims, file = super().claims(plan), self._compose_file(plan)
+        claims = super().claims(plan)
+        file = self._compose_file(plan)
         promise = file.promise(plan)
         advice = (
             promise.to_sync,

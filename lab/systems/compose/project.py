@@ -153,7 +153,8 @@ def _system_file(path: Path, options: Table) -> Path | None:
 
 def _options(table: Table, known: tuple[str, ...], place: str) -> dict[str, Any]:
     """Return the checked table x-brokerlab of the file or of a service. Raises PlanError."""
-    options, place = table[EXTENSION], f"{place}: {EXTENSION}"
+    options = table[EXTENSION]
+    place = f"{place}: {EXTENSION}"
     if not isinstance(options, dict):
         raise PlanError(f"{place} must be a table with some of the keys {', '.join(known)}")
     options = _as_meant(options)

@@ -131,7 +131,8 @@ def services_of(key: str, tables: Table, image: Image, options: Table) -> Iterat
 
 def _container(key: str, tables: Table, image: Image) -> Container:
     table = tables["services"][key]
-    entrypoint, command = table.get("entrypoint"), table.get("command")
+    entrypoint = table.get("entrypoint")
+    command = table.get("command")
     extra_hosts = dict(re.split("[=:]", pair, maxsplit=1) for pair in _pairs(table.get("extra_hosts", ())))
     return Container(
         image,
@@ -169,12 +170,15 @@ def _volumes(key: str, tables: Table) -> Iterator[Mount]:
             raise ValueError(f"it takes the volumes of {other}, which is left out")
         yield from (replace(mount, read_only=mount.read_only or mode == "ro") for mount in _volumes(other, tables))
     for volume in table.get("volumes", ()):
-        kind, source = MountKind(volume["type"]), volume.get("source", "")
+        kind = MountKind(volume["type"])
+        source = volume.get("source", "")
         if kind is MountKind.VOLUME and (given := tables.get("volumes", {}).get(source, {}).get("driver_opts")):
             if given.get("type") == "tmpfs":
-                kind, source = MountKind.TMPFS, ""
+                kind = MountKind.TMPFS
+                source = ""
             elif "bind" in given.get("o", ""):
-                kind, source = MountKind.BIND, given.get("device", "")
+                kind = MountKind.BIND
+                source = given.get("device", "")
             else:
                 raise ValueError(f"its volume {source} lies on {given.get('type', 'another device')}")
         options = tuple(
@@ -195,7 +199,8 @@ def _files(table: Table, tables: Table) -> Iterator[Mount]:
     """Yield the mounts of a service's `secrets` and `configs`."""
     for kind, folder in (("secrets", "/run/secrets"), ("configs", "/")):
         for use in table.get(kind, ()):
-            defined, target = tables[kind][use["source"]], str(Path(folder, use.get("target", use["source"])))
+            defined = tables[kind][use["source"]]
+            target = str(Path(folder, use.get("target", use["source"])))
             if "file" in defined:
                 yield Mount(MountKind.BIND, target, defined["file"], read_only=True)
             elif "content" in defined:

@@ -116,7 +116,8 @@ class StartOrder:
 
     async def _last_exit(self, service: Service) -> NodeExit:
         """Start a service again as often as its `restart` says, and return the exit after which it stays ended."""
-        name, pause_s = service.name, RESTART_S
+        name = service.name
+        pause_s = RESTART_S
         while True:
             self._started_s[name] = time.monotonic()
             ended = await self.next_exit(name)

@@ -91,7 +91,8 @@ class Surveyor:
 
     async def findings(self) -> Findings:
         """Return what the services are. Raises PlanError and SetupError."""
-        complaint, complained = "the services have not come to rest", self._began
+        complaint = "the services have not come to rest"
+        complained = self._began
         while time.monotonic() < self._began + LIMIT_S:
             await asyncio.sleep(POLL_S)
             running = self._services.now()
@@ -120,7 +121,8 @@ class Surveyor:
 
     def _failed(self) -> list[str]:
         """Return the services that the cluster needs and that have failed; first those that were started."""
-        order, drivers = self._order, [*self._drivers.values()]
+        order = self._order
+        drivers = [*self._drivers.values()]
         failed = sorted({**order.failures, **order.retrying()}, key=lambda name: name not in order.started)
         return [name for name in failed if is_needed(self._project.services[name], drivers, ())]
 
@@ -131,7 +133,8 @@ class Surveyor:
 
     async def _offer(self, running: RunningService, port: int) -> None:
         """Ask the drivers whether a port speaks their protocol."""
-        name, options = running.service.name, running.service.options
+        name = running.service.name
+        options = running.service.options
         if port in self._ports.get(name, ()) or options.get("role") == HELPER or not self._is_wanted(running, port):
             return
         for driver in [self._drivers[self._driver_names[name]]] if name in self._ports else self._drivers.values():
@@ -146,14 +149,16 @@ class Surveyor:
 
     def _still_s(self, running: Mapping[str, RunningService]) -> float:
         """Return for how long nothing has happened that may change the findings."""
-        now, retrying = time.monotonic(), self._order.retrying()
+        now = time.monotonic()
+        retrying = self._order.retrying()
         waiting = [
             name for name in self._order.waiting() if not retrying.keys() & self._project.services[name].depends_on
         ]
         seen = [(name, one.ports, sorted(self._ports.get(name, ()))) for name, one in running.items()]
         is_late = now > self._recognized + STRAGGLERS_S and bool(self._ports)
         if not is_late and (seen != self._seen or waiting or self._has_stragglers(running, now)):
-            self._seen, self._changed = seen, now
+            self._seen = seen
+            self._changed = now
         return now - self._changed
 
     def _has_stragglers(self, running: Mapping[str, RunningService], now: float) -> bool:
@@ -166,14 +171,17 @@ class Surveyor:
             return True
         if now < self._measured + STILL_S / 2:
             return False
-        before, self._processor_s = self._processor_s, {name: self._services.processor_s(name) for name in unknown}
-        least_s, self._measured = BUSY_SHARE * (now - self._measured), now
+        before = self._processor_s
+        self._processor_s = {name: self._services.processor_s(name) for name in unknown}
+        least_s = BUSY_SHARE * (now - self._measured)
+        self._measured = now
         return any(used_s - before.get(name, 0.0) > least_s for name, used_s in self._processor_s.items())
 
     async def _asked(self, running: Mapping[str, RunningService]) -> Findings | None:
         """Return the findings, or None while a job may still change the cluster. Raises NotReadyError,
         UnsupportedError and SetupError."""
-        order, driver = self._order, self._chosen_driver()
+        order = self._order
+        driver = self._chosen_driver()
         jobs = tuple(name for name in self._project.services if name in order.completed)
         retrying = order.retrying()
         gone = {*order.completed, *order.failures}
@@ -225,7 +233,8 @@ class Surveyor:
 
     def _states(self) -> list[str]:
         """Return what has become of each service, for the message that no cluster has formed."""
-        order, running = self._order, self._services.now()
+        order = self._order
+        running = self._services.now()
         states = [order.failure_text(name) for name in (*order.failures, *order.retrying())]
         states += [f"{name} ended with exit code 0{order.output_text(name)}" for name in sorted(order.completed)]
         states += [f"{name} still waits for what it depends on" for name in order.waiting()]
@@ -243,7 +252,8 @@ def _is_open_job(running: RunningService) -> bool:
 
 
 async def _survey(project: Project, hosts: Hosts) -> Findings:
-    task, parent_thread = asyncio.current_task(), ParentThread()
+    task = asyncio.current_task()
+    parent_thread = ParentThread()
     assert task is not None
     loop = asyncio.get_running_loop()
     loop.add_reader(sys.stdin.fileno(), lambda: loop.remove_reader(sys.stdin.fileno()) and task.cancel())

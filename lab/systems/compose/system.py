@@ -54,7 +54,8 @@ class SystemOfServices(SystemOfFile):
         file = system_file_of(plan)
         assert isinstance(file, ComposeFile)
         assert isinstance(hosts, HasEndpoints)
-        self._compose, self._folder = file, folder
+        self._compose = file
+        self._folder = folder
         hosts.set_endpoints(file.project.endpoints(), folder.path)
         super().__init__(plan, topology, folder, hosts)
         self._version = ""
@@ -76,7 +77,8 @@ class SystemOfServices(SystemOfFile):
         """See `System`."""
         if node not in self._topology.helpers:
             return super().prepare(node)
-        folder, container = self._folder.node(node), self._compose.project.container(node)
+        folder = self._folder.node(node)
+        container = self._compose.project.container(node)
         return NodeSpec(node, node, (), 0, folder, store=folder / "store", container=container)
 
     async def set_up(self, startup: Startup) -> None:
@@ -98,7 +100,9 @@ class SystemOfServices(SystemOfFile):
 
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
-        claims, promise, file = super().claims(replicas), self.promise, self._compose
+        claims = super().claims(replicas)
+        promise = self.promise
+        file = self._compose
         caveats = [*claims.caveats, *file.caveats(self._plan)]
         if not has_effect(self._plan, Effect.LOSES_UNSYNCED) and not can_cut_power():
             need = "a loop device (see `lab doctor`)" if is_root() else "root (option --sudo)"
@@ -134,7 +138,8 @@ class SystemOfServices(SystemOfFile):
     def _note_failures(self, order: StartOrder) -> None:
         """Note the helpers that have failed in this start, and watch the jobs that may still fail. The survey is not
         kept if it has failures that prevent a valid run, since they may have been chance."""
-        file, members = self._compose, self._compose.findings.survey.members
+        file = self._compose
+        members = self._compose.findings.survey.members
         failures = {name: text for name, text in (order.retrying() | order.failures).items() if name not in members}
         file.failures = {name: text + order.output_text(name) for name, text in failures.items()}
         for name in (name for name in file.findings.failures if name not in failures):
@@ -160,7 +165,8 @@ class SystemOfServices(SystemOfFile):
 
     async def _start(self, processes: NodeProcesses) -> None:
         """Start all services, and wait until the jobs have ended and the cluster is the one that was surveyed."""
-        project, findings = self._compose.project, self._compose.findings
+        project = self._compose.project
+        findings = self._compose.findings
         order = self._order = StartOrder(project.services, self.prepare, processes, once=findings.failures)
         self._services = RunningServices(project, self._hosts, processes, self._topology.clients[0])
         if hasattr(system := self._compose.driver_system, "read_file"):

@@ -200,8 +200,10 @@ def _cluster(form: Form, name: str, servers: Sequence[Server], images: Images) -
 def _nodes(servers: Sequence[Server], cluster: Sequence[Server], images: Images) -> NodeSet:
     """Return the facts of the servers in one pod. ``cluster`` has all servers."""
     servers = sorted(servers, key=lambda server: BROKER not in server.roles)
-    main, alike = servers[0], sum(server.roles == servers[0].roles for server in servers)
-    workload, peers = main.start.workload, [server for server in cluster if main.roles[0] in server.roles]
+    main = servers[0]
+    alike = sum(server.roles == servers[0].roles for server in servers)
+    workload = main.start.workload
+    peers = [server for server in cluster if main.roles[0] in server.roles]
     others = (server.start.workload for server in peers if server.start.workload is not workload)
     labels = [other.labels for other in others if other.labels is not None]
     nodes = workload.nodes_among(labels) if workload.nodes_among and labels else workload.nodes

@@ -73,7 +73,8 @@ def _read_only_stores(servers: Sequence[Server]) -> Iterator[SetupMistake]:
     for is_broker in (True, False):
         alike = [server for server in servers if (BROKER in server.roles) == is_broker]
         if stopped := {server: places for server in alike if (places := _read_only_mounts(server))}:
-            missing, nodes = sum(map(_replicas, stopped)), sum(map(_replicas, alike))
+            missing = sum(map(_replicas, stopped))
+            nodes = sum(map(_replicas, alike))
             damage = Damage.NO_SERVICE if missing == nodes else damage_of_missing(missing, nodes)
             problem = f"{'brokers' if is_broker else 'controllers'} do not start, since their store is read-only"
             places = tuple(dict.fromkeys(place for own in stopped.values() for place in own))
@@ -82,9 +83,11 @@ def _read_only_stores(servers: Sequence[Server]) -> Iterator[SetupMistake]:
 
 def _read_only_mounts(server: Server) -> tuple[Place, ...]:
     """Return the places of the mounts of a server's stores; none if it can write one of them, or need not."""
-    container, places = server.start.container, []
+    container = server.start.container
+    places = []
     for store in server.stores if server.is_exact and server.needs_store else ():
-        mount, storage = container.mount_of(store), container.storage_at(store, server.image_volumes)
+        mount = container.mount_of(store)
+        storage = container.storage_at(store, server.image_volumes)
         if not (mount and mount.is_read_only and mount.storage == storage):
             return ()
         places.append(storage.place)
@@ -107,11 +110,13 @@ def _shared_stores(servers: Sequence[Server]) -> Iterator[SetupMistake]:
 def _shareable_stores(server: Server) -> dict[tuple[Hashable, str], Place]:
     """Return the stores that other containers can reach, each as where its name is valid and that name, with the place
     of its volume. A claim is the same on all hosts; other volumes only on one."""
-    container, workload = server.start.container, server.start.workload
+    container = server.start.container
+    workload = server.start.workload
     is_on_one_host = workload.nodes.hosts is not None and workload.nodes.hosts.value is Spread.TOGETHER
     stores: dict[tuple[Hashable, str], Place] = {}
     for path in server.stores:
-        mount, storage = container.mount_of(path), container.storage_at(path, server.image_volumes)
+        mount = container.mount_of(path)
+        storage = container.storage_at(path, server.image_volumes)
         folder = container.source_of(path) or ""
         if not (mount and folder and storage.value.outlives_pod and is_literal(folder + server.store_name)):
             continue

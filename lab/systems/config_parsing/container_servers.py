@@ -88,7 +88,8 @@ class Server:
     @property
     def storage(self) -> Fact[Storage] | None:
         """What holds the least durable of its stores. None if an unknown path may be in a durable volume."""
-        container, kinds = self.start.container, []
+        container = self.start.container
+        kinds = []
         image_volumes = () if self.start.workload.is_on_openshift else self.image_volumes
         for path in self.stores:
             known = path.partition("$")[0]
@@ -128,7 +129,9 @@ class Server:
     @property
     def claims(self) -> tuple[Fact[Claim], ...]:
         """The claims under its stores that other pods may have, too."""
-        container, workload, claims = self.start.container, self.start.workload, []
+        container = self.start.container
+        workload = self.start.workload
+        claims = []
         for store in self.stores if workload.resource else ():
             storage = container.storage_at(store, self.image_volumes)
             name, _, folder = (container.source_of(store) or "").partition("/")
@@ -186,7 +189,8 @@ class Server:
 
     def take_version(self, majors: Container[int]) -> None:
         """Take the version from the tag of the image, from the label of Bitnami's charts, or from a path."""
-        container, resource = self.start.container, self.start.workload.resource
+        container = self.start.container
+        resource = self.start.workload.resource
         self.version = image_version(Placed(container.image, container.image_place), majors)
         if self.version is None and resource and "bitnami" in container.image:
             self.version = version_in(resource.label("app.kubernetes.io/version").placed, majors)
@@ -220,7 +224,8 @@ class Images:
 
     def ready(self, start: Start) -> Fact[Ready] | None:
         """Return when the pod of a server is ready; None if it is no pod, or the lab does not know its probe."""
-        probe, readiness = start.container.probe, start.container.readiness
+        probe = start.container.probe
+        readiness = start.container.readiness
         known = (ready for ready, pattern in self.probes.items() if re.search(pattern, probe))
         ready = next(known, None) if probe else Ready.STARTED
         return Fact(ready, readiness.place) if ready and readiness else None

@@ -133,8 +133,10 @@ class Reading:
         self.containers: Mapping[str, Container] = {}  # as in `Unwrapped`
         self.surroundings: Callable[[], Surroundings] = Surroundings
         self.declared = declared
-        self.source, self.files = source, files
-        self.version, self.has_version = version or default_version, bool(version)
+        self.source = source
+        self.files = files
+        self.version = version or default_version
+        self.has_version = bool(version)
         self.topic, self.overruled = topic, overruled  # what --topic and --set say, if anything
         self.tables: dict[str, dict[str, Any]] = {"cluster": {}}
         self.roles: Mapping[str, int] = {}  # as in `Context`, for a system whose roles are not those of [cluster]
@@ -301,11 +303,9 @@ class Reading:
             if not is_applied or not self._matters(name, rules) or self._is_overruled_anywhere(name):
                 continue
             if problem := problem_of_value(entry.value, self._default(name, rules) or ""):
-                place, what, digest = (
-                    entry.file.place(entry.line),
-                    f"{entry.key}: {problem}",
-                    digest_of(name, entry.value),
-                )
+                place = entry.file.place(entry.line)
+                what = f"{entry.key}: {problem}"
+                digest = digest_of(name, entry.value)
                 self.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, _TO_CORRECT, digest=digest))
                 unread.append(name)
         return without(client, unread), frozenset(unread)
@@ -314,7 +314,9 @@ class Reading:
         return any(self.is_overruled(prefix + name) for prefix in ("", "topic.", "client."))
 
     def _applies(self, name: str, entry: Entry, rules: Rules) -> bool:
-        is_known, reason, kind = rules.is_known(name), _matching(rules.left_out, name), _matching(rules.replaced, name)
+        is_known = rules.is_known(name)
+        reason = _matching(rules.left_out, name)
+        kind = _matching(rules.replaced, name)
         # A line that is no setting may be the rest of a password, so its first word is not shown.
         is_key = is_known or reason or kind or entry.value.strip("=")
         key = entry.key if is_key and _KEY.fullmatch(entry.key) else f"line {entry.file.place(entry.line).line}"
@@ -354,7 +356,8 @@ class Reading:
         """Return the vendor's default of a setting in a file."""
         if rules.prefix + name not in self.declared:
             return rules.defaults.get(name)
-        setting, settings = self.declared[rules.prefix + name], self.settings
+        setting = self.declared[rules.prefix + name]
+        settings = self.settings
         default = settings.default(setting.name) or settings.default(setting.overrides or setting.name)
         return None if default is None else default.text
 
@@ -428,7 +431,8 @@ class Reading:
         what was read before. Topics with equal values in ``topics`` have equal settings."""
         inventory = self.inventory
         inventory.read_topic = partial(self._copy()._with_topic, apply)
-        inventory.noun, inventory.tried = noun, tried
+        inventory.noun = noun
+        inventory.tried = tried
         only = self.topic if tried and not self.builds else ""
         inventory.topics = {topic: alike for topic, alike in topics.items() if only in ("", topic.name)}
         inventory.descriptions = {topic: known for topic, known in descriptions.items() if only in ("", topic.name)}
@@ -444,7 +448,8 @@ class Reading:
         reading = start._copy()
         reading.builds = False
         apply(reading, topic)
-        settings, inventory = reading.settings, reading.inventory
+        settings = reading.settings
+        inventory = reading.inventory
         return TopicReading(
             reading.tables["cluster"],
             [value for value in settings.assignments if not (reading.overruled and settings.is_replaced(value))],

@@ -40,7 +40,8 @@ def command(pattern: str, does: str, deciding: str = ANYTHING) -> Mention:
 def removal(pattern: str) -> Mention:
     """Return the mention of a command that deletes topics or messages. It counts only if a baseline lacks it, since
     many repositories have such a tool."""
-    what, step = "a command that deletes data is not judged", "check that it cannot reach messages that are needed"
+    what = "a command that deletes data is not judged"
+    step = "check that it cannot reach messages that are needed"
     return Mention(pattern, Extent.COMMAND, what, deciding=NOTHING, next_step=step)
 
 

@@ -5,8 +5,11 @@ from typing import Any, Final
 
 Query = Mapping[str, Any]
 
-GO, JAVA, PYTHON = "go", "java", "python"
-JAVASCRIPT, TYPESCRIPT = "javascript", "typescript"
+GO = "go"
+JAVA = "java"
+PYTHON = "python"
+JAVASCRIPT = "javascript"
+TYPESCRIPT = "typescript"
 DISCARDED: Final[Query] = {"inside": {"kind": "expression_statement"}}
 """A call whose result nothing takes."""
 _IN_FOR_EACH: Final[Query] = {

@@ -57,7 +57,8 @@ def _application_properties(reading: Reading, files: Sequence[TextFile], signs: 
     if with_broker and set(active).isdisjoint(with_broker):
         what = f"only profiles configure {signs.title}, and spring.profiles.active names none"
         digest = digest_of(*sorted(_digest(document, signs) for document in with_broker))
-        place, step = with_broker[0].file.place(), "name the deployed one there"
+        place = with_broker[0].file.place()
+        step = "name the deployed one there"
         reading.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest))
     for document in (document for document in with_broker if document.condition):
         if document in active:

@@ -57,9 +57,11 @@ def _variables_in(file: TextFile, keys: Collection[str]) -> Iterator[tuple[str, 
         return
     by_letters = {key.replace(".", ""): key for key in keys}
     text = "\n".join("" if line.lstrip().startswith("#") else line for line in file.lines)
-    line, position = 1, 0
+    line = 1
+    position = 0
     for found in _ASSIGNMENT.finditer(text):
-        line, position = line + text.count("\n", position, found.start()), found.start()
+        line = line + text.count("\n", position, found.start())
+        position = found.start()
         if key := by_letters.get(found["name"].lower().replace("_", "")):
             yield key, Entry(found["name"], found["value"] or "", file, line)
 

@@ -17,7 +17,8 @@ def judge_with_fewer_replicas(reading: Reading, setting: str, *, also_in_compose
     The topics beside a compose file may be meant for another one, so these count only after its servers' own settings,
     which are ``also_in_compose``, have shown the mistake.
     """
-    count, mistakes = reading.deployment.count(), reading.inventory.unbuilt.mistakes
+    count = reading.deployment.count()
+    mistakes = reading.inventory.unbuilt.mistakes
     if reading.builds or reading.replicas or count is None or reading.is_overruled(setting):
         return False
     sets = reading.deployment.with_role()

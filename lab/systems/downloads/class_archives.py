@@ -63,7 +63,8 @@ class ClassArchive:
 
     def _dump(self, classes: Iterable[str]) -> None:
         with scratch_folder() as scratch:
-            listed, archive = scratch / "classes", scratch / "archive"
+            listed = scratch / "classes"
+            archive = scratch / "archive"
             listed.write_text("".join(f"{line}\n" for line in classes))
             files = (f"-XX:SharedClassListFile={listed}", f"-XX:SharedArchiveFile={archive}")
             command = [self._java, *DUMP_OPTIONS, *files, "-cp", f"{self._lib}/*"]

@@ -230,5 +230,6 @@ def _numbers(version: str) -> tuple[int, ...]:
 
 
 def _is_before(version: str, other: str) -> bool:
-    numbers, others = _numbers(version), _numbers(other)
+    numbers = _numbers(version)
+    others = _numbers(other)
     return numbers[: len(others)] < others[: len(numbers)]

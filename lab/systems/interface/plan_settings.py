@@ -36,7 +36,8 @@ def origins_in(source: Source, tables: Mapping[str, Any]) -> dict[Slot, Origin]:
     """Return the origin of each setting in ``tables``, which are those of ``source`` with options laid over them."""
     origins = {}
     for slot in slots_in(tables):
-        value, written = value_at(tables, slot), value_at(source.tables, slot)
+        value = value_at(tables, slot)
+        written = value_at(source.tables, slot)
         if slot in source.origins and written in (value, None):
             origins[slot] = source.origins[slot]
         elif value != written:

@@ -9,8 +9,10 @@ from checkers.remedy import Remedy
 from lab.settings.resolved import Resolved
 from lab.systems.config_parsing.client_hazards import library_hazards, whole_number
 
-POLL_INTERVAL, POLL_RECORDS = "client.max.poll.interval.ms", "client.max.poll.records"
-USUAL_INTERVAL_MS, USUAL_RECORDS = 300_000, 500
+POLL_INTERVAL = "client.max.poll.interval.ms"
+POLL_RECORDS = "client.max.poll.records"
+USUAL_INTERVAL_MS = 300_000
+USUAL_RECORDS = 500
 LEAST_HANDLING_S: Final = 0.25  # for one record; the defaults leave 0.6 s
 
 

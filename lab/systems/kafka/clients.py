@@ -44,7 +44,8 @@ def client_settings(settings: Settings) -> dict[str, Any]:
 
 def java_client(nodes: Sequence[Node]) -> tuple[list[str], list[str], dict[str, str]]:
     """Return the command of the Java client, the brokers' addresses, and its settings."""
-    settings, servers = nodes[0].settings, options(nodes)["bootstrap.servers"].split(",")
+    settings = nodes[0].settings
+    servers = options(nodes)["bootstrap.servers"].split(",")
     return java_command(jvm(), settings.version), servers, load_settings(settings)
 
 
@@ -150,7 +151,8 @@ class Member:
     otherwise."""
 
     def __init__(self, nodes: Sequence[Node], topic: str, group: str, name: str) -> None:
-        self.topic, settings = topic, nodes[0].settings
+        self.topic = topic
+        settings = nodes[0].settings
         values = settings.resolved(DECLARED)
         self.commits = not is_on(values, "enable.auto.commit")
         self.stores = not is_on(values, "enable.auto.offset.store")

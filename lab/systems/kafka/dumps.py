@@ -26,7 +26,9 @@ MEMBER_ROW: Final = re.compile(r"(?m)^[ \t]*+(\d+)[ \t].*\b(Leader|Follower|Obse
 CLUSTER_ID: Final = re.compile(r"ClusterId:[ \t]+(\S+)")
 FACTOR: Final = re.compile(r"ReplicationFactor:\s*(\d{1,6})")
 ONLY_CONTROLLER: Final = re.compile(r"(?m)^[ \t]*process\.roles[ \t=:]+controller\s*$")
-DEFAULT, OF_THE_CLUSTER, OF_THE_TOPIC = "DEFAULT_CONFIG", "DYNAMIC_DEFAULT_BROKER_CONFIG", "DYNAMIC_TOPIC_CONFIG"
+DEFAULT = "DEFAULT_CONFIG"
+OF_THE_CLUSTER = "DYNAMIC_DEFAULT_BROKER_CONFIG"
+OF_THE_TOPIC = "DYNAMIC_TOPIC_CONFIG"
 OF_ONE_BROKER: Final = "DYNAMIC_BROKER_CONFIG"
 KEPT_DEFAULTS: Final = ("log.dir",)  # it is in /tmp
 
@@ -187,7 +189,8 @@ def _read_topics(dump: Dump, sections: Sequence[Section], *, has_brokers: bool) 
             dump.outages += outages_of(head[1], partitions, output)
             line = output.text[head.start() : end].partition("\n")[0]
             if fewest := _with_fewer_replicas(line, partitions):
-                line, factor = FACTOR.sub("", line), f"ReplicationFactor: {len(fewest.holders)}"
+                line = FACTOR.sub("", line)
+                factor = f"ReplicationFactor: {len(fewest.holders)}"
                 lines.append((f"Topic: {head[1]} PartitionCount: unknown {factor}", output.place(fewest.position)))
             lines.append((line.partition("Configs:")[0] if head[1] in with_own_settings else line, place))
             lines.append((f"Topic: {head[1]} Partition: all Replicas: {','.join(sorted(ids))}", place))
@@ -203,7 +206,8 @@ def _read_topics(dump: Dump, sections: Sequence[Section], *, has_brokers: bool) 
 def _with_fewer_replicas(heading: str, partitions: Sequence[Partition]) -> Partition | None:
     """Return the partition with the fewest replicas, if the heading names more. That counts only those of the first."""
     whole = (partition for partition in partitions if partition.in_sync is not None)
-    fewest, factor = min(whole, key=lambda partition: len(partition.holders), default=None), FACTOR.search(heading)
+    fewest = min(whole, key=lambda partition: len(partition.holders), default=None)
+    factor = FACTOR.search(heading)
     return fewest if fewest and factor and len(fewest.holders) < int(factor[1]) else None
 
 
@@ -276,7 +280,8 @@ def _read_features(dump: Dump) -> bool:
     version that a broker supports is named after its release, and before 4.0 so is its default protocol."""
     for output in dump.outputs:
         for found in FEATURE.finditer(output.text):
-            (name, newest, level), place = found.groups(), output.place(found.start())
+            name, newest, level = found.groups()
+            place = output.place(found.start())
             if name == "metadata.version" and (release := re.match(r"\d{1,2}\.\d{1,2}", newest)):
                 dump.versions.append(Fact(release[0], place))
             elif name in FEATURES and level.isdecimal():

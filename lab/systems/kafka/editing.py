@@ -26,7 +26,8 @@ _IN_CODE: Final = {
 
 
 def _steps(change: Changing) -> Iterator[ManualStep]:
-    topic, assignment = change.topic.name if change.topic else "TOPIC", f"{change.key}={change.value}"
+    topic = change.topic.name if change.topic else "TOPIC"
+    assignment = f"{change.key}={change.value}"
     internal = {key: name for name, key in INTERNAL_FACTORS.items()}
     with_own_minimum = {key: name for name, key in INTERNAL_MIN_IN_SYNC.items()}
     if change.key in _IN_CODE:

@@ -26,7 +26,8 @@ def feature_levels(node: Node, tag: int) -> dict[str, int]:
         raise KafkaException(KafkaError(error))
     answer.read(7 * (unsigned(answer) - 1) + 4)  # the versions of requests, and the throttle time
     fields = {unsigned(answer): Answer(answer.read(unsigned(answer))) for _ in range(unsigned(answer))}
-    rows, levels = fields.get(tag, Answer(b"\1")), {}
+    rows = fields.get(tag, Answer(b"\1"))
+    levels = {}
     for _ in range(unsigned(rows) - 1):
         name = rows.read(unsigned(rows) - 1).decode()
         levels[name] = max(rows.numbers("hhx"))
@@ -36,7 +37,8 @@ def feature_levels(node: Node, tag: int) -> dict[str, int]:
 def raise_all_features(node: Node) -> dict[str, int]:
     """Raise the features to the levels of the node's release, as the option --release-version does, and return these.
     kraft.version stays, since it would turn the fixed voters into a dynamic quorum."""
-    supported, finalized = feature_levels(node, SUPPORTED), feature_levels(node, FINALIZED)
+    supported = feature_levels(node, SUPPORTED)
+    finalized = feature_levels(node, FINALIZED)
     release = supported[METADATA_VERSION]
     left_alone = {QUORUM_VERSION, *(name for name, since in PREVIEWS.items() if release < since)}
     levels = {METADATA_VERSION: release}  # comes first, since the others depend on it
@@ -51,9 +53,11 @@ def raise_feature(node: Node, name: str, level: int) -> None:
     """Have the controller raise a feature (UpdateFeatures, version 1). Raises RuntimeError with its refusal."""
     update = compact(name) + struct.pack(">hbx", level, 1)
     answer = ask(node, 57, 1, b"\0" + struct.pack(">ib", UPDATE_MS, 2) + update + b"\0\0")
-    error, text = answer.numbers("x4xh")[0], answer.read(max(0, unsigned(answer) - 1))
+    error = answer.numbers("x4xh")[0]
+    text = answer.read(max(0, unsigned(answer) - 1))
     if not error and unsigned(answer) > 1:
         answer.read(unsigned(answer) - 1)
-        error, text = answer.numbers("h")[0], answer.read(max(0, unsigned(answer) - 1))
+        error = answer.numbers("h")[0]
+        text = answer.read(max(0, unsigned(answer) - 1))
     if error:
         raise RuntimeError(text.decode(errors="replace") or KafkaError(error).str())

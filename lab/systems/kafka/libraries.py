@@ -8,8 +8,11 @@ from lab.systems.config_parsing.mentions import NOTHING
 from lab.systems.kafka import source_rules as rules
 from lab.systems.kafka.settings import JAVA
 
-_ACKS, _IDEMPOTENCE, _RETRIES = "acks", "enable.idempotence", "retries"
-_START, _EARLY_STORE = "auto.offset.reset", "enable.auto.offset.store"
+_ACKS = "acks"
+_IDEMPOTENCE = "enable.idempotence"
+_RETRIES = "retries"
+_START = "auto.offset.reset"
+_EARLY_STORE = "enable.auto.offset.store"
 _UNLIMITED: Final = "2147483647"
 _IS: Final = r"""["'\]]*\s*(?:[,:=]|=>|\bto\b)\s*["']?"""
 """What stands between a key and its value, in a map or in a call."""
@@ -59,8 +62,10 @@ def _retries(default: str | Since, made_by: str, sign_of_none: str) -> Option:
 
 
 def _start(default: str, fix: str, made_by: str = NOTHING, sign: str = _EARLIEST) -> Option:
-    key, at_end = r"offset[._]reset(?:_config)?|Offsets\.Initial|fromBeginning", "latest|OffsetNewest|false"
-    own, set_by = _own(made_by, key, at_end), _set_by(key, at_end)
+    key = r"offset[._]reset(?:_config)?|Offsets\.Initial|fromBeginning"
+    at_end = "latest|OffsetNewest|false"
+    own = _own(made_by, key, at_end)
+    set_by = _set_by(key, at_end)
     return Option(Side.CONSUMER, _START, default, fix, signs={sign: "earliest"}, own_clients=own, set_by=set_by)
 
 

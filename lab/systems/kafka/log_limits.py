@@ -23,7 +23,9 @@ def retention_of(values: Resolved, *, with_defaults: bool) -> list[Limit]:
         value = values.in_force(name)
         if value is None or (value == values.default(name) and not with_defaults) or not value.text.isdecimal():
             continue
-        setting, amount, unit = f"{value.key}={value.text}", int(value.text), value.key.rpartition(".")[2]
+        setting = f"{value.key}={value.text}"
+        amount = int(value.text)
+        unit = value.key.rpartition(".")[2]
         if unit in UNIT_S:
             limits.append(Limit(setting, age_s=amount * UNIT_S[unit]))
         else:

@@ -70,13 +70,15 @@ def _settings(values: Resolved) -> Settings:
         assignments = [replace(one, text="1") if one is acks else one for one in values.assignments]
         values = Resolved(values.declared, assignments, values.context)
     settings = Settings.of({}, values)
-    settings.roles, settings.library = {CONTROLLER: 0, **values.context.roles}, values.context.library
+    settings.roles = {CONTROLLER: 0, **values.context.roles}
+    settings.library = values.context.library
     return settings
 
 
 def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
     """Consumers see a message only when min.insync.replicas have it, whatever the producer waits for."""
-    brokers, replicas = values.context.roles[BROKER], promise.replicas or 1
+    brokers = values.context.roles[BROKER]
+    replicas = promise.replicas or 1
     yield _of_topic(Purpose.SENDS, values, replicas, number(values, MIN_IN_SYNC), REPLICAS, MIN_IN_SYNC)
     voters = voters_of(values)
     if voters.role == ZOOKEEPER:
@@ -85,7 +87,8 @@ def _quorums(values: Resolved, promise: Promise) -> Iterator[Quorum]:
         yield Quorum(Purpose.FAILOVER, "ZooKeeper server", voters.total, needed, ZOOKEEPER_SERVERS, remedy, ZOOKEEPER)
     elif voters.separate or brokers > 1:
         role = BROKER if voters.combined else CONTROLLER
-        needed, remedy = majority(voters.total), with_three_nodes({}, brokers)
+        needed = majority(voters.total)
+        remedy = with_three_nodes({}, brokers)
         if voters.separate or values.get(COMBINED):  # further brokers would not vote
             remedy = Remedy(topology={f"role.{CONTROLLER}": str(3 - voters.combined)} if voters.total < 3 else {})
         yield Quorum(Purpose.FAILOVER, "controller", voters.total, needed, remedy=remedy, role=role, has_metadata=True)

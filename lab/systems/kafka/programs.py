@@ -13,7 +13,9 @@ from lab.systems.kafka.settings import DECLARED
 from lab.systems.system_files.api import Settings
 
 REQUEST_HEAD: Final = struct.Struct(">ihhih")  # size, API, version, correlation id, length of the client's id
-PRODUCE, FETCH, CREATE_TOPICS = 0, 1, 19
+PRODUCE = 0
+FETCH = 1
+CREATE_TOPICS = 19
 FLEXIBLE_FROM: Final = {PRODUCE: 9, CREATE_TOPICS: 5}
 """From these versions on, a header ends with tagged fields, and the length of a string is a varint of one more."""
 TOPIC_IDS_FROM: Final = 13  # of Produce, which has no names then
@@ -74,7 +76,8 @@ def habits(sent: bytes, *, has_followers: bool) -> Iterator[Habit]:
         for late, early in [options for part, options in OF_LIBRARIES.items() if part in client][:1]:
             yield from (Habit("commits", late), Habit("starts", early))
     for api, version, _, body in (request for request in requests if request[0] in FLEXIBLE_FROM):
-        fields, is_flexible = io.BytesIO(body), version >= FLEXIBLE_FROM[api]
+        fields = io.BytesIO(body)
+        is_flexible = version >= FLEXIBLE_FROM[api]
         with contextlib.suppress(IndexError, struct.error):  # the request is cut short
             if api == CREATE_TOPICS:
                 yield Habit("creates", "Kafka creates no topic twice", _first_topic(fields, is_flexible))

@@ -36,8 +36,11 @@ NEW_CONTROLLER_S = 15.0
 def promise_of(settings: Settings, brokers: int) -> Promise:
     """Return the promise of a cluster with so many brokers. Raises ValueError for settings that cannot work."""
     values = settings.resolved(DECLARED)
-    waits, is_unclean = _waits_for_all(values, is_transactional(settings)), is_on(values, UNCLEAN)
-    replicas, in_sync, candidates = replica_count(values), _min_in_sync(values), _leader_candidates(values)
+    waits = _waits_for_all(values, is_transactional(settings))
+    is_unclean = is_on(values, UNCLEAN)
+    replicas = replica_count(values)
+    in_sync = _min_in_sync(values)
+    candidates = _leader_candidates(values)
     voters = voters_of(values)
     flush = values.key_to_change(FLUSH)
     return Promise(
@@ -80,7 +83,8 @@ def _commits_each_message(values: Resolved) -> bool:
 def replica_count(values: Resolved) -> int:
     """Return how many replicas the lab's topic has. The servers' default is capped at the number of brokers, so that a
     plan also runs on a smaller cluster; for too high a number of the topic's own, this raises ValueError."""
-    wanted, brokers = number(values, REPLICAS), values.context.roles[BROKER]
+    wanted = number(values, REPLICAS)
+    brokers = values.context.roles[BROKER]
     if wanted > brokers and values.key_to_change(REPLICAS) == REPLICAS:
         raise ValueError(f"{REPLICAS}={wanted}: there are only {brokers} brokers")
     return min(wanted, brokers)
@@ -99,7 +103,8 @@ def _waits_for_all(values: Resolved, has_transactions: bool) -> bool:
 
 def _min_in_sync(values: Resolved) -> int:
     """Return how many replicas must be in sync. Kafka asks for no more than the partition has."""
-    wanted, replicas = number(values, MIN_IN_SYNC), replica_count(values)
+    wanted = number(values, MIN_IN_SYNC)
+    replicas = replica_count(values)
     if wanted > replicas and not caps_min_in_sync(values.version):
         raise ValueError(f"{values.key_to_change(MIN_IN_SYNC)}={wanted}: a partition has only {replicas} replica(s)")
     return min(wanted, replicas)
@@ -165,7 +170,8 @@ def _longest_stall_s(values: Resolved, *, has_consumers: bool) -> float:
     """Add up the timers that may run one after the other: the controllers elect their leader, a dead broker or a silent
     follower leaves the in-sync set, a request on a connection that was cut times out, and clients find the leader."""
     ms = {name.removesuffix(".ms"): number(values, name) for name in FAILOVER_TIMERS}
-    election, fencing = election_ms(values), fencing_ms(values)
+    election = election_ms(values)
+    fencing = fencing_ms(values)
     shrinking = 1.5 * ms["replica.lag.time.max"]  # the leader looks for lagging followers twice in that time
     hanging_request = max(ms["replica.socket.timeout"], ms["controller.socket.timeout"])
     waits_for_unclean = is_on(values, UNCLEAN) and not has_zookeeper(values)
@@ -204,7 +210,8 @@ def to_be_atomic(settings: Settings) -> Remedy:
     That needs transaction.version 2, and so servers from 4.0 on, and their Java client. librdkafka lacks it.
     """
     values = settings.resolved(DECLARED)
-    is_old, level = values.version < (4, 0), values[TRANSACTION_VERSION]
+    is_old = values.version < (4, 0)
+    level = values[TRANSACTION_VERSION]
     has_new_epochs = level.isdecimal() and int(level) >= 2
     comes_with_version = is_old and not values.is_given(TRANSACTION_VERSION)
     return Remedy(

@@ -20,7 +20,8 @@ from lab.systems.kafka.zookeeper import znode
 from lab.systems.system_files.api import Node, NoSuchTopic
 
 FIRST_IDS = {"broker": 0, "controller": 100}
-API_VERSIONS, DESCRIBE_CONFIGS = 18, 32
+API_VERSIONS = 18
+DESCRIBE_CONFIGS = 32
 TOPIC_RESOURCE, SERVER_RESOURCE = 2, 4  # whose settings DescribeConfigs asks for
 SET_FOR_TOPIC = 1  # a source of a setting
 FETCH_BYTES = 1 << 20
@@ -100,7 +101,8 @@ def unsigned(answer: Answer) -> int:
     """Read a number of variable length without a sign."""
     value = shift = 0
     while (byte := answer.read(1)[0]) & 0x80:
-        value, shift = value | (byte & 0x7F) << shift, shift + 7
+        value = value | (byte & 0x7F) << shift
+        shift = shift + 7
     return value | byte << shift
 
 
@@ -119,14 +121,18 @@ def configs(node: Node, resource: int, name: str) -> dict[str, Config]:
     and LookupError if the node has another id or does not know the topic."""
     body = struct.pack(">ibh", 1, resource, len(name.encode())) + name.encode() + struct.pack(">i?", -1, False)
     answer = ask(node, DESCRIBE_CONFIGS, 1, body)
-    error, message, _kind, _name = answer.numbers("iih")[2], answer.string(), answer.numbers("b"), answer.string()
+    error = answer.numbers("iih")[2]
+    message = answer.string()
+    _kind = answer.numbers("b")
+    _name = answer.string()
     if error in (KafkaError.CLUSTER_AUTHORIZATION_FAILED, KafkaError.TOPIC_AUTHORIZATION_FAILED):
         raise PermissionError(message.decode(errors="replace"))
     if error:
         raise LookupError(message.decode(errors="replace") or KafkaError(error).str())
     found = {}
     for _ in range(answer.numbers("i")[0]):
-        key, value = answer.string().decode(), answer.string().decode(errors="replace")
+        key = answer.string().decode()
+        value = answer.string().decode(errors="replace")
         _is_read_only, source, is_secret, _synonyms = answer.numbers("?b?i")
         found[key] = Config(value, bool(is_secret), source == SET_FOR_TOPIC)
     return found
@@ -177,7 +183,8 @@ def fetch_own(node: Node, topic: str, partition: int, position: int, *, to_end: 
     A follower answers a consumer that names its rack, even an empty one."""
     body = struct.pack(">iiiibii", OWN_COPY if to_end else -1, 0, 0, FETCH_BYTES, 0, 0, -1) + only_topic(topic)
     answer = ask(node, 1, 11, body + struct.pack(">iiiqqiih", 1, partition, -1, position, -1, FETCH_BYTES, 0, 0))
-    error, high_watermark = answer.numbers("4xh8x")[0], 0
+    error = answer.numbers("4xh8x")[0]
+    high_watermark = 0
     if not error:
         answer.string()
         error, high_watermark, aborted = answer.numbers("8xhq16xi")
@@ -241,7 +248,8 @@ def _whole_batches(batches: bytes) -> Iterator[_Batch]:
     at = 0
     while at + BATCH_HEAD.size <= len(batches):
         first, length, attributes, last_distance, producer, count = BATCH_HEAD.unpack_from(batches, at)
-        payload, at = batches[at + BATCH_HEAD.size : at + 12 + length], at + 12 + max(0, length)
+        payload = batches[at + BATCH_HEAD.size : at + 12 + length]
+        at = at + 12 + max(0, length)
         if at <= len(batches):
             yield _Batch(
                 first, first + last_distance + 1, attributes, producer, _records(payload, attributes & 7, count)
@@ -272,7 +280,8 @@ def active_controller(node: Node) -> int | None:
 def coordinator(node: Node, group: str) -> int | None:
     """Return the id of the broker that coordinates a consumer group; None if none does (FindCoordinator, version 1)."""
     answer = ask(node, 10, 1, struct.pack(">h", len(group.encode())) + group.encode() + b"\0")
-    error, _message = answer.numbers("ih")[1], answer.string()
+    error = answer.numbers("ih")[1]
+    _message = answer.string()
     return None if error else answer.numbers("i")[0]
 
 
@@ -287,7 +296,8 @@ def log_ends(nodes: Sequence[Node], topic: str) -> list[int]:
     """Return the end of each partition's log on its leader. Raises an exception unless it is certain who leads: a
     broker that is cut off takes itself for the leader long after it was replaced."""
     spares = (replace(nodes[0], name=name, address=address) for name, address in nodes[0].spares.items())
-    brokers, views = {node_id(node): node for node in (*nodes, *spares)}, {}
+    brokers = {node_id(node): node for node in (*nodes, *spares)}
+    views = {}
     for broker, node in brokers.items():
         with contextlib.suppress(OSError, NoSuchTopic):
             views[broker] = metadata(node, topic)

@@ -41,7 +41,8 @@ def reported_settings(node: Node, topic: str) -> Report:
 
 
 def _report(node: Node, topic: str) -> Report:
-    values, report = node.settings.resolved(DECLARED), Report()
+    values = node.settings.resolved(DECLARED)
+    report = Report()
     if node.role == ZOOKEEPER:
         return ensemble_settings(node)
     if node.role == BROKER:  # the topic comes first: a broker that knows it also knows the cluster's earlier records

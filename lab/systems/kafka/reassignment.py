@@ -63,10 +63,12 @@ def _reassign(broker: Node, topic: str, changed: Callable[[list[int]], list[int]
             continue
         row = struct.pack(f">iB{len(wanted)}i", index, len(wanted) + 1, *wanted)
         answer = ask(broker, 45, 0, struct.pack(">xib", REQUEST_MS, 2) + compact(topic) + b"\2" + row + b"\0\0\0")
-        error, text = answer.numbers("x4xh")[0], answer.read(max(0, unsigned(answer) - 1))
+        error = answer.numbers("x4xh")[0]
+        text = answer.read(max(0, unsigned(answer) - 1))
         if not error:
             unsigned(answer), answer.read(unsigned(answer) - 1), unsigned(answer)
-            error, text = answer.numbers("4xh")[0], answer.read(max(0, unsigned(answer) - 1))
+            error = answer.numbers("4xh")[0]
+            text = answer.read(max(0, unsigned(answer) - 1))
         if error:
             raise RuntimeError(text.decode(errors="replace") or KafkaError(error).str())
 

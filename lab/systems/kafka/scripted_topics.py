@@ -20,9 +20,11 @@ def scripted_topics(script: TextFile) -> Iterator[TextFile]:
     if "kafka-topics" not in script.text:
         return
     text = "\n".join("" if line.lstrip().startswith("#") else line for line in script.lines)
-    line, position = 1, 0
+    line = 1
+    position = 0
     for command in _COMMAND.finditer(text):
-        line, position = line + text.count("\n", position, command.start()), command.start()
+        line = line + text.count("\n", position, command.start())
+        position = command.start()
         goes_on_in_list = command[2] is not None
         if not goes_on_in_list and (settings := _settings(command[1])):
             place = script.place(line)

@@ -36,7 +36,8 @@ def server_program(node: Node) -> Program:
     (node.folder / "server.properties").write_text("".join(lines))
     archive = class_archive(node.version)
     command = [*java(node.version), *archive.options()]
-    server, api_versions = [*command, "kafka.Kafka", "server.properties"], request(API_VERSIONS, 0, b"")
+    server = [*command, "kafka.Kafka", "server.properties"]
+    api_versions = request(API_VERSIONS, 0, b"")
     if has_zookeeper(values):
         return Program(server, PORTS[node.role], api_versions)
     formatting = [*command, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", "server.properties"]

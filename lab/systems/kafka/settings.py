@@ -9,7 +9,8 @@ from lab.systems.kafka.client_keys import ALIASES, SIDES, keys_of_sides, usual_k
 from lab.workload_catalogue.lookup import workload_named
 
 DEFAULT_VERSION: Final = (4, 1, 0)
-BROKER, CONTROLLER = "broker", "controller"
+BROKER = "broker"
+CONTROLLER = "controller"
 KRAFT: Final = "kraft"
 ZOOKEEPER: Final = "zookeeper"  # a mode, and the role of its servers
 PORTS: Final = {BROKER: 9092, CONTROLLER: 9093}

@@ -62,7 +62,8 @@ def delete_topics(node: Node) -> None:
     for deletion in admin.delete_topics(topics, operation_timeout=10).values() if topics else ():
         deletion.result()
     for name, address in node.peers.items():  # a broker that still names the old leaders would look ready
-        broker, deadline = replace(node, name=name, address=address), time.monotonic() + 10
+        broker = replace(node, name=name, address=address)
+        deadline = time.monotonic() + 10
         while any(has_topic(broker, topic) for topic in topics):
             if time.monotonic() > deadline:
                 raise TimeoutError(f"{name} still has a deleted topic")

@@ -40,7 +40,8 @@ class Transactor:
         return int(message.offset())
 
     def consumed(self, topic: str, position: int) -> None:
-        offsets, group = [TopicPartition(topic, 0, position)], self.group().consumer_group_metadata()
+        offsets = [TopicPartition(topic, 0, position)]
+        group = self.group().consumer_group_metadata()
         repeated(self.producer.send_offsets_to_transaction, offsets, group)
 
     def progress(self, topic: str) -> int:

@@ -62,5 +62,6 @@ def fencing_ms(values: Resolved) -> int:
     ends sessions once a tick."""
     if not has_zookeeper(values):
         return number(values, "broker.session.timeout.ms") + number(values, "broker.heartbeat.interval.ms")
-    shortest, longest = number(values, "minSessionTimeout"), number(values, "maxSessionTimeout")
+    shortest = number(values, "minSessionTimeout")
+    longest = number(values, "maxSessionTimeout")
     return min(max(number(values, ZOOKEEPER_SESSION), shortest), longest) + number(values, "tickTime")

@@ -9,16 +9,20 @@ from lab.systems.kafka.setting_names import class_archive, java
 from lab.systems.kafka.settings import DECLARED, ENSEMBLE_SETTINGS, ZOOKEEPER
 from lab.systems.system_files.api import Node, Program
 
-CLIENT_PORT, QUORUM_PORT, ELECTION_PORT = 2181, 2888, 3888
+CLIENT_PORT = 2181
+QUORUM_PORT = 2888
+ELECTION_PORT = 3888
 PING: Final = b"srvr"  # the one command that is always allowed
-GET_DATA, CLOSE_SESSION = 4, -11
+GET_DATA = 4
+CLOSE_SESSION = -11
 NO_NODE: Final = -101
 WRITE_ID: Final = 'test -s "$0/myid" || { mkdir -p "$0" && echo "$1" > "$0/myid" && sync "$0/myid" "$0" "$0/.."; }'
 
 
 def zookeeper_program(node: Node) -> Program:
     """Write the node's zoo.cfg, and return the program that gives an empty store its id and runs the server."""
-    values, data = node.settings.resolved(DECLARED), node.store / "zookeeper"
+    values = node.settings.resolved(DECLARED)
+    data = node.store / "zookeeper"
     lines = [f"{name}={values[name]}" for name in ENSEMBLE_SETTINGS]
     lines += [f"dataDir={data}", f"clientPort={CLIENT_PORT}", "4lw.commands.whitelist=srvr,conf"]
     lines += ["admin.enableServer=false", "preAllocSize=1024"]  # the jars lack Jetty, and the lab's disks are small

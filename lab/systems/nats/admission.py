@@ -56,7 +56,8 @@ def note_missing_names(reading: Reading, servers: Sequence[Part]) -> None:
 
 def admission_mistakes(reading: Reading, servers: Sequence[Part]) -> Iterator[SetupMistake]:
     """Yield the mistakes among the servers, once the reading has their number."""
-    count, exact = reading.tables["cluster"]["replicas"], files_used_unchanged(reading, servers, OPTIONS)
+    count = reading.tables["cluster"]["replicas"]
+    exact = files_used_unchanged(reading, servers, OPTIONS)
     if count == 1 or not servers:
         return
     nodes = of_each_node(servers)[:count]
@@ -96,7 +97,8 @@ def _unreachable_servers(nodes: Sequence[Part]) -> Iterator[SetupMistake]:
 
 def _admits(server: Part, caller: Part) -> bool:
     """Return whether a server may admit one of the routes of another. A password with $ may be a variable or a hash."""
-    required, routes = server.value(LOGIN_ENTRY), caller.value("cluster.routes").split()
+    required = server.value(LOGIN_ENTRY)
+    routes = caller.value("cluster.routes").split()
     logins = [unquote(route.partition("//")[2].rpartition("@")[0]) for route in routes]
     if not required or not all(map(is_literal, routes)):
         return bool(routes)

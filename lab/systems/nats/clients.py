@@ -39,7 +39,9 @@ class Client:
     def __init__(
         self, connection: Connection, retries: int = 0, message_ids: bool = False, connector: Connector | None = None
     ) -> None:
-        self.connection, self.retries, self.message_ids = connection, retries, message_ids
+        self.connection = connection
+        self.retries = retries
+        self.message_ids = message_ids
         self.jetstream = connection.jetstream(timeout=5)
         self._connector = connector
 
@@ -50,7 +52,8 @@ class Client:
     async def send(self, topic: str, body: bytes, timeout_s: float) -> int:
         await self._leave_lame_duck()
         headers = {"Nats-Msg-Id": hashlib.sha256(body).hexdigest()} if self.message_ids else None
-        attempt_s, failure = timeout_s / (self.retries + 1), None
+        attempt_s = timeout_s / (self.retries + 1)
+        failure = None
         for retries_left in range(self.retries, -1, -1):
             try:
                 return (await self.jetstream.publish(topic, body, timeout=attempt_s, headers=headers)).seq
@@ -133,8 +136,10 @@ class Consumer:
     def __init__(
         self, connector: Connector, subscribe: Callable[[Connection], Awaitable[Any]], batch: int, *, acknowledges: bool
     ) -> None:
-        self._connector, self._subscribe = connector, subscribe
-        self.batch, self.acknowledges = batch, acknowledges
+        self._connector = connector
+        self._subscribe = subscribe
+        self.batch = batch
+        self.acknowledges = acknowledges
 
     async def use(self, connection: Connection) -> None:
         """Fetch through this connection from now on."""

@@ -194,7 +194,8 @@ def _servers(reading: Reading) -> list[Part]:
 def _parsed(reading: Reading, file: TextFile) -> tuple[Part, list[TextFile], list[str], list[RefusedLine]]:
     """Return the settings of a server's file, that file with all that it includes, their mistakes, and the lines with
     which the server does not start."""
-    by_path, refused = {file.path.name: file}, list[RefusedLine]()
+    by_path = {file.path.name: file}
+    refused = list[RefusedLine]()
 
     def text_of(path: str) -> str | None:
         if (found := by_path.get(path) or included_file(reading, file, posixpath.normpath(path))) is None:
@@ -204,7 +205,8 @@ def _parsed(reading: Reading, file: TextFile) -> tuple[Part, list[TextFile], lis
 
     def entries(block: Block, prefix: str) -> Iterator[tuple[str, Entry]]:
         for key, value in block.items():
-            (path, line), name = block.places[key], _name(prefix + key)
+            path, line = block.places[key]
+            name = _name(prefix + key)
             is_setting = SERVER_KEYS.fullmatch(name) or OPAQUE.fullmatch(name) or name in ("jetstream", "cluster")
             if key in parser.variables and not is_setting:
                 continue
@@ -236,7 +238,8 @@ def _name(key: str) -> str:
 def _text(name: str, value: Any) -> str:
     """Return a value as text, a size in bytes, a duration with its unit, and a list with blanks between its items."""
     if name == LOGIN_ENTRY and isinstance(value, Block):
-        user, password = value.get("user") or value.get("username"), value.get("password") or value.get("pass")
+        user = value.get("user") or value.get("username")
+        password = value.get("password") or value.get("pass")
         return f"{user}:{password}" if user and password else ""
     if DURATIONS.fullmatch(name) and (seconds := bare_number(value)) is not None:
         return f"{seconds}s"
@@ -278,14 +281,18 @@ def _set_nodes(reading: Reading, servers: Sequence[Part]) -> None:
         for route in re.sub(r"\$\{[^}]*\}", "", server.value("cluster.routes")).split()
     }
     if servers and not clustered:
-        count, why = 1, "since the file has no block cluster"
+        count = 1
+        why = "since the file has no block cluster"
     elif len(clustered) > 1:
-        count, why = max(len(clustered), len(routes)), "as the files and their routes show"
+        count = max(len(clustered), len(routes))
+        why = "as the files and their routes show"
     elif len(routes) > 1:
         names_itself = any(route.startswith(f"{clustered[0].value('server_name')}:") for route in routes)
-        count, why = len(routes) if names_itself else len(routes) | 1, "as the routes suggest"
+        count = len(routes) if names_itself else len(routes) | 1
+        why = "as the routes suggest"
     else:
-        count, why = USUAL_NODES, NOT_TOLD
+        count = USUAL_NODES
+        why = NOT_TOLD
     count, why = reading.node_count(count, why, is_guess=len(clustered) < 2, is_hinted=why != NOT_TOLD)
     if servers and not clustered and count > 1 and reading.replicas is None:
         words = f"the {count} servers have no block cluster, so each stands alone; --replicas 1 assesses one of them"
@@ -299,7 +306,8 @@ def _set_nodes(reading: Reading, servers: Sequence[Part]) -> None:
 def _streams_and_consumers(reading: Reading) -> tuple[list[Part], list[tuple[str, Part]]]:
     """Return the streams, and the consumers with the names of their streams. A file has the configuration of one, a
     list of them, or what `nats stream info --json` and `nats consumer info --json` print."""
-    streams, consumers = [], []
+    streams = []
+    consumers = []
     for file in filter(_is_stream, candidates(reading.files)):
         reading.used.add(file.name)
         try:
@@ -330,7 +338,9 @@ def _note_outages(reading: Reading, file: TextFile, config: JsonObject, info: Js
     """Note the replicas that are away in the output of `nats stream info`, which the stream's leader has answered."""
     for group in objects_in(info.get("cluster")):
         known = reading.deployment.outages
-        name, leader, place = str(config.get("name")), str(group.get("leader") or ""), file.place(info.lines["cluster"])
+        name = str(config.get("name"))
+        leader = str(group.get("leader") or "")
+        place = file.place(info.lines["cluster"])
         outages = outages_of(group, leader, config.get("num_replicas"), place, name)
         added = [outage for outage in outages if all(outage.problem != other.problem for other in known)]
         reading.deployment = replace(reading.deployment, outages=(*known, *added))

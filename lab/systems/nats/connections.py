@@ -40,7 +40,8 @@ class Connector:
     """
 
     def __init__(self, nodes: Sequence[Node], arguments: Mapping[str, Any]) -> None:
-        self._nodes, self._arguments = nodes, dict(arguments)
+        self._nodes = nodes
+        self._arguments = dict(arguments)
         self._node = nodes[0]
         self._is_lame_duck = False
         if "lame_duck_mode_cb" in inspect.signature(Connection.connect).parameters:  # older libraries lack it

@@ -46,7 +46,8 @@ class Answer:
     """What one server has answered."""
 
     def __init__(self, output: Output, document: JsonDocument, value: dict[str, Any]) -> None:
-        self.output, self.document = output, document
+        self.output = output
+        self.document = document
         self.envelope = _object(value, "server")
         self.body = _with_numbers(_object(value, "data") or value)
         self.is_varz = bool(self.body.keys() & {"jetstream", "max_payload"})
@@ -82,7 +83,8 @@ class Answer:
     def _configurations(self) -> dict[str, deque[JsonDocument]]:
         """Where each configuration stands, by its content."""
         found: dict[str, deque[JsonDocument]] = {}
-        text, end = self.output.text, self.document.start
+        text = self.output.text
+        end = self.document.start
         while start := CONFIG.search(text, end, self.document.end):
             value, end = DECODER.raw_decode(text, start.end())
             found.setdefault(repr(value), deque()).append(JsonDocument(value, start.end(), end))
@@ -188,7 +190,8 @@ def _zone_values(server: Answer) -> Values:
 
 def _store_values(server: Answer, limits: Sequence[str]) -> Values:
     """Return the lines of the block jetstream. sync_always stands beside an interval that has no effect."""
-    store, place = server.store, server.place("jetstream")
+    store = server.store
+    place = server.place("jetstream")
     if not store:
         return {"jetstream": Fact(": disabled", place)}
     values = {STORE_LIMITS[key]: Fact(str(store[key]), server.place(key)) for key in limits}
@@ -205,7 +208,8 @@ def _store_values(server: Answer, limits: Sequence[str]) -> Values:
 
 def _size(server: Answer) -> Fact[int] | None:
     """Return the number of servers. With gateways, cluster_size also counts those of the other clusters."""
-    size, remotes = server.meta.get("cluster_size"), server.body.get("remotes")
+    size = server.meta.get("cluster_size")
+    remotes = server.body.get("remotes")
     if isinstance(remotes, int) and remotes > 0 and (not size or _object(server.body, "gateway").get("name")):
         return Fact(remotes + 1, server.place("remotes"))
     if isinstance(size, int) and size > 0:
@@ -241,7 +245,8 @@ def _read_streams(dump: Dump, answers: Sequence[Answer], server_names: Mapping[s
 
 def _note_replicas(dump: Dump, name: str, stream: dict[str, Any], reporter: str, place: Place) -> None:
     """Note where the server with the name ``reporter`` sees the replicas of a stream, and which of them are away."""
-    group, size = _object(stream, "cluster"), _object(stream, "config").get("num_replicas")
+    group = _object(stream, "cluster")
+    size = _object(stream, "config").get("num_replicas")
     dump.outages += outages_of(group, reporter, size, place, name)
     if len(members := members_of(group, reporter)) == size:
         dump.replica_lists.append(ReplicaList(name, "the stream", members, place))
@@ -250,7 +255,8 @@ def _note_replicas(dump: Dump, name: str, stream: dict[str, Any], reporter: str,
 def _stream_lines(dump: Dump, name: str, copies: Sequence[tuple[Answer, dict[str, Any]]]) -> Iterator[Line]:
     """Yield a stream and its consumers as items of a JSON list. Durable consumers come first."""
     answer, stream = copies[0]
-    place, stream_place = answer.output.file.place(), answer.place_of(stream["config"])
+    place = answer.output.file.place()
+    stream_place = answer.place_of(stream["config"])
     yield "}, {", place
     yield from answer.members(stream["config"], name)
     consumers: dict[str, tuple[Answer, dict[str, Any]]] = {}

@@ -49,9 +49,13 @@ def _checksum_of_former_stream(trace: LossTrace) -> Sequence[LogEntry] | None:
     if any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults):
         return None
     if trace.crash is not None:
-        node, lacks_stream, since = trace.crash.node, trace.cause == Missing.TOPIC, trace.begin
+        node = trace.crash.node
+        lacks_stream = trace.cause == Missing.TOPIC
+        since = trace.begin
     elif len(trace.logs) == 1 and not _may_have_harmed_files(trace):
-        node, lacks_stream, since = next(iter(trace.logs)), trace.is_topic_gone, trace.last_ack
+        node = next(iter(trace.logs))
+        lacks_stream = trace.is_topic_gone
+        since = trace.last_ack
     else:
         return None
     refusals = [entry for time, _, entry in trace.logged(node, _CHECKSUM_DIFFERS) if time >= since - RESOLUTION_NS]

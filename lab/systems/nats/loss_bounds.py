@@ -73,7 +73,8 @@ def _of_stream(values: Resolved, promise: Promise) -> Iterator[Hazard]:
             yield msgspec.structs.replace(hazard, remedy=Remedy(to_refuse))
         elif hazard.kind is HazardKind.AGE_LIMIT:
             windows = ["topic.duplicate_window"] if values.get("topic.duplicate_window") else []  # at most max_age
-            remedy, scaled = Remedy({hazard.setting: "0"}), _shortened(hazard.amount, hazard.setting, *windows)
+            remedy = Remedy({hazard.setting: "0"})
+            scaled = _shortened(hazard.amount, hazard.setting, *windows)
             yield msgspec.structs.replace(hazard, remedy=remedy, run="nats-consumer-away", scaled=scaled)
         else:
             yield hazard

@@ -69,7 +69,8 @@ def _places(sent: bytes, received: bytes, topic: str) -> Iterator[Habit]:
     yield from (Habit("reaches", "PUB", name) for name in sorted(reached))
     is_misled = topic not in reached and LOOK_UP.search(sent)
     for subject, payload in messages:
-        did, message = f"published to the subject {subject}", subject.encode() + b" " + payload
+        did = f"published to the subject {subject}"
+        message = subject.encode() + b" " + payload
         way_out = "let it create its stream, or set topic.subjects"
         yield Habit("bypasses", f"a program {did}, which the lab's stream does not take; {way_out}", message=message)
         if is_misled and NO_RESPONDER in received:
@@ -83,7 +84,8 @@ def _operations(sent: bytes) -> Iterator[tuple[str, list[str], bytes]]:
     at = 0
     while (end := sent.find(b"\r\n", at)) >= 0:
         verb, *words = sent[at:end].decode(errors="replace").split() or [""]
-        verb, at = verb.upper(), end + 2
+        verb = verb.upper()
+        at = end + 2
         if verb == "SUB" and words:
             yield verb, words, b""
         elif verb in ("PUB", "HPUB") and len(words) > 1 and re.fullmatch(r"[0-9]{1,10}", words[-1]):

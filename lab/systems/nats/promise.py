@@ -27,7 +27,8 @@ OF_A_WORK_QUEUE: Final = {"client.ack_policy": "explicit", "client.deliver_polic
 
 def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
     """Return the promise of a stream on so many servers. Raises ValueError for settings that cannot work together."""
-    replicas, most = api_value(values["topic.num_replicas"]), min(node_count, REPLICAS_MAX)
+    replicas = api_value(values["topic.num_replicas"])
+    most = min(node_count, REPLICAS_MAX)
     if replicas not in range(1, most + 1):
         raise ValueError(f"topic.num_replicas={replicas}: a stream has 1 to {most} replicas here")
     client = client_options(values)
@@ -35,7 +36,8 @@ def promise_of(values: Resolved, node_count: int, topic: str) -> Promise:
         raise ValueError("a work queue needs client.ack_policy=explicit and client.deliver_policy=all")
     # Up to 2.10.22 the Raft log is not synced, whatever sync_interval says.
     can_sync = values.version > (2, 10, 22) or (replicas == 1 and values.version >= (2, 10))
-    to_disk, sync_key = values.lacking(ON_DISK), values.key_to_change("sync_interval")
+    to_disk = values.lacking(ON_DISK)
+    sync_key = values.key_to_change("sync_interval")
     to_acknowledge_late = values.lacking({"client.ack_policy": "explicit"})
     if client["ack_policy"] == "all" and client["max_ack_pending"] == 1:  # no earlier message is still being handled
         to_acknowledge_late = {}
@@ -107,7 +109,8 @@ def _limits(values: Resolved, overhead: int) -> Iterator[Limit]:
         "max_msgs_per_subject": not values.has("topic.discard_new_per_subject", "true"),
     }
     for name, text in values.table(Scope.TOPIC).items():
-        amount, setting = api_value(text), f"topic.{name}={text}"
+        amount = api_value(text)
+        setting = f"topic.{name}={text}"
         if type(amount) is not int or amount <= 0:
             continue
         if name == "max_age":

@@ -19,7 +19,8 @@ def members_of(group: dict[str, Any], reporter: str) -> tuple[str, ...]:
 
 def outages_of(group: dict[str, Any], reporter: str, size: object, place: Place, stream: str = "") -> Iterator[Outage]:
     """Yield what a group of this size lacks. Only its leader knows whether followers are current."""
-    peers, title = _peers(group), f"the stream {stream}" if stream else "the metadata"
+    peers = _peers(group)
+    title = f"the stream {stream}" if stream else "the metadata"
     is_leader = bool(reporter) and group.get("leader") == reporter
     if peers and not group.get("leader"):
         yield Outage(f"{title} has no leader", place, stream)

@@ -77,9 +77,11 @@ def _have_own_loopbacks(nodes: Sequence[Part]) -> bool:
 def _cut_off_servers(nodes: Sequence[Part]) -> list[Part]:
     """Return the servers that neither call another nor are called. A route to another port of the loopback may be that
     of a tunnel, which reaches any listener."""
-    calling, listening = set[int](), set[int]()
+    calling = set[int]()
+    listening = set[int]()
     for index, node in enumerate(nodes):
-        listener, routes = _listener(node), [*map(_address, node.value(ROUTES).split())]
+        listener = _listener(node)
+        routes = [*map(_address, node.value(ROUTES).split())]
         local_ports = {route.port for route in routes if route.is_loopback}
         if local_ports - {listener.port} and not node.file.has_own_loopback:
             return []

@@ -48,7 +48,8 @@ def server_program(node: Node) -> Program:
 
 def server_options(values: Resolved) -> dict[str, str]:
     """Return the settings of a server by their paths in its file, such as jetstream.sync_interval."""
-    options, default = values.table(Scope.SERVER), values.default("sync_interval")
+    options = values.table(Scope.SERVER)
+    default = values.default("sync_interval")
     if default is not None and values.has("sync_interval", default.text):
         options.pop("sync_interval", None)  # version 2.9 has no such key
     return {f"jetstream.{name}" if name in JETSTREAM_SETTINGS else name: text for name, text in options.items()}
@@ -71,7 +72,8 @@ def configuration_text(settings: Mapping[str, str]) -> str:
 def why_unsupported(version: str, next_version: str) -> str:
     """Return a sentence if NATS does not support going from one version to the other. The tag of an image may be 2.11,
     which stands for the last release of that series, or have no number."""
-    present, following = version_numbers(version), version_numbers(next_version)
+    present = version_numbers(version)
+    following = version_numbers(next_version)
     for release, oldest in OLDEST_ROLLBACKS.items():
         if present >= version_numbers(release) and following < version_numbers(oldest)[: len(following)]:
             return f"NATS supports a rollback from {release} only to {oldest} or later."
@@ -80,7 +82,8 @@ def why_unsupported(version: str, next_version: str) -> str:
 
 def _own_options(node: Node) -> dict[str, str]:
     """Return the names, addresses and paths, which only the lab may set."""
-    names, node_values = [*node.peers], node.settings.node_values
+    names = [*node.peers]
+    node_values = node.settings.node_values
     index = names.index(node.name)
     own = {
         "server_name": names[first_with_same_id(node_values, index)],

@@ -22,7 +22,8 @@ def status_of(node: Node, topic: str) -> Status:
         if len(node.peers) > 1 and not report.get("meta_cluster", {}).get("leader"):
             return Status(None)  # it may still learn of the stream
         raise NoSuchTopic(topic)
-    last, replicas = stream["state"]["last_seq"], stream["config"]["num_replicas"]
+    last = stream["state"]["last_seq"]
+    replicas = stream["config"]["num_replicas"]
     consumers = stream["state"].get("consumer_count")
     if replicas == 1:
         return Status(node.name, end=last, members=[node.name], position=last + 1, consumer_groups=consumers)

@@ -49,7 +49,8 @@ def records(block: bytes) -> Iterator[tuple[int, bytes]]:
     at = 0
     while at + RECORD_HEAD.size <= len(block):
         length, number, _, subject_length = RECORD_HEAD.unpack_from(block, at)
-        begin, end = at + RECORD_HEAD.size + subject_length, at + (length & ~HAS_HEADERS)
+        begin = at + RECORD_HEAD.size + subject_length
+        end = at + (length & ~HAS_HEADERS)
         if length & HAS_HEADERS:
             begin += 4 + int.from_bytes(block[begin : begin + 4], "little")
         if not begin + CHECKSUM_BYTES <= end <= len(block):

@@ -34,7 +34,8 @@ def size_in_bytes(text: str) -> int:
     """Return a size, of which 1K is 1,000 bytes, and 1KB and a `Quoted` 1K are 1,024. Raises ValueError."""
     if (size := _SIZE.fullmatch(text)) is None:
         return int(text)
-    base, exponent = 1024 if size[3] or isinstance(text, Quoted) else 1000, "kmgt".index(size[2].lower()) + 1
+    base = 1024 if size[3] or isinstance(text, Quoted) else 1000
+    exponent = "kmgt".index(size[2].lower()) + 1
     return int(int(size[1]) * base**exponent)
 
 

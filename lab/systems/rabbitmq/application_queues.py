@@ -45,7 +45,8 @@ def reached_limit(limits: Mapping[str, Any], bodies: Sequence[bytes]) -> str:
     drops_head = limits.get("overflow", "drop-head") == "drop-head"
     if drops_head and len(bodies) >= limits.get("max-length", math.inf):
         return f"max-length={limits['max-length']}"
-    sizes, room = list(map(len, bodies)), limits.get("max-length-bytes")
+    sizes = list(map(len, bodies))
+    room = limits.get("max-length-bytes")
     if drops_head and room is not None and (limits["maxlen"] or sum(sizes) + max(sizes, default=0) > room):
         return f"max-length-bytes={room}"
     if max(time.monotonic() - LOADED, limits["uptime"] / 1000) >= limits.get("message-ttl", math.inf) / 1000:

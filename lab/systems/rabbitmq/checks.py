@@ -68,7 +68,8 @@ def _check_client(values: Resolved) -> None:
 
 
 def _check_queue(values: Resolved, node_count: int) -> None:
-    usual, arguments = [*_declared_names(Scope.TOPIC), *OTHER_ARGUMENTS], given_arguments(values)
+    usual = [*_declared_names(Scope.TOPIC), *OTHER_ARGUMENTS]
+    arguments = given_arguments(values)
     for key in sorted(arguments.keys() - usual):  # whether it knows others, the node will tell
         for name in get_close_matches(key, usual, 1, 0.88):
             raise ValueError(f"a queue has no argument {key!r}; did you mean {name}?")

@@ -39,7 +39,8 @@ class Consumer:
     """The node pushes messages, and requeues those that are not acknowledged when the connection ends."""
 
     def __init__(self, connection: Any, *, auto_ack: bool) -> None:
-        self.connection, self.auto_ack = connection, auto_ack
+        self.connection = connection
+        self.auto_ack = auto_ack
         self.delivered: asyncio.Queue[Any] = asyncio.Queue()
 
     async def subscribe(self, topic: str, prefetch_count: int) -> None:
@@ -78,9 +79,13 @@ class Client:
     """A reader takes messages without acknowledging them, so they return to the queue when it is closed."""
 
     def __init__(self, system: Servers, node: Node, connection: Any, channel: Any) -> None:
-        self.system, self.node, self.connection, self.channel = system, node, connection, channel
+        self.system = system
+        self.node = node
+        self.connection = connection
+        self.channel = channel
         values = system.values(node.settings)
-        self.properties, self.is_mandatory = properties(values), values.has("client.mandatory", "true")
+        self.properties = properties(values)
+        self.is_mandatory = values.has("client.mandatory", "true")
         self.end = 0
 
     async def send(self, topic: str, body: bytes, timeout_s: float) -> None:

@@ -214,11 +214,14 @@ def _set_nodes(reading: Reading, nodes: Sequence[Part], *, has_mirrors: bool) ->
     has_peers = any(key.startswith(prefix) for node in nodes for key in node.entries)
     told = max([len(listed), *(int(hint) for hint in hints if re.fullmatch(r"\d{1,4}", hint))])
     if told > 1 or len(nodes) > 1:
-        count, why = max(told, len(nodes)), "as the files show"
+        count = max(told, len(nodes))
+        why = "as the files show"
     elif (is_clustered or has_mirrors) and not told:
-        count, why = USUAL_NODES, "since the files are those of a cluster and do not tell its size"
+        count = USUAL_NODES
+        why = "since the files are those of a cluster and do not tell its size"
     else:
-        count, why = 1, "since no file names other nodes"
+        count = 1
+        why = "since no file names other nodes"
     count, why = reading.node_count(count, why, is_guess=told <= 1 and len(nodes) <= 1, is_hinted=has_peers)
     if count == 1 and not (told or reading.replicas or reading.deployment.count()):
         reading.conditions.append(

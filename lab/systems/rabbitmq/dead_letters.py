@@ -43,9 +43,12 @@ class DeadLetterRoutes:
         """Note the exchange of a queue to which this policy applies. An empty name is the default exchange."""
         if (is_routed := self._is_routed(queue, policy)) is None:
             return
-        key, members = f"x-{EXCHANGE}", _arguments(queue)
+        key = f"x-{EXCHANGE}"
+        members = _arguments(queue)
         if policy and key not in members:
-            key, members, file = EXCHANGE, policy.body["definition"], policy.file
+            key = EXCHANGE
+            members = policy.body["definition"]
+            file = policy.file
         assert isinstance(members, JsonObject)
         entry = Entry(key, "set" if is_routed else UNROUTED, file, members.lines[key])
         reading.keep_for_audit(DEAD_LETTER_EXCHANGE, entry)

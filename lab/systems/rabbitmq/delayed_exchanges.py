@@ -11,7 +11,8 @@ def delayed_queues(objects: Objects) -> dict[Name | None, SetupMistake]:
     exchange which leads to no queue of the definitions is under None, since applications may bind any."""
     bindings: dict[Name, list[tuple[str, Name]]] = {}
     for binding, _ in objects.get("bindings", ()):
-        host, kind = str(binding.get("vhost", "/")), str(binding.get("destination_type", "queue"))
+        host = str(binding.get("vhost", "/"))
+        kind = str(binding.get("destination_type", "queue"))
         bindings.setdefault((host, str(binding.get("source"))), []).append(
             (kind, (host, str(binding.get("destination"))))
         )
@@ -31,7 +32,9 @@ def delayed_queues(objects: Objects) -> dict[Name | None, SetupMistake]:
 
 
 def _queues_behind(exchange: Name, bindings: dict[Name, list[tuple[str, Name]]]) -> set[Name]:
-    queues, seen, waiting = set(), {exchange}, [exchange]
+    queues = set()
+    seen = {exchange}
+    waiting = [exchange]
     while waiting:
         for kind, destination in bindings.get(waiting.pop(), ()):
             if kind == "queue":

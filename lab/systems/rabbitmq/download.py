@@ -60,7 +60,8 @@ def _unpack_from_apt(version: str, scratch: Path) -> None:
     run_tool(["apt-get", "download", PACKAGE, *sorted(erlang)], "apt", scratch)
     for package in scratch.glob("*.deb"):
         run_tool(["dpkg-deb", "--extract", package.name, "unpacked"], "dpkg", scratch)
-    unpacked, wanted = scratch / "unpacked/usr/lib", scratch / "server/lib"
+    unpacked = scratch / "unpacked/usr/lib"
+    wanted = scratch / "server/lib"
     wanted.mkdir(parents=True)
     (unpacked / "erlang").rename(wanted / "erlang")
     (unpacked / f"rabbitmq/lib/rabbitmq_server-{version}").rename(wanted / "rabbitmq")

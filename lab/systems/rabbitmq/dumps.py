@@ -128,7 +128,8 @@ def _add_members(dump: Dump, listings: Sequence[tuple[Output, JsonDocument]]) ->
     if not listings and any('"quorum"' in file.text for file in dump.topics):
         dump.lacks(Lack.DETAIL, QUEUE_MEMBERS)
     for output, document in listings:
-        place, head = output.place(document.start), f'{{"vhosts": [], "{LISTED_MEMBERS}":'
+        place = output.place(document.start)
+        head = f'{{"vhosts": [], "{LISTED_MEMBERS}":'
         dump.add_topics("members.json", [(head, place), *output.lines(document.start, document.end), ("}", place)])
 
 
@@ -155,7 +156,8 @@ def _environment_in(output: Output, term: Term) -> Iterator[tuple[tuple[str, str
 
 
 def _read_json(dump: Dump, output: Output, document: JsonDocument) -> None:
-    value, place = document.value, output.place(document.start)
+    value = document.value
+    place = output.place(document.start)
     if isinstance(value, list):  # /api/nodes of the management plugin
         nodes = [node for node in value if isinstance(node, dict) and "running" in node]
         _count_nodes(dump, {str(node.get("name")) for node in nodes}, place)
@@ -211,9 +213,11 @@ def _add_node(dump: Dump, environment: Environment, place: Place) -> None:
             continue
         text = found.value[0]
         if name == "vm_memory_high_watermark":
-            name, text = f"{name}.{'absolute' if text == 'absolute' else 'relative'}", found.value[-1]
+            name = f"{name}.{'absolute' if text == 'absolute' else 'relative'}"
+            text = found.value[-1]
         elif name == "disk_free_limit":
-            name, text = f"{name}.{'relative' if text == 'mem_relative' else 'absolute'}", found.value[-1]
+            name = f"{name}.{'relative' if text == 'mem_relative' else 'absolute'}"
+            text = found.value[-1]
             if text == DEFAULT_FREE_BYTES:
                 continue
         elif name == "default_queue_type":

@@ -85,7 +85,8 @@ def _is_of_policy(change: Changing) -> bool:
 
 
 def _members(kind: str, change: Changing) -> Iterator[Member]:
-    key, value = change.key, change.value
+    key = change.key
+    value = change.value
     if change.name.removeprefix("topic.") in MIRRORING:  # it is no argument of a queue
         return
     if kind == "RabbitmqCluster":

@@ -69,7 +69,8 @@ def _shake_hands(connection: socket.socket, stream: BinaryIO, cookie: str) -> by
     connection.sendall(_framed(">H", greeting))
     if not (status := _receive(stream, ">H")).startswith(b"snamed:"):
         raise ConnectionError(f"the node does not accept a hidden node: {status[:40]!r}")
-    name, creation = status[9:-4], status[-4:]
+    name = status[9:-4]
+    creation = status[-4:]
     challenge = int.from_bytes(_receive(stream, ">H")[9:13])
     digest = hashlib.md5(f"{cookie}{challenge}".encode(), usedforsecurity=False).digest()
     connection.sendall(_framed(">H", b"r" + secrets.token_bytes(4) + digest))

@@ -135,7 +135,8 @@ def _matches(reading: Reading, policy: Exported, queue: JsonObject) -> bool:
 def _take(reading: Reading, policy: Exported) -> None:
     members = {"apply-to": Entry("apply-to", "all", policy.file, 0), **policy.body.part(policy.file).entries}
     selectors = {key: members[key] for key in ("priority", "apply-to") if key in members}
-    version, prefix = reading.settings.version, setting_key(policy.kind, policy.name, "")
+    version = reading.settings.version
+    prefix = setting_key(policy.kind, policy.name, "")
     known = {key for key, since in KEYS_SINCE[policy.kind].items() if since <= version or key in INDISPENSABLE}
     rules = Rules(
         left_out=LEFT_OUT,
@@ -154,7 +155,8 @@ def _take(reading: Reading, policy: Exported) -> None:
 def _without_hosts(reading: Reading, policy: Exported) -> dict[str, Entry]:
     """Return the definition of a policy, with the number of the mirrors' nodes in place of their names."""
     definition = policy.definition
-    mode, nodes = definition.get("ha-mode"), definition.get("ha-params")
+    mode = definition.get("ha-mode")
+    nodes = definition.get("ha-params")
     if mode is None or nodes is None or mode.value != "nodes":
         return definition
     names = policy.body["definition"]["ha-params"]

@@ -52,10 +52,12 @@ SOURCES: Final = {
 
 def stated(values: Resolved) -> tuple[Promise, Outlook]:
     """Return the promise and the outlook of a queue. Raises ValueError for settings that cannot work."""
-    nodes, size = values.context.roles["broker"], GROUP_SIZE if is_quorum(values) else QUEUE_TYPE
+    nodes = values.context.roles["broker"]
+    size = GROUP_SIZE if is_quorum(values) else QUEUE_TYPE
     promise = promise_of(values, nodes, has_consumers=True)
     if values.has(QUEUE_TYPE, "stream"):
-        promise, size = _of_stream(values, nodes), STREAM_SIZE
+        promise = _of_stream(values, nodes)
+        size = STREAM_SIZE
     replicas = promise.replicas or 1
     more = Remedy.from_table(promise.to_copy)
     outlook = Outlook(
@@ -85,7 +87,8 @@ def stated(values: Resolved) -> tuple[Promise, Outlook]:
 
 def _with_mirrors(outlook: Outlook, promise: Promise, values: Resolved) -> Outlook:
     """Any one replica serves, unless a node in a minority pauses. It does so once it has given up the others."""
-    nodes, pauses = values.context.roles["broker"], values.has(PARTITION_HANDLING, "pause_minority")
+    nodes = values.context.roles["broker"]
+    pauses = values.has(PARTITION_HANDLING, "pause_minority")
     quorums = [Quorum(Purpose.SENDS, "replica", promise.replicas or nodes, 1, HA_MODE)]
     if pauses:
         more = Remedy.from_table(promise.to_copy)
@@ -111,7 +114,8 @@ def _of_synchronisation(values: Resolved) -> Iterator[Hazard]:
 
 def _of_stream(values: Resolved, nodes: int) -> Promise:
     """A stream confirms what a majority has written, and leaves the sync to the kernel."""
-    replicas, limits = min(nodes, int(values.get(STREAM_SIZE, str(nodes)))), []
+    replicas = min(nodes, int(values.get(STREAM_SIZE, str(nodes))))
+    limits = []
     age = policy_value("max-age", values) or values.value("topic.x-max-age")
     if age and age.text[-1:] in AGE_UNITS_S:
         limits.append(Limit(f"{age.key}={age.text}", age_s=int(age.text[:-1]) * AGE_UNITS_S[age.text[-1]]))
@@ -148,7 +152,8 @@ def _limits(values: Resolved, promise: Promise) -> Iterator[Hazard]:
 
 def _of_queue_and_clients(values: Resolved) -> Iterator[Hazard]:
     if expires_ms := values.get("topic.x-expires"):
-        key, seconds = "topic.x-expires", int(expires_ms) / 1000
+        key = "topic.x-expires"
+        seconds = int(expires_ms) / 1000
         scaled = scaled_down(values.key_to_change(key), expires_ms, seconds, SCALED_EXPIRY_S)
         yield Hazard(HazardKind.IDLE_LIMIT, key, amount=seconds, scaled=scaled)
     unsafe = [
@@ -196,7 +201,8 @@ def _disk_reserve(values: Resolved) -> DiskReserve | None:
     """Return None for a limit that is relative to the memory. Before `NEW_UNITS`, a node takes the default in place of
     a size that it cannot read."""
     is_relative = values.get("disk_free_limit.relative") and not values.get(DISK_LIMIT)
-    text, is_old = values.get(DISK_LIMIT, DEFAULT_DISK_LIMIT).lower(), values.version < NEW_UNITS
+    text = values.get(DISK_LIMIT, DEFAULT_DISK_LIMIT).lower()
+    is_old = values.version < NEW_UNITS
     if is_old and text[:1].isdecimal() and not re.fullmatch(r"\d+([kmg](i?b)?)?", text):
         text = DEFAULT_DISK_LIMIT.lower()
     size = re.fullmatch(r"(\d+)\s*([kmgtp]?)(i?b?)", text)

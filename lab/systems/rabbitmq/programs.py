@@ -13,10 +13,20 @@ from lab.systems.interface.programs import Habit, ProgramGuide
 GREETING: Final = b"AMQP\x00\x00\x09\x01"
 GREETING_BYTES: Final = 1000  # the client's properties end within them
 FRAME_HEAD: Final = struct.Struct(">BHI")  # type, channel, size
-METHOD, PROPERTIES, BODY = 1, 2, 3
-DECLARE, CONSUME, PUBLISH, GET, CONFIRM, TRANSACTION = (50, 10), (60, 20), (60, 40), (60, 70), (85, 10), (90, 10)
-BIND, PURGE, DELETE = (50, 20), (50, 30), (50, 40)
-PASSIVE, DURABLE = 1, 2
+METHOD = 1
+PROPERTIES = 2
+BODY = 3
+DECLARE = (50, 10)
+CONSUME = (60, 20)
+PUBLISH = (60, 40)
+GET = (60, 70)
+CONFIRM = (85, 10)
+TRANSACTION = (90, 10)
+BIND = (50, 20)
+PURGE = (50, 30)
+DELETE = (50, 40)
+PASSIVE = 1
+DURABLE = 2
 PERSISTENT: Final = 2
 REFUSAL: Final = re.compile(
     rb"(?:PRECONDITION_FAILED|RESOURCE_LOCKED) - (inequivalent arg '[^']*'|cannot obtain exclusive access) "
@@ -35,7 +45,8 @@ OF_LIBRARIES: Final = {
 
 def guide(urls: Sequence[str], changed_settings: dict[str, str]) -> ProgramGuide:
     """Return the guide to a cluster whose nodes have these URLs."""
-    first, addresses = urlsplit(urls[0]), [urlsplit(url) for url in urls]
+    first = urlsplit(urls[0])
+    addresses = [urlsplit(url) for url in urls]
     environment = {
         "AMQP_URL": urls[0],
         "AMQP_URLS": ",".join(urls),
@@ -126,7 +137,8 @@ def _frames(sent: bytes) -> Iterator[tuple[int, int, bytes]]:
 
 def _delivery_mode(properties: bytes) -> int:
     """Skip content type, content encoding and headers, which are there if their flags are set."""
-    flags, fields = int.from_bytes(properties[12:14]), io.BytesIO(properties[14:])
+    flags = int.from_bytes(properties[12:14])
+    fields = io.BytesIO(properties[14:])
     for flag, length_bytes in ((0x8000, 1), (0x4000, 1), (0x2000, 4)):
         if flags & flag:
             fields.read(int.from_bytes(fields.read(length_bytes)))

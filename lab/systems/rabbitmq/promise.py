@@ -168,7 +168,8 @@ def _limits(values: Resolved) -> list[Limit]:
     drops_head = values.has(OVERFLOW, "drop-head") or ignores_overflow(values)
     limits = []
     for key in ("topic.x-max-length", "topic.x-max-length-bytes", "topic.x-message-ttl", "client.expiration"):
-        setting, amount = f"{values.key_to_change(key)}={values.get(key)}", typed(values.get(key))
+        setting = f"{values.key_to_change(key)}={values.get(key)}"
+        amount = typed(values.get(key))
         if type(amount) not in (int, float) or amount < 0:
             continue
         if key == "topic.x-max-length" and drops_head:

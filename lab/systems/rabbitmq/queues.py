@@ -136,7 +136,8 @@ def apply_queue(reading: Reading, definitions: Definitions, nodes: Sequence[Part
     for name, (queue, file) in by_label.items():
         key = (str(queue.get("vhost", "/")), queue["name"])
         entries = {"name": Entry("name", queue["name"], file, queue.lines["name"])}
-        is_assumed, bound = isinstance(queue, QueueOfPolicy), frozenset(routes.get(key, ()))
+        is_assumed = isinstance(queue, QueueOfPolicy)
+        bound = frozenset(routes.get(key, ()))
         descriptions[TopicId(name)] = Description(() if is_assumed else key, Part(file, entries), bound, is_assumed)
     reading.apply_topic(topics, None if label is None else TopicId(label), apply, "queue", descriptions)
 
@@ -262,7 +263,8 @@ def _take_type(
 def _fit_group_size(reading: Reading) -> None:
     """Give a quorum queue as many replicas as RabbitMQ would."""
     key = f"topic.{GROUP_SIZE}"
-    nodes, size = reading.tables["cluster"]["replicas"], reading.value(key)
+    nodes = reading.tables["cluster"]["replicas"]
+    size = reading.value(key)
     if is_number(size) and int(size) > nodes and not reading.is_overruled(key):
         del reading.tables["topic"][GROUP_SIZE]
         reading.put("topic", GROUP_SIZE, str(nodes))

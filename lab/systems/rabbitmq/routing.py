@@ -43,7 +43,8 @@ class Routing:
         for binding, _ in objects.get("bindings", ()):
             if _ends_in_queue(binding) and _name(binding, "destination") not in self._queues:
                 continue  # the server creates no binding to a missing queue
-            key, bindings = _key(binding), self._from.setdefault(_name(binding, "source"), _Bindings())
+            key = _key(binding)
+            bindings = self._from.setdefault(_name(binding, "source"), _Bindings())
             (bindings.patterns if "*" in key or "#" in key else bindings.plain).setdefault(key, []).append(binding)
             if _ends_in_queue(binding):
                 self._to_queue.setdefault(_name(binding, "destination"), []).append(binding)
@@ -57,7 +58,9 @@ class Routing:
 
     def leaves(self, queue: Name, exchange: str, keys: Keys) -> bool:
         """Return whether a message that a queue hands to an exchange may reach another queue."""
-        host, waiting, seen = queue[0], [exchange], {exchange}
+        host = queue[0]
+        waiting = [exchange]
+        seen = {exchange}
         while waiting:
             for destination, is_queue in self._destinations((host, waiting.pop()), keys):
                 if is_queue and destination != queue[1]:
@@ -82,7 +85,8 @@ class Routing:
 
     def _matching(self, exchange: Name, keys: Keys) -> Iterator[JsonObject]:
         """Yield the bindings that may take a message. Any may if the exchange does not route by its key."""
-        bindings, kind = self._from.get(exchange, _Bindings()), self._type(exchange)
+        bindings = self._from.get(exchange, _Bindings())
+        kind = self._type(exchange)
         if keys is None or kind not in ("direct", "topic"):
             yield from (
                 each for table in (bindings.plain, bindings.patterns) for same in table.values() for each in same

@@ -48,7 +48,8 @@ def _policy(*parts: str) -> dict[str, Any] | None:
     words = ["".join(groups) for groups in _WORD.findall(_OPTION.sub("", arguments))]
     try:
         name, pattern = (word for word in words if not word.startswith("-"))
-        keys, priority = json.loads(definition), int(options.get("--priority", 0))
+        keys = json.loads(definition)
+        priority = int(options.get("--priority", 0))
     except (ValueError, RecursionError):
         return None
     if "ha-mode" not in keys:

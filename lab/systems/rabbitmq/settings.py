@@ -39,7 +39,8 @@ def _default_group_size(values: Resolved) -> str | None:
     """A quorum queue gets the servers' number of replicas, if there are as many nodes."""
     if not is_quorum(values):
         return None
-    wanted, nodes = values[DEFAULT_GROUP_SIZE], values.context.roles.get("broker")
+    wanted = values[DEFAULT_GROUP_SIZE]
+    nodes = values.context.roles.get("broker")
     return str(min(int(wanted), nodes)) if nodes and is_number(wanted) else wanted
 
 

@@ -19,7 +19,8 @@ from lab.systems.config_parsing.source_queries import (
     python_call,
 )
 
-CONFIRMS, AUTO_ACK = "client.confirms", "client.auto_ack"
+CONFIRMS = "client.confirms"
+AUTO_ACK = "client.auto_ack"
 CONFIRMS_IN_GO: Final = r"\.Confirm\(\s*(?:true|false|[\w.]*[wW]ait)|\.Tx\(\)"
 CONFIRMS_IN_PIKA: Final = r"confirm_delivery|tx_select"
 CONFIRMS_IN_AMQPLIB: Final = r"createConfirmChannel|amqp-connection-manager"  # the latter confirms by default

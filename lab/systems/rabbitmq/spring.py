@@ -83,10 +83,12 @@ class _Application(NamedTuple):
 def _clients(reading: Reading, application: _Application, has_confirms: bool) -> Iterator[Client]:
     """Yield the producer and the consumer of an application, and one for each of its bindings. Beside an application
     that ``has_confirms``, another that has none may well send nothing."""
-    properties, part = application.properties, application.part
+    properties = application.properties
+    part = application.part
     name = properties[APPLICATION].value if APPLICATION in properties else ""
     readable, unread = reading.readable(part, RULES)
-    sending, receiving = without(readable, readable.entries.keys() - OF_PRODUCERS), without(readable, OF_PRODUCERS)
+    sending = without(readable, readable.entries.keys() - OF_PRODUCERS)
+    receiving = without(readable, OF_PRODUCERS)
     is_implied = "confirms" not in part.entries
     if is_implied:
         sending.entries["confirms"] = Entry(CONFIRM_TYPE, "false", part.file, 0)

@@ -17,7 +17,8 @@ OLDEST_SOURCE: Final = {(3, 12): (3, 11, 18), (4, 3): (4, 2)}
 
 def why_unsupported(version: str, next_version: str) -> str:
     """Return a sentence if RabbitMQ does not support a rolling change from one release to the other; else nothing."""
-    present, following = version_numbers(version), version_numbers(next_version)
+    present = version_numbers(version)
+    following = version_numbers(next_version)
     if following < present:
         return "RabbitMQ supports no rollback to an earlier release."
     if present[:1] == (3,) and present[1:] and present[:2] < LAST_OF_3 and following[:2] > (3, present[1] + 1):

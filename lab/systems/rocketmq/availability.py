@@ -32,7 +32,8 @@ def to_keep_serving(plan: Plan, values: Resolved, claims: Claims) -> Remedy:
 
     A group that waits for an operator, or that needs both of its brokers, takes no sends then, so a second one must.
     """
-    mode, has_one_group = plan.cluster.mode, len(plan.cluster.nodes) == 1
+    mode = plan.cluster.mode
+    has_one_group = len(plan.cluster.nodes) == 1
     needs_all = 1 < claims.replicas <= claims.needed_replicas
     if mode == MASTER_SLAVE or (needs_all and (claims.replicas == MASTER_AND_ONE_SLAVE or not has_one_group)):
         return Remedy(dict(_to_use_other_nodes(plan, values, claims)), topology={GROUPS: "2"} if has_one_group else {})

@@ -50,7 +50,8 @@ FIRST_WITH_SLAVE_TIMEOUT: Final = (4, 9, 7)  # the oldest release on which the l
 
 def claims_of(plan: Plan) -> Claims:
     """Return the claims of our own nodes or of Apache's release."""
-    settings, mode = values_of(plan), plan.cluster.mode
+    settings = values_of(plan)
+    mode = plan.cluster.mode
     promise = send_ok_promise(plan, settings)
     may_acknowledge_alone = bool(promise.to_copy_despite_lag)
     to_copy = _with_drawback(plan, promise.to_copy)
@@ -126,7 +127,8 @@ def _consumer_timer(plan: Plan) -> ConsumerTimer:
 
 def _abilities(plan: Plan) -> Abilities:
     mode = plan.cluster.mode
-    is_raft, elects = mode == DLEDGER, mode != MASTER_SLAVE
+    is_raft = mode == DLEDGER
+    elects = mode != MASTER_SLAVE
     return Abilities(
         reports_terms=is_raft,
         one_leader_per_term=elects,

@@ -142,7 +142,8 @@ class RocketMQ:
 
     async def observe(self, node: str, topic: str) -> Views | None:
         """See `System`. A broker belongs to one group."""
-        status, group = await self.nodes.status(node), self._topology.group_of(node)
+        status = await self.nodes.status(node)
+        group = self._topology.group_of(node)
         if status is None or group is None:
             return None
         first_topic, *further_topics = routes_of(self._plan.load).topic_names
@@ -158,7 +159,8 @@ class RocketMQ:
 
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
-        claims, untested = claims_of(self._promising), untested_text(ROCKETMQ, self._plan.versions.get(ROCKETMQ, ""))
+        claims = claims_of(self._promising)
+        untested = untested_text(ROCKETMQ, self._plan.versions.get(ROCKETMQ, ""))
         return msgspec.structs.replace(claims, caveats=[*claims.caveats, untested]) if untested else claims
 
     def description(self, replicas: Mapping[str, Sequence[str]]) -> dict[str, Any]:
@@ -202,7 +204,8 @@ class RocketMQ:
         return ";".join(f"{self._hosts.address(node)}:{PROXY_PORT}" for node in self._topology.proxies)
 
     def _guarantee(self, group: Group, node: str, copies_at_most: Mapping[str, int]) -> Guarantee:
-        plan, settings = self._promising, values_of(self._promising)
+        plan = self._promising
+        settings = values_of(self._promising)
         if plan.cluster.mode == DLEDGER:
             copies = min(majority(len(group.nodes)), copies_at_most.get(group.name, len(group.nodes)))
             return Guarantee(copies, flush_of(settings, plan.cluster) == "SYNC_FLUSH")

@@ -202,7 +202,8 @@ def _name_server_count(reading: Reading, cluster: DeployedCluster, built: LabClu
 
 
 def _set_shape(reading: Reading, cluster: DeployedCluster, built: LabCluster, *, is_moved: bool) -> None:
-    groups, size = min(len(built.groups), GROUPS_MAX), reading.replicas or built.sizes[0]
+    groups = min(len(built.groups), GROUPS_MAX)
+    size = reading.replicas or built.sizes[0]
     name_servers = _name_server_count(reading, cluster, built)
     brokers = [broker for name in built.groups for broker in cluster.groups[name]]
     if built.mode == CONTROLLER:
@@ -254,7 +255,8 @@ def _apply_brokers(reading: Reading, brokers: Sequence[tuple[Broker, Part]], bui
         for _, part in parts:
             if "brokerRole" in part.entries:
                 reading.leave_out("brokerRole", part.where("brokerRole"), "the group chooses its master itself")
-        masters, slaves = [without(part, ("brokerRole",)) for _, part in parts], []
+        masters = [without(part, ("brokerRole",)) for _, part in parts]
+        slaves = []
         reading.apply("broker", masters, rules)
     else:
         masters = [part for broker, part in parts if broker.master]
@@ -270,7 +272,8 @@ def _apply_brokers(reading: Reading, brokers: Sequence[tuple[Broker, Part]], bui
 
 def _move_common_settings(reading: Reading, *, has_slaves: bool) -> None:
     """Move the values that masters and slaves share to [broker], with their place in the file of a master."""
-    of_masters, of_slaves = reading.tables.get("master", {}), reading.tables.get("slave", {})
+    of_masters = reading.tables.get("master", {})
+    of_slaves = reading.tables.get("slave", {})
     for name, value in [*of_masters.items()]:
         if name != "brokerRole" and (not has_slaves or of_slaves.get(name) == value):
             reading.tables.setdefault("broker", {})[name] = of_masters.pop(name)
@@ -312,7 +315,8 @@ def _part(reading: Reading, file: TextFile) -> Part:
 def _apply_name_servers(reading: Reading, built: LabCluster) -> None:
     files = [file for file in candidates(reading.files) if NAME_SERVER_KEYS.search("\n".join(file.lines))]
     files = [file for file in files if file.name not in reading.used and not file.name.endswith((".yml", ".yaml"))]
-    rules, parts = _rules(reading, "controller" if built.mode == CONTROLLER else "namesrv"), []
+    rules = _rules(reading, "controller" if built.mode == CONTROLLER else "namesrv")
+    parts = []
     for file in files:
         try:
             settings = parse_properties(file.text, inline_comments=False)

@@ -63,7 +63,8 @@ RELEASE_SLACK_S: Final = 10.0
 
 def description(plan: Plan, topology: Topology, nodes: SystemUnderTest) -> dict[str, Any]:
     """Return the fields of the meta event that follow from RocketMQ and its settings."""
-    settings, load = values_of(plan), plan.load
+    settings = values_of(plan)
+    load = plan.load
     fields = {
         "mode": plan.cluster.mode,
         "client": render_client(plan),
@@ -173,7 +174,8 @@ def promise(plan: Plan, settings: Mapping[str, str]) -> str:
         return in_sync_guarantee(plan, settings).render()
     if plan.cluster.mode != DLEDGER:
         return ""
-    members, quorum = plan.cluster.replicas, majority(plan.cluster.replicas)
+    members = plan.cluster.replicas
+    quorum = majority(plan.cluster.replicas)
     if flush_of(settings, plan.cluster) == "SYNC_FLUSH":
         return f"SEND_OK means that {quorum} of {members} brokers have the message on disk (fsync)"
     reason = (

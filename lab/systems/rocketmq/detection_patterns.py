@@ -24,7 +24,8 @@ def _member(text: str) -> Member | None:
     is_elected = "true" in (settings.get("enablecontrollermode"), settings.get("enabledlegercommitlog"))
     if is_elected or "brokername" not in settings or "$" in settings["brokername"]:
         return None
-    cluster, group = settings.get("brokerclustername", "defaultcluster"), settings["brokername"]
+    cluster = settings.get("brokerclustername", "defaultcluster")
+    group = settings["brokername"]
     addresses = settings.get("namesrvaddr", "").split(";")
     name_servers = [address for address in addresses if address and not re.search(rf"{LOOPBACK}|\$", address)]
     ties = frozenset((cluster, tie) for tie in (group, *name_servers))

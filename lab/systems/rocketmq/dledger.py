@@ -59,7 +59,8 @@ def raft_view(group: Group, body: Mapping[str, Any]) -> RaftView | None:
         return tuple(node for member in raft.get(key) or () if (node := name(member)) is not None)
 
     role = str(raft.get("role", "")).lower()
-    voters, learners = names("voters"), names("learners")
+    voters = names("voters")
+    learners = names("learners")
     own_name = name(raft.get("self"))
     if role == "follower" and own_name in learners and own_name not in voters:
         role = "learner"

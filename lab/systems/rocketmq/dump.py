@@ -166,20 +166,23 @@ def lines_of(
     whether the index points to the record (``x``). Raises RecordError at the first entry that is not a valid record.
     """
     for entry in entries:
-        offset, size = entry.offset, entry.size
+        offset = entry.offset
+        size = entry.size
         term = _term_of(entry, starts, dump)
         dump.end = offset + size
         if entry.filler:
             yield {"o": offset, "s": size, "d": "filler", "t": term, "q": None, "k": -1, "v": None, "x": True}
             continue
-        record_start, end = entry.start + entry.head, entry.start + size
+        record_start = entry.start + entry.head
+        end = entry.start + size
         location = (offset + entry.head, size - entry.head)
         sound = True
         try:
             try:
                 fields = check_record(data, record_start, offset_log=location[0])
             except RecordError:
-                fields, sound = check_record(data, record_start, offset_log=location[0], check_crc=False), False
+                fields = check_record(data, record_start, offset_log=location[0], check_crc=False)
+                sound = False
             message = decode_record(data, record_start)
         except RecordError:
             dump.end = offset

@@ -154,7 +154,8 @@ def _read_list(dump: Dump, brokers: Sequence[Node]) -> None:
     groups: dict[str, dict[str, Place]] = {}
     for output in (output for output in dump.outputs if LIST_HEAD.search(output.text)):
         for row in LIST_ROW.finditer(output.text):
-            (cluster, group, address, version), place = row.groups(), output.place(row.start())
+            cluster, group, address, version = row.groups()
+            place = output.place(row.start())
             if cluster in clusters or not clusters:
                 groups.setdefault(group, {})[address] = place
                 dump.versions += [Fact(version.replace("_", "."), place)] if version else []

@@ -84,7 +84,8 @@ def _election(
     entry: dict[str, Any], node: str, group: Group, start_ns: int, starts: Sequence[int]
 ) -> dict[str, Any] | None:
     event = EVENTS.get(str(entry.get("event")))
-    term, logged_ns = entry.get("term"), entry.get("t_ns")
+    term = entry.get("term")
+    logged_ns = entry.get("t_ns")
     if event is None or not isinstance(term, int) or not isinstance(logged_ns, int):
         return None
     value: dict[str, Any] = {"node": node, "group": group.name, "event": event, "term": term, "t": logged_ns - start_ns}

@@ -26,11 +26,14 @@ class RocketMQGroups:
 
     async def counts(self, leader: View) -> tuple[int, int]:
         """See `GroupCalls`."""
-        load, stored, waiting = self._load, 0, 0
+        load = self._load
+        stored = 0
+        waiting = 0
         for number in range(load.queues):
             end = int(leader.detail.queues.get(f"{load.topic}@{number}", {}).get("max", 0))
             committed = (
                 await self._nodes.committed(leader.node, load.group, load.topic, number) if load.consumes else end
             )
-            stored, waiting = stored + end, waiting + max(0, end - (committed or 0))
+            stored = stored + end
+            waiting = waiting + max(0, end - (committed or 0))
         return stored, waiting

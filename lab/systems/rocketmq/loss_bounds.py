@@ -54,7 +54,8 @@ def outlook_of(plan: Plan, values: Resolved, claims: Claims) -> Outlook:
 
 
 def _quorums(plan: Plan, claims: Claims) -> Iterator[Quorum]:
-    mode, name_servers = plan.cluster.mode, plan.cluster.namesrvs
+    mode = plan.cluster.mode
+    name_servers = plan.cluster.namesrvs
     setting = "" if mode == DLEDGER else "minInSyncReplicas" if claims.min_in_sync else "inSyncReplicas"
     yield Quorum(Purpose.SENDS, "broker", claims.replicas, claims.needed_replicas, setting)
     noun, needed = ("controller", majority(name_servers)) if mode == CONTROLLER else ("name server", 1)

@@ -215,7 +215,8 @@ class PythonSystem(RocketMQNodes):
 
     def elections(self, node: str, start_ns: int, starts: Sequence[int]) -> Iterator[dict[str, Any]]:
         """Read the elections from the node's ``log.jsonl``."""
-        path, group = self._folder.node(node) / "log.jsonl", self._topology.group_of(node)
+        path = self._folder.node(node) / "log.jsonl"
+        group = self._topology.group_of(node)
         return elections(path, node, group, start_ns, starts) if group is not None and path.exists() else iter(())
 
     # --- logs
@@ -253,7 +254,8 @@ def read_status(node: str, body: Mapping[str, Any], group: Group | None = None) 
     newest = body.get("epoch") or {}
     epoch = (int(newest.get("number", 0)), str(newest.get("id", "")))
     if view is not None:
-        epochs, epoch = view.terms, (view.term, view.leader or "")
+        epochs = view.terms
+        epoch = (view.term, view.leader or "")
     ack = body.get("slaveAck")
     return NodeStatus(
         node=node,

@@ -36,7 +36,8 @@ class OwnNodes(RocketMQProduct):
             yield f"version {version} runs the installed nodes, which are {running_version(version)}; {_NAME_FOLDER}"
 
     def change_refusal(self, plan: Plan, change: Change) -> str:
-        before, after = plan.cluster.version, change.version
+        before = plan.cluster.version
+        after = change.version
         if before and after and before != after and running_version(before) == running_version(after):
             return f"{before} and {after} both run the installed nodes; {_NAME_FOLDER}"
         return super().change_refusal(plan, change)
@@ -45,7 +46,8 @@ class OwnNodes(RocketMQProduct):
         return DECLARED
 
     def mistakes(self, plan: Plan) -> Iterator[Mistake]:
-        version, place = plan.cluster.version, ("cluster", "version")
+        version = plan.cluster.version
+        place = ("cluster", "version")
         if code_folder(version) is None and names_folder(version) and not Path(version, "lib").is_dir():
             yield Mistake(f"cluster.version = {version!r}: that folder has no package nodes of brokerlab", place)
         elif code_folder(version) is None:

@@ -50,7 +50,8 @@ def send_ok_promise(plan: Plan, settings: Mapping[str, str]) -> SendOkPromise:
 
     The plan tells the mode, the servers, the size of the groups and how clients send; its settings do not count.
     """
-    mode, waits = plan.cluster.mode, plan.load.wait_store_msg_ok
+    mode = plan.cluster.mode
+    waits = plan.load.wait_store_msg_ok
     replicas = max(plan.cluster.nodes)
     copies, flush = send_ok_guarantee(plan, settings)
     copies = min(majority(replicas) if mode == DLEDGER and waits else copies, *plan.cluster.nodes)
@@ -91,8 +92,10 @@ def _to_sync(plan: Plan) -> Remedy:
 
 def _to_copy(plan: Plan, settings: Mapping[str, str], copies: int, in_sync: InSyncGuarantee | None) -> Remedy | None:
     """Return what allows SEND_OK before the next master has the message; None if nothing does."""
-    mode, role = plan.cluster.mode, settings["brokerRole"]
-    replicas, is_unclean = max(plan.cluster.nodes), in_sync is not None and in_sync.unclean
+    mode = plan.cluster.mode
+    role = settings["brokerRole"]
+    replicas = max(plan.cluster.nodes)
+    is_unclean = in_sync is not None and in_sync.unclean
     if replicas == 1 or (copies >= replicas and not is_unclean):
         return None
     if not plan.load.wait_store_msg_ok:

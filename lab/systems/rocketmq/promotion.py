@@ -33,14 +33,17 @@ class SlavePromotion:
 
     async def promote(self, cluster: RunningCluster, node: str, changed: Callable[[], None]) -> str:
         """Make a slave its group's master in the way that the plan says. Raises LeverError."""
-        plan, system, supervisor = self._plan, self._nodes, cluster.supervisor
+        plan = self._plan
+        system = self._nodes
+        supervisor = cluster.supervisor
         group = self._topology.group_of(node)
         if group is None:
             raise LeverError(f"{node} is not a broker")
         before = system.assigned(node)
         master_role = values_of(plan)["brokerRole"]
         new_role = Assigned(master_role if plan.cluster.promote_as == SAME else plan.cluster.promote_as, 0)
-        switched, emptied = "", []
+        switched = ""
+        emptied = []
         to_copy_for: dict[str, int] = {}
         if plan.cluster.promote_by == SWITCH:
             if not isinstance(system, SwitchCalls):

@@ -38,19 +38,23 @@ def proxy_settings(plan: Plan, name_servers: Sequence[str]) -> dict[str, str]:
 def prepare_proxy(plan: Plan, node: str, folder: Path, address: str, name_servers: Sequence[str]) -> NodeSpec:
     """Write the settings of one proxy into its folder, and return how to run it on the host with this address."""
     folder.mkdir(parents=True, exist_ok=True)
-    settings, file = proxy_settings(plan, name_servers), folder.resolve() / "proxy.json"
+    settings = proxy_settings(plan, name_servers)
+    file = folder.resolve() / "proxy.json"
     if plan.cluster.system == ROCKETMQ:
         from lab.systems.rocketmq.apache.jvm_programs import java_program
         from lab.systems.rocketmq.apache.release import release_of
         from lab.systems.rocketmq.apache.system import PING_S
 
         program = java_program(release_of(plan, "proxy"), "proxy", file.parent, ("-XX:TieredStopAtLevel=1",))
-        argv, env, ping_s = program.argv, program.env, PING_S
+        argv = program.argv
+        env = program.env
+        ping_s = PING_S
     else:
         settings["bindAddress"] = address
         log = str(file.with_name("log.jsonl"))
         argv = node_command(plan.cluster.version, folder, "proxy", "-c", str(file), "--log", log, "--name", node)
-        env, ping_s = {"PYTHONDONTWRITEBYTECODE": ""}, 1.0
+        env = {"PYTHONDONTWRITEBYTECODE": ""}
+        ping_s = 1.0
     file.write_text(json.dumps(settings, indent=2) + "\n", encoding="utf-8")
     return NodeSpec(
         node, node, argv, PROXY_PORT, folder, HTTP2_PREFACE, ping_s=ping_s, store=folder / "store", env=env, cwd=folder

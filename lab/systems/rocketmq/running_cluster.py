@@ -69,7 +69,8 @@ async def _ask(addresses: Sequence[str]) -> DeployedCluster:
             silent.append(Remark(identity.address, "only its own host could ask it, so its settings are unknown"))
             brokers.append(_broker(identity, {"brokerIP1": announced}, {}, settings_known=False))
     for broker, answer in zip(polled, configurations, strict=True):
-        identity, settings = broker.identity, answer or {}
+        identity = broker.identity
+        settings = answer or {}
         if not settings:
             silent.append(
                 Remark(identity.address, broker.failure or broker.refusal or "it refuses to report its settings")

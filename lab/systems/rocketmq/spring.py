@@ -17,7 +17,8 @@ from lab.systems.rocketmq.detection_patterns import SIGNS
 from lab.systems.rocketmq.settings import RETRIES_WEAK
 
 PREFIX: Final = "rocketmq."
-RETRIES, NEXT_SERVER = "producer.retrytimeswhensendfailed", "producer.retrynextserver"
+RETRIES = "producer.retrytimeswhensendfailed"
+NEXT_SERVER = "producer.retrynextserver"
 OF_BINDINGS: Final = {NEXT_SERVER: "producer.retryanotherbroker"}
 """The keys that a binding of Spring Cloud Stream spells in another way."""
 RULES: Final = Rules(prefix="client.", matters=NOTHING)
@@ -84,7 +85,8 @@ def _of_binding(binding: Binding) -> Client:
 def _client(
     side: str, name: str, first: Entry, settings: Mapping[str, Entry], library: Library, *, is_shown: bool
 ) -> Client:
-    part, next_server = Part(first.file, {}), settings.get(NEXT_SERVER)
+    part = Part(first.file, {})
+    next_server = settings.get(NEXT_SERVER)
     if side == "producer" and next_server and next_server.value in ("true", "false"):
         part.entries[_RETRIES_WEAK] = next_server
     values = tuple(_of_producer(settings) if side == "producer" else _of_consumer(settings))

@@ -21,13 +21,15 @@ SIMULATED_TOPICS_AT_ONCE: Final = 20
 
 async def set_up(plan: Plan, topology: Topology, nodes: RocketMQNodes, startup: Startup) -> None:
     """Return when clients can send and slaves follow. Raises SetupError at the time limit."""
-    topics, topic = Topics(plan, nodes), plan.load.topic
+    topics = Topics(plan, nodes)
+    topic = plan.load.topic
     is_appointed = plan.cluster.mode == MASTER_SLAVE  # else groups elect, or a controller appoints
     late = groups_of_faults(plan, Effect.ADDS_GROUP)
     leaders: dict[str, str] = {}
     for group in (group for group in topology.groups if group.name not in late):
         while True:
-            began, made = startup.clock.monotonic(), topics.made
+            began = startup.clock.monotonic()
+            made = topics.made
             leader = group.master if is_appointed else await _elected_leader(nodes, group)
             refusal = await topics.create(leader) if leader else f"{group.name} has elected no leader"
             if topics.made > made:

@@ -85,7 +85,8 @@ class Topics:
     async def remember(self, leaders: Sequence[str]) -> None:
         """See `Emptying`."""
         async with self._client(LeverError) as client:
-            admin, addresses = AdminClient(client), map(self._nodes.address, leaders)
+            admin = AdminClient(client)
+            addresses = map(self._nodes.address, leaders)
             self._first_topics = frozenset(await admin.topics())
             self._first_groups = frozenset([group for one in addresses for group in await admin.consumer_groups(one)])
 

@@ -277,7 +277,8 @@ def _syncs(plan: Plan) -> bool:
 
 def _survivable_faults(plan: Plan, promotion: str, *, kills_consumers: bool) -> list[str]:
     """Return the faults that are possible in the plan's cluster, and that must not cost an acknowledged message."""
-    cluster, faults = plan.cluster, list(FAULTS)
+    cluster = plan.cluster
+    faults = list(FAULTS)
     if cluster.mode == DLEDGER and cluster.replicas > 1:
         faults += DLEDGER_FAULTS
     if _syncs(plan):

@@ -87,7 +87,8 @@ class Client:
 
 
 def serve(address: str, store: Path, sync: bool) -> None:
-    lock, log = threading.Lock(), (store / "log").open("a+b", buffering=0)
+    lock = threading.Lock()
+    log = (store / "log").open("a+b", buffering=0)
     topics: dict[str, list[str]] = {}
     log.seek(0)
     complete_lines = log.read().rpartition(b"\n")[0].splitlines()

@@ -176,7 +176,8 @@ class SystemOfFile:
 
     async def set_up(self, startup: Startup) -> None:
         """Create the load's topic through the first broker, and wait until its replicas agree."""
-        load, first = self._plan.load, self._topology.brokers[0]
+        load = self._plan.load
+        first = self._topology.brokers[0]
         for topic in routes_of(load).topic_names:
             while refusal := await self.create_topic(first, topic, load.queues):
                 await startup.wait(f"the topic {topic} was not accepted: {refusal}")
@@ -258,7 +259,8 @@ class SystemOfFile:
 
     def claims(self, replicas: Mapping[str, Sequence[str]]) -> Claims:
         """See `System`."""
-        largest, refused = max(map(len, replicas.values())), self.declaration.refused_faults
+        largest = max(map(len, replicas.values()))
+        refused = self.declaration.refused_faults
         claims = claims_of(self.file, self._plan, refused, replicas=largest, has_leaders=self.has_leaders)
         return msgspec.structs.replace(claims, caveats=[*claims.caveats, *filter(None, [self._untested_text()])])
 
@@ -302,7 +304,8 @@ class SystemOfFile:
 
     async def dump(self, group: Group, view: View, sentinels: Collection[str], path: Path) -> ReplicaDump:
         """Read a replica until it has the sentinel or the time for a recovery is over, and write what it holds."""
-        loop, problem = asyncio.get_running_loop(), ""
+        loop = asyncio.get_running_loop()
+        problem = ""
         entries: list[Entry] = []
         began = grown = loop.time()
         deadline = began + self.declaration.recover_s
@@ -422,8 +425,10 @@ class SystemOfFile:
         return self.file.title or (system if system in SHIPPED_SYSTEMS else self.file.name)
 
     def _declaration(self) -> Declaration:
-        file, usual = self.file, ProofTimeouts()
-        election_s, refused = file.election_s or 0.0, refused_faults(file, self._plan)
+        file = self.file
+        usual = ProofTimeouts()
+        election_s = file.election_s or 0.0
+        refused = refused_faults(file, self._plan)
         # The nodes get ready without the consumers, whose timers may run for minutes.
         nodes_stall_s = stall_s(file, file.promise(without_consumers(self._plan))) or 0.0
         return Declaration(
@@ -459,7 +464,8 @@ class SystemOfFile:
 
     async def _find_whether_a_node_leads(self, startup: Startup) -> None:
         """Decide that the system has no leader if all brokers keep answering without naming one."""
-        brokers, topic = self._topology.brokers, self._plan.load.topic
+        brokers = self._topology.brokers
+        topic = self._plan.load.topic
         silent_until = startup.clock.monotonic()
         while not self._has_named_leader and not self._is_leaderless:
             if None in await asyncio.gather(*(self.observe(node, topic) for node in brokers)):

@@ -29,7 +29,8 @@ class FileSending:
 
     async def send(self, topic: str, body: bytes, keys: Sequence[str], first: int, timeout_s: float) -> StoredMessage:
         """Send with the client's publish(), or else with its send() to the first partition."""
-        connection, is_open = self._connection(first), False
+        connection = self._connection(first)
+        is_open = False
         try:
             await connection.open()
             is_open = True

@@ -109,7 +109,8 @@ class CallThread:
             self._awaited.cancel()
 
     def _serve(self) -> None:
-        loop, entered = self._loop, False
+        loop = self._loop
+        entered = False
         while (job := loop.run_until_complete(self._jobs.get())) is not None:
             call, future = job
             try:

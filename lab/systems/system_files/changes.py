@@ -49,7 +49,9 @@ class FileChanges:
     async def reported(self, node: str, change: Change) -> Reported:
         """See `Changes`. A file's version() and read_settings() may be made for its brokers only."""
         is_broker = self._topology.role_of(node) == self._topology.broker_role
-        version, differences, untold = "", [], []
+        version = ""
+        differences = []
+        untold = []
         if change.version:
             try:
                 version = str(await self._call(node, "version", ASK_S))
@@ -61,8 +63,10 @@ class FileChanges:
                 if not names_version(version, self.version_of(node)):
                     differences.append(f"{node} reports the version {version}, not {self.version_of(node)}")
         if change.settings and self._reports_settings(node):
-            plan, role = self._calls.plan_of(node), self._topology.role_of(node)
-            settings, name_of = self._settings_of(node), self._file.declared.name_of
+            plan = self._calls.plan_of(node)
+            role = self._topology.role_of(node)
+            settings = self._settings_of(node)
+            name_of = self._file.declared.name_of
             values = await self._ask(node, "read_settings", plan.load.topic)
             values = values if isinstance(values, Mapping) else {}
             changed = {name_of(role_and_key(key, settings.context.roles)[1]): key for key in change.settings}

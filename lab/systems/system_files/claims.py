@@ -63,7 +63,8 @@ def claims_of(
 
 def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Successor, *, consumes: bool) -> Claims:
     """Return the claims that follow from a promise alone, for a load that ``consumes`` or not."""
-    to_copy, to_sync = _remedy(promise.to_copy), _remedy(promise.to_sync)
+    to_copy = _remedy(promise.to_copy)
+    to_sync = _remedy(promise.to_sync)
     return Claims(
         replicas=replicas,
         copies=1 if promise.to_copy_despite_lag else promise.copies,

@@ -162,7 +162,8 @@ class FileProcess(ClientProcess):
 
     async def read(self, queue: Queue, offset: int) -> Batch:
         """Ask for the ends first, because a file's read() is only called between them."""
-        connection, partition = self._connect(), self._partitions[queue.group]
+        connection = self._connect()
+        partition = self._partitions[queue.group]
         began_ns = self.context.journal.monotonic()
         first, end = await connection.ends(queue.topic, partition)
         position = max(offset, first)
@@ -185,11 +186,13 @@ class FileProcess(ClientProcess):
 
     async def read_to(self, sentinel: Sentinel, deadline_ns: int) -> tuple[Entries, dict[str, object]]:
         """Read all that lies between the partition's ends; the sentinel is recognised by its value."""
-        connection, extras = self._connect(), dict[str, object]()
+        connection = self._connect()
+        extras = dict[str, object]()
         entries: list[Entry] = []
         try:
             async with asyncio.timeout(max(1.0, (deadline_ns - self.context.journal.monotonic()) / 1e9)):
-                partition, size = self._partitions[sentinel.queue.group], self.context.plan.load.message_bytes
+                partition = self._partitions[sentinel.queue.group]
+                size = self.context.plan.load.message_bytes
                 last = sentinel.offset if self.context.plan.load.traits.in_transactions else None
                 entries = await connection.read_all(sentinel.queue.topic, partition, size, last)
         except (CallFailedError, TimeoutError) as failure:
@@ -219,7 +222,8 @@ class FileProcess(ClientProcess):
 
     def drop_client(self) -> None:
         """See `ClientProcess`."""
-        old, self._connection = self._connection, None
+        old = self._connection
+        self._connection = None
         self._ends.clear()
         if old is not None:
             self.context.close_in_background(old.close())

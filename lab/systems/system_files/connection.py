@@ -194,7 +194,8 @@ class Connection:
 
     async def close(self) -> None:
         """Close the client, whatever it raises, and end its thread."""
-        client, self._client = self._client, None
+        client = self._client
+        self._client = None
         try:
             if client is not None:
                 with contextlib.suppress(Exception):

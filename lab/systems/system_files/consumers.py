@@ -274,7 +274,8 @@ class FileConsumer:
         return deliveries
 
     async def _acknowledge(self, member: Member, delivery: Delivery) -> None:
-        value, extras = self._value(delivery), {"group": self.process.group, "queue": self._queues[delivery.partition]}
+        value = self._value(delivery)
+        extras = {"group": self.process.group, "queue": self._queues[delivery.partition]}
         self.process.invoke("ack", value, **extras)
         try:
             await member.acknowledge(delivery)
@@ -300,7 +301,8 @@ class FileConsumer:
         return Completion(kind, {"error": fault_text("CONSUMER", "client", str(failure))})
 
     def _leave(self) -> None:
-        old, self._member = self._member, None
+        old = self._member
+        self._member = None
         if old is not None:
             self.process.context.close_in_background(old.close())
 

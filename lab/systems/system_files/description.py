@@ -22,7 +22,8 @@ def description(
 ) -> dict[str, Any]:
     """Return the fields of the meta event beside the claims. Raises PlanError if the file promises more copies than a
     partition has."""
-    promise, settings = file.promise(plan), file.workload_settings(plan)
+    promise = file.promise(plan)
+    settings = file.workload_settings(plan)
     fewest = min(map(len, replicas.values()))
     if max(promise.copies, promise.needs.get(REPLICA, 0)) > fewest:
         raise PlanError(

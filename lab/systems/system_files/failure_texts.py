@@ -113,7 +113,8 @@ class FileSource:
         except Exception:  # its own __str__ has failed
             text = ""
         if isinstance(error, SyntaxError) and error.filename == str(self.path):
-            lines, text = [error.lineno], error.msg
+            lines = [error.lineno]
+            text = error.msg
         is_labs_code = self._is_shipped or not self.source  # a compose file's driver has no source
         if is_labs_code and not isinstance(error, (*PROGRAMMING_ERRORS, KeyError, IndexError)):
             return visible_line(self.masked(_message_of(error, text, method))[:TEXT_MAX])

@@ -194,7 +194,8 @@ class GroupProgress:
 
     async def final_state(self, cluster: RunningCluster, sentinels: Mapping[Queue, Sentinel]) -> dict[str, Any]:
         """Return the value of the event ``group-final``, by what `settle` has read."""
-        proof, unhandled = self._progress.proof()[0], self._progress.unhandled()
+        proof = self._progress.proof()[0]
+        unhandled = self._progress.unhandled()
         return {
             "group": self._group,
             "lag": dict.fromkeys(unhandled, 0) if proof else unhandled,

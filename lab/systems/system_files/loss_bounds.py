@@ -33,11 +33,20 @@ def hazards_of(promise: Promise, to_refuse: Remedy | None = None) -> Iterator[Ha
     for limit in promise.limits:
         setting, _, value = limit.setting.rpartition("=")
         if limit.age_s is not None:
-            kind, remedy, amount, small = HazardKind.AGE_LIMIT, None, limit.age_s, SCALED_S
+            kind = HazardKind.AGE_LIMIT
+            remedy = None
+            amount = limit.age_s
+            small = SCALED_S
         elif limit.size is not None:
-            kind, remedy, amount, small = HazardKind.SIZE_LIMIT, to_refuse, limit.size, SCALED_BYTES
+            kind = HazardKind.SIZE_LIMIT
+            remedy = to_refuse
+            amount = limit.size
+            small = SCALED_BYTES
         else:
-            kind, remedy, amount, small = HazardKind.LENGTH_LIMIT, to_refuse, limit.messages or 0, SCALED_MESSAGES
+            kind = HazardKind.LENGTH_LIMIT
+            remedy = to_refuse
+            amount = limit.messages or 0
+            small = SCALED_MESSAGES
         scaled = scaled_down(setting, value, amount, small)
         yield Hazard(kind, setting or limit.setting, remedy or Remedy(), amount, scaled=scaled)
     for setting, value in promise.to_keep_progress.items():

@@ -33,7 +33,8 @@ def with_mode_defaults(plan: Plan, mode: Mode | None) -> Plan:
 def roles_in(mode: Mode, modes: Sequence[Mode], declared: Sequence[Role]) -> list[Role]:
     """Return those of a file's roles that exist in a mode, with the mode's counts. One that only the mode names gets
     the defaults of `Role`."""
-    absent, names = absent_roles(modes, mode), {role.name for role in declared}
+    absent = absent_roles(modes, mode)
+    names = {role.name for role in declared}
     roles = []
     for role in (*(declared or [Role(BROKER)]), *(Role(name) for name in mode.roles if name not in names)):
         if role.name not in absent:
@@ -50,7 +51,8 @@ def mode_mistakes(plan: Plan, modes: Sequence[Mode]) -> Iterator[Mistake]:
 
 def remove_other_modes(tables: dict[str, Any], name: str, modes: Sequence[Mode], declared: Declarations) -> None:
     """Remove the version, the roles and the settings that the named mode lacks from the tables of another mode."""
-    cluster, mode = tables.get("cluster"), mode_named(modes, name)
+    cluster = tables.get("cluster")
+    mode = mode_named(modes, name)
     if not isinstance(cluster, dict) or mode is None or mode == mode_named(modes, str(cluster.get("mode", ""))):
         return
     if mode.version_refusal(str(cluster.get("version", ""))):

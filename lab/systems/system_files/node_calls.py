@@ -34,7 +34,8 @@ class NodeCalls:
     def node(self, name: str) -> Node:
         """Return a node as the file gets it."""
         if name not in self._nodes:
-            plan, folder = self.plan_of(name), self._folder.node(name)
+            plan = self.plan_of(name)
+            folder = self._folder.node(name)
             self._nodes[name] = node_of(self._file, plan, name, self._hosts.address, folder)
         return self._nodes[name]
 

@@ -65,7 +65,8 @@ def rocketmq_only_keys(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each key that sets something which the plan's system does not have. The system file is not
     executed."""
     name = Path(plan.cluster.system).name
-    tables, defaults = plan_tables(plan), plan_tables(Plan())
+    tables = plan_tables(plan)
+    defaults = plan_tables(Plan())
     for table, values in SYSTEM_FILE_DEFAULTS.items():
         defaults[table] |= values
     for place in ROCKETMQ_KEYS:
@@ -108,7 +109,8 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     from lab.systems.system_files.programs import refused_faults
     from lab.systems.system_files.system_file import system_file_of
 
-    file, is_known = system_file_of(plan), True
+    file = system_file_of(plan)
+    is_known = True
     if of_workload := [*workload_mistakes(plan, file)]:
         yield from of_workload
         return
@@ -135,7 +137,8 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
     file.promise(plan)
     if (workload := file.workload(plan)) is not None:
         workload.traits(file.workload_settings(plan))
-    refused, led = refused_faults(file, plan), (*others, plan.cluster.hosted_role)
+    refused = refused_faults(file, plan)
+    led = (*others, plan.cluster.hosted_role)
     faults: dict[Place, str] = {("nemesis", "faults", number): text for number, text in enumerate(plan.nemesis.faults)}
     for number, step in enumerate(plan.fault):
         options = (f"{key}={value}" for key, value in step.options.items())
@@ -151,7 +154,8 @@ def system_file_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 def _setting_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
     """Yield a mistake for each setting that the file does not have, or that no node would get."""
-    tables, counts = setting_tables(plan), file.role_counts(plan)
+    tables = setting_tables(plan)
+    counts = file.role_counts(plan)
     without_settings = replace(plan, **{table: {} for table in tables})
     for slot in slots_in(tables):
         table, key = slot
@@ -171,7 +175,8 @@ def _setting_mistakes(plan: Plan, file: "SystemFile") -> Iterator[Mistake]:
 
 
 def _transaction_mistakes(plan: Plan) -> Iterator[Mistake]:
-    workload, place = plan.load.workload, ("load", "workload")
+    workload = plan.load.workload
+    place = ("load", "workload")
     traits = plan.load.traits
     if traits.processes_inputs and (count := input_count(plan)) > INPUTS_MAX:
         words = f"each stage of the pipeline would need {count:,} inputs, and the lab writes {INPUTS_MAX:,} at most"
@@ -186,7 +191,8 @@ def _transaction_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 def fault_refusal(text: str, refused: Mapping[str, str], topology: Topology) -> str:
     """Return why a fault cannot work with a system file, or an empty string. ``refused`` has the reasons by kind."""
-    kind, words = kind_of(text), set(re.split(r"[][:/+,= ]+|isolate-", without_pattern(text).replace("namesrvs=", "")))
+    kind = kind_of(text)
+    words = set(re.split(r"[][:/+,= ]+|isolate-", without_pattern(text).replace("namesrvs=", "")))
     if kind in refused:
         return f"the fault {kind} is refused: {refused[kind]}"
     if refusal := step_refusal(text, refused):

@@ -146,7 +146,8 @@ class SystemFile(FileSource):
         self.roles: tuple[Role, ...] = tuple(self._declared_roles() or [Role(BROKER)])
         declared = self._attribute("declared_settings", None)
         self.declared = declared if isinstance(declared, Declarations) else Declarations()
-        words, title = self._attribute("words", None), self._attribute("name", None)
+        words = self._attribute("words", None)
+        title = self._attribute("name", None)
         self.words: Words = words if isinstance(words, Words) else Words()
         self.title = title if isinstance(title, str) else ""
         if mode is not None:
@@ -262,10 +263,13 @@ class SystemFile(FileSource):
         self.note_secrets(secrets_in(settings))
         settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
         settings.partitions, settings.given = plan.load.queues, frozenset(settings.keys() & given)
-        settings.topic, settings.group = plan.load.topic, plan.load.group if plan.load.consumes else ""
+        settings.topic = plan.load.topic
+        settings.group = plan.load.group if plan.load.consumes else ""
         settings.labels = {topic.name: topic.labels for topic in routes_of(plan.load).topics}
-        settings.mode, settings.node_values = resolved.context.mode, plan.cluster.node_values
-        settings.library, settings.workload = plan.load.client, plan.load.workload
+        settings.mode = resolved.context.mode
+        settings.node_values = plan.cluster.node_values
+        settings.library = plan.load.client
+        settings.workload = plan.load.workload
         settings.members_change = plan.cluster.spares > 0 or has_effect(plan, Need.MEMBERSHIP, Need.SPARE_NODE)
         return settings
 
@@ -287,7 +291,8 @@ class SystemFile(FileSource):
         return plans
 
     def _promise(self, plan: Plan) -> Promise:
-        settings, nodes = self.settings(plan), plan.cluster.replicas
+        settings = self.settings(plan)
+        nodes = plan.cluster.replicas
         promise: object = self.call_now("promise", lambda: with_plain_numbers(self.system.promise(settings, nodes)))
         place = f"{self.place(self.system.promise)}: promise()"
         if not isinstance(promise, Promise):

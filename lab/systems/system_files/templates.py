@@ -148,7 +148,8 @@ def plan_for(plan: Path, system: str, mode: str = "") -> str:
     if (download := product_named(system).download()) is None:
         cluster = f"system = {value_text(os.path.relpath(system, plan.parent))}  # relative to this file"
     else:
-        modes, mode = product_named(system).modes(), mode or (DLEDGER if system == ROCKETMQ else "")
+        modes = product_named(system).modes()
+        mode = mode or (DLEDGER if system == ROCKETMQ else "")
         if words := mode_refusal(modes, mode, "", system):
             raise PlanError(words)
         chosen = mode_named(modes, mode)

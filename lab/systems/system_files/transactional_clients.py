@@ -47,12 +47,14 @@ class TransactionalClients(FileClients):
 
     def load(self, clocks: Clocks) -> list[Work]:
         """See `Clients`."""
-        context, late = self.context, [thread for thread in self.threads if thread.kind is Kind.LATE]
+        context = self.context
+        late = [thread for thread in self.threads if thread.kind is Kind.LATE]
         work: list[Work] = [send_late(self.process(thread), clocks.load, thread.queues[0]) for thread in late]
         readers = [thread for thread in self.threads if thread.kind is Kind.READ]
         work += [read_loop(self.process(thread), clocks.load, thread.queues[0]) for thread in readers]
         for transactor, threads in self._transactors:
-            processes, first = list(map(self.process, threads)), threads[0]
+            processes = list(map(self.process, threads))
+            first = threads[0]
             loop = TransactionLoop(transactor, processes, first.queues, lambda: acknowledgement(context))
             schedule = send_schedule(context.plan, context.seed, first, self._overtime_ns)
             work.append(loop.run(clocks.load, schedule, clocks.zero_ns))

@@ -43,7 +43,8 @@ class FileTransactor:
         """See `Transactor`."""
         if self._own is not None:
             return
-        load, system = self._context.plan.load, self._file.system
+        load = self._context.plan.load
+        system = self._file.system
         make = getattr(system, "transactor")  # noqa: B009 - it is optional
         self._own = await self._call(make, present_brokers(self._nodes), self.name, load.operation_timeout.s)
         methods = {**TRANSACTOR_METHODS, **(PIPELINE_METHODS if load.traits.processes_inputs else {})}
@@ -92,7 +93,10 @@ class FileTransactor:
 
     def drop(self) -> None:
         """See `Transactor`."""
-        thread, own, self._thread, self._own = self._thread, self._own, None, None
+        thread = self._thread
+        own = self._own
+        self._thread = None
+        self._own = None
 
         async def close(thread: CallThread) -> None:
             with contextlib.closing(thread), contextlib.suppress(Exception):

@@ -46,7 +46,8 @@ def _install(module: str, scratch: Path, fetched: Path | None) -> None:
 
 def _go_output(subcommand: str, arguments: Sequence[str], scratch: Path, fetched: Path | None) -> str:
     """Use the Go in the folder ``fetched``, which leaves no modules in the user's home, or else the machine's."""
-    command, variables = ["go", subcommand], {"GOBIN": str(scratch / "server")}
+    command = ["go", subcommand]
+    variables = {"GOBIN": str(scratch / "server")}
     if fetched is not None:
         command = [os.fspath(fetched / "bin/go"), subcommand, "-modcacherw"]
         variables |= network_variables(conda_settings())

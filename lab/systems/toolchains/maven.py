@@ -40,7 +40,8 @@ def artifact_versions(group: str, artifact: str, scratch: Path) -> list[str]:
     Maven has no command for this without a plugin. But it downloads the list to find a parent in a range of versions,
     and then fails at once, since the range has none.
     """
-    repository, reason = scratch / "repository", "it has downloaded no list"
+    repository = scratch / "repository"
+    reason = "it has downloaded no list"
     try:
         project = _CHILD_OF_NO_VERSION.format(group=group, artifact=artifact)
         _run_maven(project, [f"-Dmaven.repo.local={repository}", "validate"], scratch)

@@ -98,10 +98,16 @@ def account_of(node: Part | None, user: str, version: tuple[int, ...]) -> Accoun
 
 def _account_from(rules: list[str], *, has_all_channels: bool) -> Account | None:
     """Apply the rules of a line `user` in their order. None if one is a placeholder or a selector, or is unknown."""
-    is_on, needs_password, channels = False, True, {"*"} if has_all_channels else set[str]()
-    passwords, hashes, commands = set[str](), set[str](), set[str]()
+    is_on = False
+    needs_password = True
+    channels = {"*"} if has_all_channels else set[str]()
+    passwords = set[str]()
+    hashes = set[str]()
+    commands = set[str]()
     for rule in (rule for word in rules for rule in _SYNONYMS.get(word.lower(), (word,))):
-        sign, argument, word = rule[:1], rule[1:], rule.lower()
+        sign = rule[:1]
+        argument = rule[1:]
+        word = rule.lower()
         if sign in (">", "#"):
             (passwords if sign == ">" else hashes).add(argument)
             needs_password = True
@@ -120,7 +126,9 @@ def _account_from(rules: list[str], *, has_all_channels: bool) -> Account | None
         if word in ("on", "off", "reset"):
             is_on = word == "on"
         if word in ("nopass", "resetpass", "reset"):
-            needs_password, passwords, hashes = word != "nopass", set(), set()
+            needs_password = word != "nopass"
+            passwords = set()
+            hashes = set()
         if word in ("resetchannels", "reset"):
             channels = {"*"} if word == "reset" and has_all_channels else set()
         if word == "reset":

@@ -62,7 +62,9 @@ def _announced(node: Part, prefix: str, usual_port: str) -> tuple[str, str] | No
 
 def _announced_replicas(nodes: StatedNodes, servers: Sequence[Part]) -> Iterator[SetupMistake]:
     """The Sentinels know a replica only by what it announces. Of those with one address, they can promote one."""
-    lost, repeating, seen = list[Part](), list[Part](), set[tuple[str, str]]()
+    lost = list[Part]()
+    repeating = list[Part]()
+    seen = set[tuple[str, str]]()
     for replica in (server for server in servers if "replicaof" in server.entries):
         if (address := _announced(replica, "replica-", "6379")) is None:
             continue
@@ -94,7 +96,8 @@ def _announced_sentinels(nodes: StatedNodes, sentinels: Sequence[Part]) -> Itera
         are_local = all(is_loopback(part.value("announce-ip")) for part in unreachable)
         what = "the loopback" if are_local else "the same address"
         problem = f"{many(len(unreachable), 'Sentinel announces', 'Sentinels announce')} {what} to the others"
-        damage, places = damage_without_sentinels(nodes, len(unreachable) - 1), places_of(unreachable, "announce-ip")
+        damage = damage_without_sentinels(nodes, len(unreachable) - 1)
+        places = places_of(unreachable, "announce-ip")
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, _OWN_ADDRESS, SENTINEL)
 
 
@@ -138,7 +141,8 @@ def _plain_sentinels(nodes: StatedNodes, servers: Sequence[Part], sentinels: Seq
     if plain:
         problem = f"{many(len(plain), 'Sentinel connects', 'Sentinels connect')} without TLS to the master's tls-port"
         change = "give the Sentinels tls-replication yes, a tls-port and certificates"
-        damage, places = damage_without_sentinels(nodes, len(plain)), places_of(plain, "tls-replication", "quorum")
+        damage = damage_without_sentinels(nodes, len(plain))
+        places = places_of(plain, "tls-replication", "quorum")
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, change, SENTINEL)
 
 
@@ -154,5 +158,6 @@ def _unresolved_masters(nodes: StatedNodes, sentinels: Sequence[Part]) -> Iterat
             "since the master has a host name and resolve-hostnames is off"
         )
         change = "add `sentinel resolve-hostnames yes`, or monitor an IP address"
-        damage, places = damage_without_sentinels(nodes, len(exiting)), places_of(exiting, "quorum")
+        damage = damage_without_sentinels(nodes, len(exiting))
+        places = places_of(exiting, "quorum")
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, change, SENTINEL)

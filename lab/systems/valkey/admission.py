@@ -57,7 +57,8 @@ def admission_mistakes(reading: Reading, servers: Sequence[Part], sentinels: Seq
     if cluster["replicas"] == 1:
         return
     watchers = 0 if reading.mode == WITHOUT_SENTINELS else cluster.get("roles", {}).get(SENTINEL, cluster["replicas"])
-    exact, quorum = files_used_unchanged(reading, [*servers, *sentinels], OPTIONS), reading.value("quorum")
+    exact = files_used_unchanged(reading, [*servers, *sentinels], OPTIONS)
+    quorum = reading.value("quorum")
 
     def filled(parts: Sequence[Part | None], count: int) -> list[Part | None]:
         return [*parts, *[parts[-1] if parts else None] * count][:count]
@@ -114,10 +115,8 @@ def _repeated_ids(nodes: StatedNodes, ids: Sequence[Entry | None]) -> Iterator[S
     repeated = [*repeated_ids(ids)]
     damage = damage_without_sentinels(nodes, sum(same.nodes - 1 for same in repeated))
     for same in repeated:
-        problem, change = (
-            f"{same.nodes} Sentinels have {id_text(same.entry)}",
-            "delete the line, and each draws its own",
-        )
+        problem = f"{same.nodes} Sentinels have {id_text(same.entry)}"
+        change = "delete the line, and each draws its own"
         yield SetupMistake(
             MistakeKind.SAME_IDENTITY, damage, problem, same.places, change, SENTINEL, {ID: id_numbers(ids)}
         )
@@ -127,7 +126,8 @@ def _other_master_names(nodes: StatedNodes) -> Iterator[SetupMistake]:
     """Sentinels find each other only under the same name of their master."""
     if others := [part for part in nodes.sentinels if part and OTHER_NAME in part.entries]:
         problem = f"{many(len(others), 'Sentinel watches', 'Sentinels watch')} the same master under another name"
-        damage, change = damage_without_sentinels(nodes, len(others)), "use one name in all lines `sentinel monitor`"
+        damage = damage_without_sentinels(nodes, len(others))
+        change = "use one name in all lines `sentinel monitor`"
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places_of(others, OTHER_NAME), change, SENTINEL)
 
 
@@ -185,7 +185,8 @@ def _closed_sentinels(nodes: StatedNodes) -> Iterator[SetupMistake]:
     ]
     if any(refusing):
         problem = "the Sentinels do not have each other's passwords"
-        damage, places = damage_without_sentinels(nodes, min(refusing)), places_of(stated, *_OF_DEFAULT_USER)
+        damage = damage_without_sentinels(nodes, min(refusing))
+        places = places_of(stated, *_OF_DEFAULT_USER)
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, role=SENTINEL)
 
 
@@ -214,8 +215,10 @@ def _plain_password(login: Login | None) -> str | None:
 
 
 def _wrong_passwords(nodes: StatedNodes) -> Iterator[SetupMistake]:
-    servers, sentinels = nodes.servers, nodes.sentinels
-    of_replicas, of_sentinels = [*map(replica_login, servers)], [*map(sentinel_login, sentinels)]
+    servers = nodes.servers
+    sentinels = nodes.sentinels
+    of_replicas = [*map(replica_login, servers)]
+    of_sentinels = [*map(sentinel_login, sentinels)]
     built = _numbered_passwords(
         {
             LOGIN: [_only_password(nodes.account(server)) for server in servers],
@@ -234,7 +237,8 @@ def _wrong_passwords(nodes: StatedNodes) -> Iterator[SetupMistake]:
 
     def cannot_copy(replica: int, master: int) -> bool:
         """A server also ends the replication if its password is not wanted."""
-        login, default = of_replicas[replica], nodes.account(servers[master])
+        login = of_replicas[replica]
+        default = nodes.account(servers[master])
         is_unwanted = _plain_password(login) and default and not default.needs_password
         is_sample = servers[replica] == servers[master] and not has_users
         return bool(is_unwanted and not is_sample) or _refuses(nodes, servers[master], login)

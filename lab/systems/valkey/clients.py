@@ -80,7 +80,8 @@ class MasterLink:
     def _entries(self, topic: str) -> Iterator[Stored]:
         """Yield the entries of a stream with any ids and fields. The keys are the id and the values; the body is the
         only field, the field "body", or else a line NAME=VALUE for each field."""
-        start, count = b"-", 0
+        start = b"-"
+        count = 0
         while entries := self.server.xrange(topic, min=start, count=1000):
             for name, fields in entries:
                 lines = b"\n".join(b"=".join(field) for field in fields.items())
@@ -164,8 +165,12 @@ class Consumer:
     has_created_group = False
 
     def __init__(self, server: Any, topic: str, group: str, name: str, values: Resolved) -> None:
-        self.server, self.topic, self.group, self.name = server, topic, group, name
-        self.count, self.idle_ms = number(values, "count"), number(values, "min-idle-time")
+        self.server = server
+        self.topic = topic
+        self.group = group
+        self.name = name
+        self.count = number(values, "count")
+        self.idle_ms = number(values, "min-idle-time")
         self.noack = values.has("noack", "true")
 
     def receive(self, timeout_s: float) -> list[Delivery]:

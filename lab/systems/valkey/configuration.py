@@ -224,11 +224,14 @@ def _value(words: Sequence[str]) -> str:
 def _server(file: TextFile, lines: Sequence[Line]) -> Part:
     entries: dict[str, Entry] = {}
     for (key, *words), line_file, number in lines:
-        name, value = usual_key(key), _value(words)
+        name = usual_key(key)
+        value = _value(words)
         if name == RENAME and words:
-            name, value = SERVER_RENAME + words[0].upper(), _value(words[1:])
+            name = SERVER_RENAME + words[0].upper()
+            value = _value(words[1:])
         elif name == USER and words:
-            name, value = USER_RULES + words[0], shlex.join(words[1:])
+            name = USER_RULES + words[0]
+            value = shlex.join(words[1:])
         elif name == ACL_FILE and words[1:] == [READ_ACL_FILE]:
             name = READ_ACL_FILE
         elif name in ("primaryauth", "primaryuser"):  # the last line of either spelling counts
@@ -250,13 +253,15 @@ def _sentinel(file: TextFile, lines: Sequence[Line], master: str | None) -> Part
     """Return the settings of a Sentinel for one master. Its other lines are those of a server."""
     entries = _server(file, [line for line in lines if not _option(line)]).entries
     for line in lines:
-        option, key = _option(line), " ".join(line.words[:2])
+        option = _option(line)
+        key = " ".join(line.words[:2])
         if OF_THE_SENTINEL.fullmatch(option):
             entries[option] = Entry(key, _value(line.words[2:]), line.file, line.number)
         elif option and master in (None, line.words[2]):
             name, words = ("quorum", line.words[5:]) if option == "monitor" else (option, line.words[3:])
             if name == RENAME and words:
-                name, words = SENTINEL_RENAME + words[0].upper(), words[1:]
+                name = SENTINEL_RENAME + words[0].upper()
+                words = words[1:]
             entries[name] = Entry(key, _value(words), line.file, line.number)
     return Part(file, entries)
 
@@ -312,7 +317,8 @@ def _set_nodes(
         watchers = 1 if majority_of == 1 else max(USUAL_NODES, majority_of)
     why = "as the files show" if len(sentinels) > 1 or others else "as the quorum suggests"
     if deployed := reading.deployment.count(SENTINEL):
-        watchers, why = deployed.value, f"as {deployed.place} says"
+        watchers = deployed.value
+        why = f"as {deployed.place} says"
     elif len(sentinels) == 1 and not others:
         watchers = int(reading.guess(Guess.COORDINATORS, watchers))
     is_beside = watchers == count and all(BROKER in one.roles for one in reading.deployment.with_role(SENTINEL))
@@ -327,7 +333,8 @@ def _set_unwatched_nodes(reading: Reading, replicas: Sequence[Part]) -> None:
     count, why = reading.node_count(1 + len(replicas), shown, is_guess=True, is_hinted=True)
     deployed = reading.deployment.count()
     if replicas and reading.replicas is None and count == 1:  # the manifest of a replica alone
-        count, why = 1 + len(replicas), shown
+        count = 1 + len(replicas)
+        why = shown
     if count > 1 and (replicas or (deployed and deployed.value > 1)):
         where = replicas[0].where("replicaof") if replicas else str(deployed and deployed.place)
         reading.choose_mode(WITHOUT_SENTINELS, where)

@@ -12,7 +12,9 @@ from lab.systems.valkey.before_redis_7 import entries_added
 from lab.systems.valkey.node_values import LOOPBACK, PROTECTED, login_of, number_at
 from lab.systems.valkey.settings import may_evict
 
-PORT, SENTINEL_PORT, PING = 6379, 26379, b"PING\r\n"
+PORT = 6379
+SENTINEL_PORT = 26379
+PING = b"PING\r\n"
 
 
 def connect(address: str, port: int, **arguments: Any) -> Any:
@@ -59,11 +61,13 @@ def stream_info(server: Any, topic: str) -> Any:
 
 def topic_status(server: Any, topic: str, *, is_list: bool) -> Status:
     """Return how much of a topic a server holds, without a leader. A program's topic may be a list in any case."""
-    kind, evictions = server.type(topic), evicted_keys(server)
+    kind = server.type(topic)
+    evictions = evicted_keys(server)
     if kind == b"list" or (is_list and kind == b"none"):
         return Status(None, end=server.llen(topic), evictions=evictions)
     stream = stream_info(server, topic)
-    position, groups = stream["entries-added"] + 1, stream.get("groups")
+    position = stream["entries-added"] + 1
+    groups = stream.get("groups")
     return Status(None, end=stream["length"], position=position, evictions=evictions, consumer_groups=groups)
 
 

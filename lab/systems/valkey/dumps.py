@@ -159,7 +159,8 @@ def _read_sentinels(dump: Dump, masters: Sequence[Values]) -> None:
         dump.add_server("sentinel.conf", _place(lines), lines, " ")
     if any(one not in master for master in masters for one in ("failover-timeout", "num-replicas")):
         dump.lacks(Lack.DETAIL, MASTERS._replace(shows="a part of the Sentinels' settings"))
-    servers, sentinels = _count(masters, "num-replicas"), _count(masters, "num-other-sentinels")
+    servers = _count(masters, "num-replicas")
+    sentinels = _count(masters, "num-other-sentinels")
     if len(by_name) > 1 or not servers or not sentinels:
         return
     if servers.value == sentinels.value:

@@ -14,7 +14,8 @@ from lab.systems.valkey.programs import REMOVALS_FROM_LISTS, REMOVALS_FROM_SORTE
 
 BLOCK_MAX_S: Final = 0.5  # the socket has a timeout
 RECOVERY_INTERVAL_S: Final = 1.0
-LIST, SORTED_SET = "list", "sorted set"
+LIST = "list"
+SORTED_SET = "sorted set"
 REMOVALS: Final = {LIST: REMOVALS_FROM_LISTS, SORTED_SET: REMOVALS_FROM_SORTED_SETS}
 
 
@@ -22,7 +23,8 @@ class PoppingWorker:
     """Takes each job with BRPOP, after which the server no longer has it."""
 
     def __init__(self, server: Any, topic: str) -> None:
-        self.server, self.topic = server, topic
+        self.server = server
+        self.topic = topic
 
     def receive(self, timeout_s: float) -> list[Delivery]:
         popped = self.server.brpop([self.topic], _block_s(timeout_s))
@@ -39,7 +41,9 @@ class MovingWorker:
     """Takes each job with BLMOVE. Its heartbeat lasts for ``idle_ms``, and is renewed between two jobs."""
 
     def __init__(self, server: Any, topic: str, name: str, idle_ms: int) -> None:
-        self.server, self.topic, self.idle_ms = server, topic, max(1, idle_ms)
+        self.server = server
+        self.topic = topic
+        self.idle_ms = max(1, idle_ms)
         self.processing = _processing_prefix(topic) + name.encode()
         self._next_recovery = 0.0
 
@@ -68,7 +72,8 @@ class MovingWorker:
 def jobs_of(server: Any, topic: str) -> list[bytes]:
     """Return the jobs of the lab's workers and then the waiting ones, the oldest first, as of one instant. Raises
     RuntimeError if a worker has interfered."""
-    processing, transaction = _processing_lists(server, topic), server.pipeline()
+    processing = _processing_lists(server, topic)
+    transaction = server.pipeline()
     for name in (*processing, topic):
         transaction.lrange(name, 0, -1)
     contents = transaction.execute()

@@ -42,7 +42,8 @@ def loopback_mistakes(
         apart = known * len(nodes.sentinels)
     if watching := [part for part in apart if _monitors_loopback(part)]:
         problem = f"the Sentinels run on several hosts, and {many(len(watching), 'monitors', 'monitor')} the loopback"
-        damage, places = damage_without_sentinels(nodes, len(watching)), places_of(watching, "quorum")
+        damage = damage_without_sentinels(nodes, len(watching))
+        places = places_of(watching, "quorum")
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, CHANGE, SENTINEL)
 
 
@@ -57,7 +58,8 @@ def unjudged_loopback(reading: Reading, servers: Sequence[Part], sentinels: Sequ
     is_exact = sentinels[0].file in files_used_unchanged(reading, sentinels, OPTIONS)
     if not any(map(is_loopback, hosts)) and not (is_exact and _shows_several_hosts(reading, servers)):
         what = "the only file of the Sentinels monitors the loopback, so on several hosts they would not fail over"
-        step, weight = f"{CHANGE}, or add the files of all nodes", Weight.DECIDING if is_exact else Weight.MINOR
+        step = f"{CHANGE}, or add the files of all nodes"
+        weight = Weight.DECIDING if is_exact else Weight.MINOR
         yield Omission(Omitted.NODE, places_of(sentinels, "quorum")[0], what, weight, step, digest=digest_of(what))
 
 

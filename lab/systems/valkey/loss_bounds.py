@@ -92,7 +92,8 @@ def _quorums(values: Resolved, nodes: int) -> Iterator[Quorum]:
     if nodes == 1 or not has_sentinels(values):
         return
     own_hosts = values.context.roles.get(SENTINEL, 0)
-    sentinels, role = own_hosts or nodes, SENTINEL if own_hosts else "broker"
+    sentinels = own_hosts or nodes
+    role = SENTINEL if own_hosts else "broker"
     three = {f"{ROLE}{SENTINEL}" if own_hosts else REPLICAS: "3"}
     smaller = Remedy({"quorum": str(majority(max(sentinels, 3)))}, topology=three if sentinels < 3 else {})
     yield Quorum(Purpose.FAILOVER, "Sentinel", sentinels, needed_sentinels(values, sentinels), "quorum", smaller, role)

@@ -51,19 +51,23 @@ class _Admitted(NamedTuple):
 
 
 def _denied_to_replicas(nodes: StatedNodes) -> Iterator[SetupMistake]:
-    master, entries = nodes.servers[0], dict[int, str]()
+    master = nodes.servers[0]
+    entries = dict[int, str]()
     for index, replica in enumerate(nodes.servers[1:], 1):
         admitted = _admitted_as(nodes, master, replica_login(replica))
         if admitted and not admitted.account.commands & {"psync", "sync"}:
             entries[index] = admitted.entry
     if entries:
         damage = damage_without_replicas(nodes, [*entries], Damage.NO_CLUSTER)
-        problem, change = f"the ACL denies PSYNC to {many(len(entries), 'replica')}", "add +psync +replconf +ping"
+        problem = f"the ACL denies PSYNC to {many(len(entries), 'replica')}"
+        change = "add +psync +replconf +ping"
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places_of([master], *entries.values()), change)
 
 
 def _denied_to_sentinels(nodes: StatedNodes) -> Iterator[SetupMistake]:
-    lacking, places, useless = dict[str, None](), dict[Place, None](), 0
+    lacking = dict[str, None]()
+    places = dict[Place, None]()
+    useless = 0
     for sentinel in filter(None, nodes.sentinels):
         rules_by_server: dict[int, list[str]] = {}
         for index, server in enumerate(nodes.servers):
@@ -75,7 +79,8 @@ def _denied_to_sentinels(nodes: StatedNodes) -> Iterator[SetupMistake]:
         is_blind = bool({"+ping", "+info"} & {*rules_by_server.get(0, ())})
         useless += is_blind or damage_without_replicas(nodes, [*rules_by_server]) is Damage.NO_FAILOVER
     if lacking:
-        problem, change = "the ACL denies the Sentinels what a failover needs", f"add {' '.join(lacking)}"
+        problem = "the ACL denies the Sentinels what a failover needs"
+        change = f"add {' '.join(lacking)}"
         damage = damage_without_sentinels(nodes, useless)
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, tuple(places), change, SENTINEL)
 
@@ -101,7 +106,8 @@ def renamed_commands(nodes: StatedNodes) -> Iterator[SetupMistake]:
     master has no command with which it can be copied."""
     master = nodes.scripted_servers[0]
     if master and not any(master.value(SERVER_RENAME + command, command) for command in FOR_REPLICATION):
-        problem, lines = "replicas need PSYNC, which is removed", places_of([master], SERVER_RENAME + "PSYNC")
+        problem = "replicas need PSYNC, which is removed"
+        lines = places_of([master], SERVER_RENAME + "PSYNC")
         yield SetupMistake(MistakeKind.RENAMED_COMMAND, Damage.NO_CLUSTER, problem, lines, "keep the command")
     servers = nodes.scripted_servers
     hidden = {command: [_hides(server, nodes.sentinels, command) for server in servers] for command in NEEDED_COMMANDS}

@@ -71,7 +71,8 @@ def similar(name: str, known: Sequence[str], cutoff: float = 0.6) -> str:
 
 
 def _check(assignment: Assignment) -> None:
-    key, name = assignment.key, DECLARED.name_of(assignment.key)
+    key = assignment.key
+    name = DECLARED.name_of(assignment.key)
     table, _, own_name = name.partition(".")
     if table == "topic":
         raise ValueError(f"{key}: a stream has no settings; client.maxlen trims it, and receive=brpop uses a list")

@@ -30,7 +30,8 @@ def guide(
     master: str, login: Mapping[str, str], sentinels: Sequence[str], master_name: str, changed_settings: dict[str, str]
 ) -> ProgramGuide:
     """Return the guide to a cluster whose first master has this address. ``login`` has the arguments of redis.Redis."""
-    user, password = login.get("username", ""), login.get("password", "")
+    user = login.get("username", "")
+    password = login.get("password", "")
     secret = f"{quote(user, safe='')}:{quote(password, safe='')}@" if password else ""
     host, _, port = master.rpartition(":")
     environment = dict.fromkeys(("REDIS_URL", "CELERY_BROKER_URL"), f"redis://{secret}{master}")
@@ -83,7 +84,8 @@ def _commands(sent: bytes) -> Iterator[list[bytes]]:
     """Yield the words of each complete command."""
     at = 0
     while count := LENGTH.match(sent, at):
-        words, at = list[bytes](), count.end()
+        words = list[bytes]()
+        at = count.end()
         while len(words) < int(count[1]):
             if not (length := LENGTH.match(sent, at)):
                 return

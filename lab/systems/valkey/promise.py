@@ -46,7 +46,8 @@ def promise_of(values: Resolved, node_count: int, least_election_s: float) -> Pr
     """Return the promise of so many servers. Raises ValueError for settings that cannot work."""
     _check_consumers(values)
     pops = values.has(RECEIVE, BRPOP)
-    replicas, to_sync = number(values, "wait"), values.lacking(SYNCED)
+    replicas = number(values, "wait")
+    to_sync = values.lacking(SYNCED)
     return Promise(
         copies=1 + replicas,
         synced=not to_sync and not replicas,  # WAIT does not wait for a replica's disk
@@ -138,7 +139,8 @@ def _check_consumers(values: Resolved) -> None:
 
 def _needs(values: Resolved, node_count: int) -> dict[str, int]:
     """Return how many servers and Sentinels must work, whichever they are."""
-    awaited, connected = number(values, "wait"), connected_replicas(values)
+    awaited = number(values, "wait")
+    connected = connected_replicas(values)
     if awaited >= node_count:
         raise ValueError(f"wait={awaited}: {node_count} nodes have {node_count - 1} replicas to wait for")
     if connected >= node_count:

@@ -13,7 +13,8 @@ from lab.systems.valkey.settings import DECLARED, OF_A_MASTER, OF_THE_SERVER, SE
 
 def reported_settings(node: Node) -> dict[str, str]:
     """Return the declared and the given settings, as CONFIG GET and SENTINEL MASTER report them."""
-    values, reported = values_of(node), dict[str, str]()
+    values = values_of(node)
+    reported = dict[str, str]()
     if node.role != SENTINEL:
         with server_of(node) as server:
             for name in {*OF_THE_SERVER, *server_options(values)}:  # Redis 6.2 takes only one name at a time
@@ -42,5 +43,6 @@ def _config_get(server: Any, command: str, name: str) -> dict[str, str]:
 def means(given: str, reported: str) -> bool:
     """Return whether CONFIG GET reports what was given. It counts in bytes, and adds the other classes of clients to
     the limits of one."""
-    given, reported = normalized(given), normalized(reported)
+    given = normalized(given)
+    reported = normalized(reported)
     return given == reported or (" " in given and f" {given} " in f" {reported} ")

@@ -33,7 +33,8 @@ def node_program(node: Node) -> Program:
     """Write a node's files, and return how it runs. Raises ValueError for a version that is too old, and for a setting
     that the version lacks."""
     _refuse_too_old(version_in_use(node.version))
-    binary, values = _binary(node.version), values_of(node)
+    binary = _binary(node.version)
+    values = values_of(node)
     _refuse_unknown(server_options(values), binary)
     if node.role == SENTINEL:  # its configuration file is also its data, so it belongs into the store
         first_state = written(node.folder / "sentinel.conf", _sentinel_lines(node, values))

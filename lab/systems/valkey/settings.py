@@ -16,7 +16,9 @@ OF_A_MASTER: Final = (
 )  # fmt: skip
 """What a Sentinel sets for each master. The names of its other settings begin with "sentinel."."""
 RECEIVE: Final = "client.receive"
-XREADGROUP, BRPOP, BLMOVE = "xreadgroup", "brpop", "blmove"
+XREADGROUP = "xreadgroup"
+BRPOP = "brpop"
+BLMOVE = "blmove"
 TOPIC_KINDS: Final = {
     XREADGROUP: TopicKind("stream", "Assessed as a stream; for a list, `--set receive=brpop` or `blmove`."),
     BRPOP: TopicKind("list", "Assessed as a list with BRPOP; for a stream, `--set receive=xreadgroup`.", False),

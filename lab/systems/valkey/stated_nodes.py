@@ -52,7 +52,8 @@ def stated_login(part: Part | None, passwords: Sequence[str], users: Sequence[st
     """Return the login that the first of these settings give a node; None if it is unknown."""
     if part is None:
         return None
-    password, user = _entry(part, *passwords), _entry(part, *users)
+    password = _entry(part, *passwords)
+    user = _entry(part, *users)
     return Login(password.value, user.value if user else "") if password and password.value else Login("")
 
 

@@ -94,7 +94,8 @@ class System:
     def check_sentinels(self, node: Node) -> None:
         """Raise RuntimeError until the Sentinels know all nodes, since no failover works before that."""
         for index, address in enumerate(sentinels := sentinels_of(node)):
-            master, (replicas, others) = master_at(address), discoverable(node, index, len(sentinels))
+            master = master_at(address)
+            replicas, others = discoverable(node, index, len(sentinels))
             if master["num-slaves"] < replicas or master["num-other-sentinels"] < others:
                 raise RuntimeError(f"the Sentinel at {address} does not know all nodes yet")
 
@@ -119,7 +120,8 @@ class System:
     def topics(self, node: Node) -> dict[str, str]:
         """A topic without a key may be a list that workers have emptied."""
         with server_of(node) as server:
-            streams, lists = keys_of_type(server, "stream"), keys_of_type(server, "list")
+            streams = keys_of_type(server, "stream")
+            lists = keys_of_type(server, "list")
             reason = why_incomplete(server)
             schedules = dict.fromkeys(schedules_of(server), why_incomplete(server, SORTED_SET))
         queues = dict.fromkeys([*lists, *(self._topics if reason else ())], reason)
@@ -268,7 +270,8 @@ class System:
     def consumer(
         self, nodes: Sequence[Node], topic: str, group: str, name: str
     ) -> Consumer | PoppingWorker | MovingWorker:
-        server, values = self.client(nodes).server, nodes[0].settings.resolved(DECLARED)
+        server = self.client(nodes).server
+        values = nodes[0].settings.resolved(DECLARED)
         if values.has(RECEIVE, BRPOP):
             return PoppingWorker(server, topic)
         if values.has(RECEIVE, BLMOVE):

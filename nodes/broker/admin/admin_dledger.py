@@ -38,7 +38,8 @@ class DledgerAdmin:
         """Request 19005: add, demote or remove a member; answered when the change is committed."""
         self._leader_only()
         ext = command.ext
-        action, name = text_field(ext, "action"), text_field(ext, "member")
+        action = text_field(ext, "action")
+        name = text_field(ext, "member")
         patience_s = min(max(1, int_field(ext, "timeoutMillis", _TIMEOUT_MS)), _TIMEOUT_MAX_MS) / 1000
         match action:
             case "add":

@@ -89,7 +89,8 @@ class GroupAdmin:
 
     def progress(self, connection: Connection, command: Command) -> Command | None:
         """Request 208: a group's committed offset in every queue of one topic, or of all topics that it consumes."""
-        group, only_topic = text_field(command.ext, "consumerGroup"), command.ext.get("topic")
+        group = text_field(command.ext, "consumerGroup")
+        only_topic = command.ext.get("topic")
         return self._core.reply_in_slices(connection, command, self._progress.one_group(group, only_topic))
 
     def all_progress(self, connection: Connection, command: Command) -> Command | None:
@@ -123,7 +124,8 @@ class GroupAdmin:
     def all_producers(self, connection: Connection, command: Command) -> Command:
         """Request 328: clients of all producer groups."""
         core = self._core
-        now, now_ms = core.loop.time(), core.clock.now_ms()
+        now = core.loop.time()
+        now_ms = core.clock.now_ms()
         data = {
             group: [
                 {
@@ -146,7 +148,8 @@ class GroupAdmin:
 
     def subscription(self, connection: Connection, command: Command) -> Command:
         """Request 345: a group's subscription to a topic, if a consumer of the group is online."""
-        name, topic = text_field(command.ext, "group"), text_field(command.ext, "topic")
+        name = text_field(command.ext, "group")
+        topic = text_field(command.ext, "topic")
         group = self._core.clients.consumer_group(name)
         wanted = None if group is None else group.subscriptions.get(topic)
         return command.reply(body=encode({"group": name, "subscriptionData": wanted, "topic": topic}))
@@ -169,7 +172,8 @@ class GroupAdmin:
     def _forward_to_consumer(self, connection: Connection, command: Command, body: bytes) -> Command | None:
         """Forward a request to the consumer that it names."""
         ext = command.ext
-        name, client_id = text_field(ext, "consumerGroup"), text_field(ext, "clientId")
+        name = text_field(ext, "consumerGroup")
+        client_id = text_field(ext, "clientId")
         group = self._core.clients.consumer_group(name)
         member = None
         if group is not None:

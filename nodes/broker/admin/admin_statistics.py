@@ -36,8 +36,12 @@ class StatisticsAdmin:
         self._pulls = pulls
         self._disk = disk
         self._remark = remark
-        self._sent, self._pulled, self._missed, self._asked = Meter(), Meter(), Meter(), Meter()
-        self._put_days, self._got_days = DayCount(), DayCount()
+        self._sent = Meter()
+        self._pulled = Meter()
+        self._missed = Meter()
+        self._asked = Meter()
+        self._put_days = DayCount()
+        self._got_days = DayCount()
         self._throughput = ThroughputHistory()
         self._booted_ms = core.clock.now_ms()
         self._booted_end = core.store.written_end
@@ -53,8 +57,10 @@ class StatisticsAdmin:
 
         `statsName` is TOPIC_PUT_NUMS for a topic, and GROUP_GET_NUMS for `topic@group`.
         """
-        core, ext = self._core, command.ext
-        kind, name = text_field(ext, "statsName"), text_field(ext, "statsKey")
+        core = self._core
+        ext = command.ext
+        kind = text_field(ext, "statsName")
+        name = text_field(ext, "statsKey")
         counts = message_totals(core.store, core.tables)
         if kind not in _STATISTICS or ("@" in name) != _STATISTICS[kind] or name not in counts:
             raise RequestError(ResponseCode.SYSTEM_ERROR, f"The stats <{kind}> <{name}> not exist")
@@ -67,7 +73,8 @@ class StatisticsAdmin:
 
     def consumed_rate(self, group: str, topic: str) -> float:
         """Return how many messages of a topic a group has consumed per second, over the last minute."""
-        core, name = self._core, f"{topic}@{group}"
+        core = self._core
+        name = f"{topic}@{group}"
         consumed = sum(core.tables.offsets.queues_of(group, topic).values())
         return self._throughput.since("statsMinute", name, core.loop.time(), consumed).rate
 
@@ -77,11 +84,16 @@ class StatisticsAdmin:
         rocketmq-exporter drops the whole table if one value is missing or has another format.
         """
         core = self._core
-        now, now_ms = core.loop.time(), core.clock.now_ms()
-        store, root = core.store, core.config.store_path_root_dir
-        put, got = core.pipeline.sends, self._pulls.messages_out + core.messages_popped
-        missed, got_tps = self._pulls.misses, self._pulled.text(now, got)
-        ratio, (total, free) = self._disk.used_ratio(root), self._disk.capacity(root)
+        now = core.loop.time()
+        now_ms = core.clock.now_ms()
+        store = core.store
+        root = core.config.store_path_root_dir
+        put = core.pipeline.sends
+        got = self._pulls.messages_out + core.messages_popped
+        missed = self._pulls.misses
+        got_tps = self._pulled.text(now, got)
+        ratio = self._disk.used_ratio(root)
+        total, free = self._disk.capacity(root)
         written = store.written_end - self._booted_end
         table = {
             "bootTimestamp": self._booted_ms,
@@ -148,9 +160,11 @@ class StatisticsAdmin:
         return int.from_bytes(record[position : position + 8], "big")
 
     def _sample(self) -> None:
-        loop, pulls = self._core.loop, self._pulls
+        loop = self._core.loop
+        pulls = self._pulls
         self._timer = loop.call_later(_SAMPLE_S, self._sample)
-        now, today = loop.time(), day(self._core.clock.now_ms())
+        now = loop.time()
+        today = day(self._core.clock.now_ms())
         self._sent.sample(now, self._core.pipeline.sends)
         delivered = pulls.messages_out + self._core.messages_popped
         self._pulled.sample(now, delivered)

@@ -36,14 +36,16 @@ class TopicAdmin:
 
         The answer leaves when the change is durable and registered with name servers.
         """
-        core, ext = self._core, command.ext
+        core = self._core
+        ext = command.ext
         self._check_master()
         topic = text_field(ext, "topic")
         problem = topic_name_problem(topic)
         if problem is not None:
             raise RequestError(ResponseCode.INVALID_PARAMETER, problem)
         self._refuse_system_topic(topic)
-        reads, writes = int_field(ext, "readQueueNums"), int_field(ext, "writeQueueNums")
+        reads = int_field(ext, "readQueueNums")
+        writes = int_field(ext, "writeQueueNums")
         perm = int_field(ext, "perm", 6)
         if not (0 < reads <= QUEUES_MAX and 0 < writes <= QUEUES_MAX and 0 <= perm <= 7):
             raise RequestError(
@@ -123,7 +125,9 @@ class TopicAdmin:
         return self._core.reply_in_slices(connection, command, self._encode_statistics(self._topic(command)))
 
     def _encode_statistics(self, topic: TopicConfig) -> Steps[bytes]:
-        store, broker_name, name = self._core.store, self._core.config.broker_name, topic.topic_name
+        store = self._core.store
+        broker_name = self._core.config.broker_name
+        name = topic.topic_name
         entries = []
         for queue_id in range(topic.queues):
             begin, end = store.queue_bounds(name, queue_id)

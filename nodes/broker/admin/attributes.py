@@ -44,9 +44,11 @@ def changed_group_attributes(attributes: Mapping[str, str], changes: Mapping[str
 
 
 def _changed(attributes: Mapping[str, str], changes: list[tuple[str, str]]) -> dict[str, str]:
-    result, seen = dict(attributes), set()
+    result = dict(attributes)
+    seen = set()
     for key, value in changes:
-        sign, name = key[:1], key[1:]
+        sign = key[:1]
+        name = key[1:]
         if sign not in ("+", "-") or not name or (sign == "-" and value):
             raise ValueError(f"a change of an attribute is written +NAME=VALUE or -NAME, not {key[:100]!r}")
         if len(name) > _LENGTH_MAX or len(value) > _LENGTH_MAX:

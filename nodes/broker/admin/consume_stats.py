@@ -62,7 +62,9 @@ class ConsumeStatsEncoder:
         yield from self._core.tables.offsets.build_index()
         yield from self._check_size(only_ordered=only_ordered)
         keys: dict[str, list[bytes]] = {}
-        lag, size, groups = 0, _HEADER_BYTES, []
+        lag = 0
+        size = _HEADER_BYTES
+        groups = []
         for group in sorted(self._core.tables.offsets.groups()):
             topics = []
             for topic in self._topics_of(group, only_ordered=only_ordered):
@@ -119,7 +121,8 @@ class ConsumeStatsEncoder:
 
         `keys` has the encoded queues of topics that occurred before, since many groups may consume one topic.
         """
-        store, name = self._core.store, topic.topic_name
+        store = self._core.store
+        name = topic.topic_name
         known_keys = keys.setdefault(name, [])
         committed = self._core.tables.offsets.queues_of(group, name)
         lag = 0

@@ -48,7 +48,9 @@ class LabProcessor:
 
     def status(self, connection: Connection, command: Command) -> Command:
         """Request 19001: the role of this node, its log and its queues."""
-        core, roles, store = self._core, self._roles, self._core.store
+        core = self._core
+        roles = self._roles
+        store = self._core.store
         replicas = roles.replicas()
         rule = core.pipeline.rule
         body = {
@@ -146,10 +148,8 @@ class LabProcessor:
         and the log offset up to which it knows the log to be committed.
         """
         store = self._core.store
-        offset, bytes_max = (
-            int_field(command.ext, "offset"),
-            min(int_field(command.ext, "maxBytes", _READ_MAX), _READ_MAX),
-        )
+        offset = int_field(command.ext, "offset")
+        bytes_max = min(int_field(command.ext, "maxBytes", _READ_MAX), _READ_MAX)
         bounds = {"minOffset": str(store.min_offset), "maxOffset": str(store.written_end)}
         if self._core.member is not None:
             group = self._core.member.status()
@@ -172,8 +172,10 @@ class LabProcessor:
 
     def read_index(self, connection: Connection, command: Command) -> Command:
         """Request 19004: raw entries of a consume queue, 20 bytes each."""
-        ext, store = command.ext, self._core.store
-        topic, queue_id = text_field(ext, "topic"), int_field(ext, "queueId")
+        ext = command.ext
+        store = self._core.store
+        topic = text_field(ext, "topic")
+        queue_id = int_field(ext, "queueId")
         begin, end = store.queue_bounds(topic, queue_id)
         entries_max = min(max(0, int_field(ext, "maxNum", _ENTRIES_MAX)), _ENTRIES_MAX)
         entries = store.index_entries(topic, queue_id, int_field(ext, "offset"), entries_max)

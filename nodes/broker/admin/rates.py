@@ -22,7 +22,8 @@ class DayCount:
     def note(self, day: str, count: int) -> None:
         """Record the counter. `day` is the current date as text."""
         if self._day and day != self._day:
-            self.morning_before, self.morning = self.morning, count
+            self.morning_before = self.morning
+            self.morning = count
         self._day = day
 
 

@@ -104,7 +104,8 @@ def compile_condition(expression: str) -> SqlFilter:
 def _tokens(expression: str) -> list[_Token]:
     if len(expression) > _LENGTH_MAX:
         raise SqlError(f"the expression has {len(expression)} characters, {_LENGTH_MAX} are allowed")
-    tokens, position = [], 0
+    tokens = []
+    position = 0
     while position < len(expression):
         match = _TOKEN.match(expression, position)
         if match is None:
@@ -194,7 +195,8 @@ class _Parser:
         if left.kind not in ("property", "string"):
             raise SqlError(f"{word} needs a property before it")
         if word != "IN":
-            part, test = self._string(), _TEXT_TESTS[word]
+            part = self._string()
+            test = _TEXT_TESTS[word]
             self._searched_length += len(part) if word == "CONTAINS" else 0
             if self._searched_length > _SEARCHED_LENGTH_MAX:
                 raise SqlError(f"the strings behind CONTAINS have more than {_SEARCHED_LENGTH_MAX} characters together")
@@ -292,7 +294,8 @@ def _compared(
     test: Callable[[Any, Any], Any], read: Callable[[Value], Value], left: _Term, right: _Term, *, is_equality: bool
 ) -> _Evaluate:
     def evaluate(properties: Mapping[str, str]) -> Value:
-        first, second = left.evaluate(properties), right.evaluate(properties)
+        first = left.evaluate(properties)
+        second = right.evaluate(properties)
         if second is None and is_equality:
             return first is None
         return None if first is None or second is None else bool(test(read(first), read(second)))

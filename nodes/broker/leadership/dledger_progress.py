@@ -41,7 +41,8 @@ class DledgerProgress:
 
     def commit_unacknowledged(self, group: str, topic: str, queue_id: int, offset: int) -> None:
         """Collect an offset for which no client waits. Does nothing on a slave."""
-        committed, key = self._tables.offsets, (f"{topic}@{group}", queue_id)
+        committed = self._tables.offsets
+        key = (f"{topic}@{group}", queue_id)
         if not self._core.can_append or self._newest_offset(key, committed.get(group, topic, queue_id))[0] == offset:
             return
         if committed.has_room(group, topic, queue_id):
@@ -82,7 +83,8 @@ class DledgerProgress:
 
         Returns the response if they are committed already, else None. Raises RequestError on a slave.
         """
-        core, committed = self._core, self._tables.offsets
+        core = self._core
+        committed = self._tables.offsets
         if not core.can_append:
             raise core.not_master_error()
         changed = False
@@ -131,7 +133,8 @@ class DledgerProgress:
         self._offsets.clear()
         self._written.clear()
         self._delays.clear()
-        replies, self._replies = self._replies, []
+        replies = self._replies
+        self._replies = []
         error = self._core.not_master_error()
         for connection, command, _ in replies:
             connection.reply(command, command.reply(error.code, error.remark, error.ext))
@@ -142,9 +145,12 @@ class DledgerProgress:
         if not self._core.can_append:
             self.discard()
             return
-        offsets, self._offsets = self._offsets, {}
-        delays, self._delays = self._delays, {}
-        replies, self._replies = self._replies, []
+        offsets = self._offsets
+        self._offsets = {}
+        delays = self._delays
+        self._delays = {}
+        replies = self._replies
+        self._replies = []
         try:
             end = self._tables.write_progress(offsets, delays)
         except StoreRefused as refused:

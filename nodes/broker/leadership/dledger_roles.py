@@ -103,7 +103,8 @@ class DledgerRoles:
 
     def status(self) -> dict[str, object]:
         """Return the part of the status that only a member of a group has. Terms stand in the place of epochs."""
-        core, member = self._core, self._member
+        core = self._core
+        member = self._member
         status = member.status()
         last = status.rows[-1] if status.rows else None
 
@@ -207,7 +208,8 @@ class DledgerRoles:
 
         Raises what the store raises.
         """
-        store, member = self._core.store, self._member
+        store = self._core.store
+        member = self._member
         if member.failed is not None:
             return
         await store.retain(now_ms, self._before_deletion, member.deleted)
@@ -250,7 +252,8 @@ class DledgerRoles:
 
     def _update_role(self) -> None:
         """Become master or slave if the state of the group requires it, and report every change."""
-        member, serving = self._member, self._core.serving
+        member = self._member
+        serving = self._core.serving
         raft = member.raft
         is_leader = raft.role is Role.LEADER and member.failed is None
         if self._master_term and not (is_leader and raft.term == self._master_term):
@@ -282,9 +285,14 @@ class DledgerRoles:
             self._core.register_now()
 
     def _become_master(self, term: int) -> None:
-        core, config, tables = self._core, self._core.config, self._tables
+        core = self._core
+        config = self._core.config
+        tables = self._tables
         serving = core.serving
-        serving.role, serving.broker_id, serving.epoch, serving.ready = BrokerRole.SYNC_MASTER, 0, term, True
+        serving.role = BrokerRole.SYNC_MASTER
+        serving.broker_id = 0
+        serving.epoch = term
+        serving.ready = True
         self._master_term = term
         core.generation += 1
         core.store.begin_to_lead()

@@ -108,7 +108,10 @@ class MasterSlaveRoles:
 
     def status(self) -> dict[str, object]:
         """Return the part of the status that only a master or slave has."""
-        core, epoch_history, replica, primary = self._core, self._epoch_history, self.replica, self.primary
+        core = self._core
+        epoch_history = self._epoch_history
+        replica = self.replica
+        primary = self.primary
         last = epoch_history.table.last
         written = core.store.written_end
         failed = replica.failed if replica is not None else None
@@ -181,7 +184,8 @@ class MasterSlaveRoles:
         knows of it. `slave_id` is the brokerId that a name server assigns to this node as a slave; 0 if a slave has
         reported the promotion.
         """
-        serving, own_epoch = self._core.serving, self._epoch_history.table.last
+        serving = self._core.serving
+        own_epoch = self._epoch_history.table.last
         if (
             not serving.role.is_master
             or own_epoch is None
@@ -268,14 +272,17 @@ class MasterSlaveRoles:
         Raises RoleError, TablesDamaged.
         """
         await self._enter_first_role()
-        registrar.on_master, registrar.on_superseded = self.handle_master_address, self.handle_promotion
-        registrar.seeking, registrar.paused = self.is_seeking_master, self.is_changing_role
+        registrar.on_master = self.handle_master_address
+        registrar.on_superseded = self.handle_promotion
+        registrar.seeking = self.is_seeking_master
+        registrar.paused = self.is_changing_role
         registrar.start()
         await self.confirm(registrar.first_answers)
 
     async def _enter_first_role(self) -> None:
         check_slave_progress(self._core, self._disk)
-        serving, outranked_as = self._core.serving, self._epoch_history.superseded_broker_id
+        serving = self._core.serving
+        outranked_as = self._epoch_history.superseded_broker_id
         async with self._role_lock:
             if serving.role.is_master and outranked_as:
                 self._core.log.warning("outranked", text=self.remark, configured=serving.role.value)
@@ -367,7 +374,8 @@ class MasterSlaveRoles:
 
     async def _enter_role(self, role: BrokerRole, broker_id: int, *, promoted: bool = False) -> None:
         core = self._core
-        core.serving.role, core.serving.broker_id = role, broker_id
+        core.serving.role = role
+        core.serving.broker_id = broker_id
         if role.is_master:
             await self._become_master(role, promoted=promoted)
         else:
@@ -389,11 +397,13 @@ class MasterSlaveRoles:
         core.register_now()
 
     async def _become_master(self, role: BrokerRole, *, promoted: bool) -> None:
-        core, config = self._core, self._core.config
+        core = self._core
+        config = self._core.config
         self._write_fence.end(serve=True)
         core.store.write_pending()
         await core.store.sync()
-        begin, end = core.store.min_offset, core.store.written_end
+        begin = core.store.min_offset
+        end = core.store.written_end
         was_slave = promoted or self._epoch_history.slave
         if self._epoch_history.slave:
             note_deletions_of_master(core)
@@ -462,7 +472,8 @@ class MasterSlaveRoles:
         return rule
 
     def _become_slave(self, broker_id: int) -> None:
-        core, config = self._core, self._core.config
+        core = self._core
+        config = self._core.config
         self._write_fence.end(serve=False)
         self._epoch_history.serve_as_slave()
         core.tables.expect_master(lambda: core.epoch)
@@ -501,9 +512,11 @@ class MasterSlaveRoles:
         core.tables.on_changed = lambda: None
         core.locks.clear()
         if self.primary is not None:
-            primary, self.primary = self.primary, None
+            primary = self.primary
+            self.primary = None
             await primary.stop()
         if self.replica is not None:
-            replica, self.replica = self.replica, None
+            replica = self.replica
+            self.replica = None
             replica.stop()
         self.master_address = ""

@@ -167,7 +167,8 @@ class Registrar:
                 self._core.log.warning("not-unregistered", namesrv=address, reason=reason)
 
     async def _cancel_tasks(self) -> None:
-        tasks, self._tasks = self._tasks, []
+        tasks = self._tasks
+        self._tasks = []
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
@@ -179,7 +180,8 @@ class Registrar:
         known: _Registered | None = None  # set while the name server accepts changes of this table
         while True:
             changed.clear()
-            pause, retry = retry, min(2 * retry, RETRY_S)
+            pause = retry
+            retry = min(2 * retry, RETRY_S)
             if self._core.serving.outside:
                 known = None
                 if address in self._listed:
@@ -243,7 +245,8 @@ class Registrar:
             self.on_master(fields["masterAddr"], fields.get("haServerAddr", ""))
         rival = fields.get("rival", "")
         if rival and rival != self._rivals.get(address):
-            serving, name = self._core.serving, self._core.config.broker_name
+            serving = self._core.serving
+            name = self._core.config.broker_name
             self._core.log.warning(
                 "two-brokers-of-one-id",
                 namesrv=address,

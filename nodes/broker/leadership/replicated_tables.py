@@ -210,10 +210,8 @@ class ReplicatedTables(BrokerTables):
         """Write changes of topics and groups to the log. Raises StoreRefused."""
         if self.append is None:
             return
-        changed_topics, changed_groups = (
-            self._logged_topics.missing(self.topics),
-            self._logged_groups.missing(self.groups),
-        )
+        changed_topics = self._logged_topics.missing(self.topics)
+        changed_groups = self._logged_groups.missing(self.groups)
         if not (changed_topics or changed_groups or any(self._deletions)):
             return
         for at in range(0, max(len(changed_topics), len(changed_groups), 1), _SETTINGS_MAX):
@@ -249,7 +247,8 @@ class ReplicatedTables(BrokerTables):
 
     def apply(self, committed: int) -> None:
         """Apply all records that are committed by now. Raises OSError."""
-        store, queue = self._store, int(Lane.STATE)
+        store = self._store
+        queue = int(Lane.STATE)
         if self._next is None:
             self._next = store.queue_offset_at(SYSTEM_TOPIC, queue, self.applied)
         topics_before = self.topics.changes
@@ -343,7 +342,9 @@ class ReplicatedTables(BrokerTables):
         if self._saving or self.applied == self._saved_at:
             return
         self._saving = True
-        position, number, changes = self.applied, self._blocking_saves, self._changes()
+        position = self.applied
+        number = self._blocking_saves
+        changes = self._changes()
         changed = [name for name in changes if changes[name] != self._saved_changes.get(name)]
         try:
             files = await run_in_slices(self._file_contents(changed))
@@ -358,7 +359,8 @@ class ReplicatedTables(BrokerTables):
                     return
                 await self._disk.replace_atomically_async(f"{self._folder}/{name}", data)
             if number == self._blocking_saves:
-                self._saved_at, self._saved_changes = position, changes
+                self._saved_at = position
+                self._saved_changes = changes
         except (StoreFailed, StoreRefused):
             return  # the store has logged the reason; the files that were saved before stay valid
         except OSError as error:
@@ -385,7 +387,8 @@ class ReplicatedTables(BrokerTables):
         for name, data in run_at_once(self._file_contents(changes)).items():
             self._disk.replace_atomically(f"{self._folder}/{name}", data)
         self._disk.replace_atomically(f"{self._folder}/{_APPLIED}", _encode_applied(self.applied))
-        self._saved_at, self._saved_changes = self.applied, changes
+        self._saved_at = self.applied
+        self._saved_changes = changes
 
     # Snapshots
 

@@ -61,7 +61,8 @@ def note_deletions_of_master(core: BrokerCore) -> None:
 def reconcile_topics(core: BrokerCore, now_ms: int) -> None:
     """Create the topics that have messages but no entry, and remove deleted ones that a release has brought back."""
     topics = core.tables.topics
-    restored, removed = [], []
+    restored = []
+    removed = []
     for name, stored in _stored_topics(core.store).items():
         from_log = TopicConfig(name, stored.queues, stored.queues)
         if core.tables.deleted_topics.covers(name, stored.messages):

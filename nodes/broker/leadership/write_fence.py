@@ -69,7 +69,8 @@ class WriteFence:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-        marks, self._marks = self._marks, None
+        marks = self._marks
+        self._marks = None
         if marks is None:
             return
         if serve:

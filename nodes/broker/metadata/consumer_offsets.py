@@ -174,7 +174,8 @@ class ConsumerOffsets:
         Changes between two steps may or may not be part of the result. Every offset in it was committed at some time
         since the first step.
         """
-        keys, parts = iter(list(self._table)), []
+        keys = iter(list(self._table))
+        parts = []
         while chunk := list(islice(keys, _KEYS_PER_STEP)):
             entries = {key: self._table[key] for key in chunk if key in self._table}
             if entries and indented:

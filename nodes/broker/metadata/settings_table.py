@@ -102,7 +102,8 @@ class SettingsTable(Generic[T]):
         self._changed((name,), self.version.next(now_ms))
 
     def _replace(self, entries: dict[str, T], version: DataVersion) -> None:
-        self._entries, self.version = entries, version
+        self._entries = entries
+        self.version = version
         self._recent.clear()
         self.changes += 1
 

@@ -105,7 +105,8 @@ class JournaledFile:
     def append(self, changes: bytes) -> bool:
         """Add changes to the journal. Returns False without doing so if the table must be written whole."""
         line = _line(changes)
-        room_bytes, self._room_bytes = self._room_bytes - len(line), 0
+        room_bytes = self._room_bytes - len(line)
+        self._room_bytes = 0
         if room_bytes < 0:
             return False
         if not self._journal_bytes:

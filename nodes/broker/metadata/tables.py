@@ -125,7 +125,8 @@ class BrokerTables:
                 continue
             self._load_table(kind)
         for kind, file in self._files.items():
-            table, is_verified = self._settings[kind], kind in self._saved
+            table = self._settings[kind]
+            is_verified = kind in self._saved
             is_whole = replay_journal(self._disk, self._log, file, table, _CHANGES[kind], is_verified=is_verified)
             if kind is TableKind.TOPICS:
                 self.has_all_topics = is_verified and is_whole

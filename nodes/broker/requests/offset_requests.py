@@ -39,7 +39,9 @@ class OffsetProcessor:
         if self._core.member is not None and not self._core.can_append:
             raise self._core.not_master_error()
         ext = command.ext
-        group, topic, queue_id = text_field(ext, "consumerGroup"), text_field(ext, "topic"), int_field(ext, "queueId")
+        group = text_field(ext, "consumerGroup")
+        topic = text_field(ext, "topic")
+        queue_id = int_field(ext, "queueId")
         progress = self._core.progress
         if progress is not None and progress.reply_when_committed(connection, command, group, topic, queue_id):
             return None
@@ -56,7 +58,9 @@ class OffsetProcessor:
     def update(self, connection: Connection, command: Command) -> Command | None:
         """Request 15: commit a consumer group's offset."""
         ext = command.ext
-        group, topic, queue_id = text_field(ext, "consumerGroup"), text_field(ext, "topic"), int_field(ext, "queueId")
+        group = text_field(ext, "consumerGroup")
+        topic = text_field(ext, "topic")
+        queue_id = int_field(ext, "queueId")
         offset = int_field(ext, "commitOffset")
         config = self._core.tables.topics.get(topic)
         if config is None:
@@ -74,7 +78,9 @@ class OffsetProcessor:
     def by_time(self, connection: Connection, command: Command) -> Command:
         """Request 29: the first offset stored at or after a time; with `UPPER` the last one stored at or before it."""
         ext = command.ext
-        topic, queue_id, timestamp = self._queue(command)[0], int_field(ext, "queueId"), int_field(ext, "timestamp")
+        topic = self._queue(command)[0]
+        queue_id = int_field(ext, "queueId")
+        timestamp = int_field(ext, "timestamp")
         store = self._core.store
         if ext.get("boundaryType", "LOWER").upper() == "UPPER":
             offset = max(0, store.offset_by_time(topic, queue_id, timestamp + 1) - 1)
@@ -111,13 +117,16 @@ class OffsetProcessor:
         Consumers that are online get the new offsets (request 220), since they would otherwise go on from the ones in
         their memory. If any consumer is online, the request is refused unless it has `isForce`.
         """
-        core, ext = self._core, command.ext
+        core = self._core
+        ext = command.ext
         if not core.can_append:
             if core.member is not None:
                 raise core.not_master_error()
             raise RequestError(ResponseCode.SERVICE_NOT_AVAILABLE, "offsets are reset on the master only")
-        topic, group = text_field(ext, "topic"), text_field(ext, "group")
-        timestamp, force = int_field(ext, "timestamp", -1), bool_field(ext, "isForce")
+        topic = text_field(ext, "topic")
+        group = text_field(ext, "group")
+        timestamp = int_field(ext, "timestamp", -1)
+        force = bool_field(ext, "isForce")
         config = core.tables.topics.get(topic)
         if config is None:
             raise RequestError(ResponseCode.TOPIC_NOT_EXIST, f"the topic {topic} does not exist")
@@ -148,10 +157,13 @@ class OffsetProcessor:
 
     def clone(self, connection: Connection, command: Command) -> Command | None:
         """Request 314: copy the offsets of one consumer group in a topic to another group."""
-        core, ext = self._core, command.ext
+        core = self._core
+        ext = command.ext
         if not core.can_append:
             raise core.not_master_error()
-        source, target, topic = text_field(ext, "srcGroup"), text_field(ext, "destGroup"), text_field(ext, "topic")
+        source = text_field(ext, "srcGroup")
+        target = text_field(ext, "destGroup")
+        topic = text_field(ext, "topic")
         copied = core.tables.offsets.queues_of(source, topic)
         if not copied:
             raise RequestError(ResponseCode.SYSTEM_ERROR, f"the group {source} has no progress in {topic}")
@@ -175,7 +187,8 @@ class OffsetProcessor:
         return self._core.store.offset_by_time(topic, queue_id, timestamp)
 
     def _queue(self, command: Command) -> tuple[str, int]:
-        topic, queue_id = text_field(command.ext, "topic"), int_field(command.ext, "queueId")
+        topic = text_field(command.ext, "topic")
+        queue_id = int_field(command.ext, "queueId")
         config: TopicConfig | None = self._core.tables.topics.get(topic)
         if config is None:
             raise RequestError(ResponseCode.TOPIC_NOT_EXIST, f"the topic {topic} does not exist")

@@ -30,7 +30,10 @@ from nodes.time_slices import Steps
 
 __all__ = ["PullProcessor"]
 
-_COMMIT, _SUSPEND, _SUBSCRIPTION, _CLASS_FILTER = 1, 2, 4, 8
+_COMMIT = 1
+_SUSPEND = 2
+_SUBSCRIPTION = 4
+_CLASS_FILTER = 8
 _SWEEP_S = 0.5
 """How often waiting pulls are checked for their deadline."""
 _SUSPEND_MAX_MS = 120_000
@@ -133,8 +136,11 @@ class PullProcessor:
     # Checks
 
     def _parse_pull(self, connection: Connection, command: Command) -> _Pull:
-        core, ext = self._core, command.ext
-        group, topic, queue_id = text_field(ext, "consumerGroup"), text_field(ext, "topic"), int_field(ext, "queueId")
+        core = self._core
+        ext = command.ext
+        group = text_field(ext, "consumerGroup")
+        topic = text_field(ext, "topic")
+        queue_id = int_field(ext, "queueId")
         settings, config = core.check_readable(group, topic)
         if not 0 <= queue_id < config.read_queue_nums:
             raise RequestError(
@@ -165,7 +171,8 @@ class PullProcessor:
         )
 
     def _filter(self, ext: dict[str, str], group: str, topic: str, broadcast: bool) -> MessageFilter:
-        flags, expression_type = int_field(ext, "sysFlag", 0), ext.get("expressionType") or TAG
+        flags = int_field(ext, "sysFlag", 0)
+        expression_type = ext.get("expressionType") or TAG
         if flags & _CLASS_FILTER:
             raise RequestError(ResponseCode.SUBSCRIPTION_PARSE_FAILED, "class filters are not supported by this broker")
         if flags & _SUBSCRIPTION:
@@ -244,7 +251,8 @@ class PullProcessor:
         """
         steps_left = STEPS_MAX
         while batch.status is ReadStatus.FOUND:
-            records, selected = batch.records, []
+            records = batch.records
+            selected = []
             for number, record in enumerate(records, 1):
                 message = decode_record(record)
                 steps_left -= 1 + pull.wanted.steps_for(message)
@@ -269,7 +277,8 @@ class PullProcessor:
     def _response(self, pull: _Pull, decision: PullDecision, batch: QueueRead | None) -> Command:
         core = self._core
         begin, end = core.store.queue_bounds(pull.topic, pull.queue_id)
-        body, suggest = b"", pull.suggest
+        body = b""
+        suggest = pull.suggest
         if decision.code == 0 and batch is not None:
             self.messages_out += len(batch.records)
             body = b"".join(batch.records)

@@ -33,7 +33,8 @@ class QueryProcessor:
         messages_max = self._core.config.default_query_max_num
         if ext.get("_UNIQUE_KEY_QUERY") != "true":
             messages_max = min(max(1, int_field(ext, "maxNum", 32)), max(messages_max, _BATCH_MAX))
-        begin, end = int_field(ext, "beginTimestamp", 0), int_field(ext, "endTimestamp", _LONG_MAX)
+        begin = int_field(ext, "beginTimestamp", 0)
+        end = int_field(ext, "endTimestamp", _LONG_MAX)
         records = self._core.store.query_by_key(
             text_field(ext, "topic"), text_field(ext, "key"), messages_max, begin, end
         )

@@ -85,8 +85,12 @@ class SendProcessor:
         if ext.get("m") == "true" or command.code == 320:
             return self._batch(connection, command)
         try:
-            topic, queue_id, sys_flag = ext["b"], int(ext["e"]), int(ext["f"])
-            born_timestamp, flags, properties = int(ext["g"]), int(ext["h"]), ext.get("i") or ""
+            topic = ext["b"]
+            queue_id = int(ext["e"])
+            sys_flag = int(ext["f"])
+            born_timestamp = int(ext["g"])
+            flags = int(ext["h"])
+            properties = ext.get("i") or ""
             reconsume_times = int(ext.get("j") or 0)
         except KeyError as missing:
             raise RequestError(ResponseCode.SYSTEM_ERROR, f"the header field {missing} is missing") from None
@@ -107,7 +111,8 @@ class SendProcessor:
             queue_id = self._choose_queue(topic, queue_id)
         properties += self._cluster if not properties or properties[-1] == "\x02" else self._cluster_after
         wait = self._always_waits or _WAIT_FALSE not in properties
-        stored_topic, stored_queue = topic, queue_id
+        stored_topic = topic
+        stored_queue = queue_id
         is_rare = (
             sys_flag & _RARE_FLAGS != 0
             or "TRAN_MSG" in properties
@@ -121,7 +126,8 @@ class SendProcessor:
         if topic[0] == "%" and topic.startswith(RETRY_PREFIX):
             stored_topic = self._resend_topic(topic, reconsume_times, command)
             if stored_topic != topic:
-                stored_queue, properties = 0, layout.without_property(properties, layout.DELAY)
+                stored_queue = 0
+                properties = layout.without_property(properties, layout.DELAY)
         if "DELAY\x01" in properties:
             stored_topic, stored_queue, properties = self._schedule(stored_topic, stored_queue, properties)
         born_host = self._born_host(connection)
@@ -174,7 +180,9 @@ class SendProcessor:
 
     def _batch(self, connection: Connection, command: Command) -> Command | None:
         ext = command.ext
-        topic, queue_id, sys_flag = text_field(ext, "b"), int_field(ext, "e"), int_field(ext, "f")
+        topic = text_field(ext, "b")
+        queue_id = int_field(ext, "e")
+        sys_flag = int_field(ext, "f")
         if not 0 <= queue_id < self._writable_topic(topic, ext).queues:
             queue_id = self._choose_queue(topic, queue_id)
         if is_retry_topic(topic):
@@ -183,11 +191,9 @@ class SendProcessor:
             parts = layout.decode_batch(command.body, limit=_BATCH_MAX)
         except layout.RecordError as error:
             raise RequestError(ResponseCode.MESSAGE_ILLEGAL, str(error)) from None
-        born_timestamp, born_host, reconsume_times = (
-            int_field(ext, "g"),
-            self._born_host(connection),
-            int_field(ext, "j", 0),
-        )
+        born_timestamp = int_field(ext, "g")
+        born_host = self._born_host(connection)
+        reconsume_times = int_field(ext, "j", 0)
         if not (_fits_int32(sys_flag) and _fits_int32(reconsume_times)):
             raise RequestError(ResponseCode.SYSTEM_ERROR, "a header field is out of range")
         wait = self._always_waits or _WAIT_FALSE not in (ext.get("i") or "")
@@ -229,10 +235,12 @@ class SendProcessor:
         The consumer treats the message as handled after this, so the answer waits for the same promise as a send. Any
         weaker status is sent as an error, and the consumer then keeps the message.
         """
-        core, ext = self._core, command.ext
+        core = self._core
+        ext = command.ext
         self._check_writable()
         group = text_field(ext, "group")
-        offset, level = int_field(ext, "offset"), int_field(ext, "delayLevel", 0)
+        offset = int_field(ext, "offset")
+        level = int_field(ext, "delayLevel", 0)
         settings = core.group(group)
         if settings is None:
             raise RequestError(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, f"the group {group} does not exist")
@@ -264,7 +272,8 @@ class SendProcessor:
         for name in (layout.DELAY, layout.REAL_TOPIC, layout.REAL_QID):
             new_properties.pop(name, None)
         new_properties[layout.WAIT] = "false"
-        topic, queue_id = plan.topic, core.rng.randrange(queues)
+        topic = plan.topic
+        queue_id = core.rng.randrange(queues)
         properties = layout.encode_properties(new_properties)
         if plan.delay_level:
             properties = layout.append_property(properties, layout.DELAY, str(plan.delay_level))
@@ -336,7 +345,8 @@ class SendProcessor:
         problem = sendable_problem(topic)
         if problem is not None:
             raise RequestError(ResponseCode.NO_PERMISSION, problem)
-        core, now_ms = self._core, self._core.clock.now_ms()
+        core = self._core
+        now_ms = self._core.clock.now_ms()
         core.check_topic_limit()
         created: TopicConfig | None = None
         if is_retry_topic(topic) or is_dead_letter_topic(topic):

@@ -134,8 +134,10 @@ class PendingReplies(Generic[Payload]):
 
     def take(self, positions: Positions, now: float) -> Iterator[tuple[Payload, Status]]:
         """Remove and return every reply that may leave now, with the status that is true of it."""
-        flushed, replicated = positions.flushed, positions.replicated
-        flush, flush_timeout_s = self.rule.flush, self.rule.flush_timeout_s
+        flushed = positions.flushed
+        replicated = positions.replicated
+        flush = self.rule.flush
+        flush_timeout_s = self.rule.flush_timeout_s
         waiting = self._replica
         while waiting:
             end, since, payload = waiting[0]
@@ -218,7 +220,9 @@ class QuorumReplies(Generic[Payload]):
 
     def take(self, positions: Positions, now: float) -> Iterator[tuple[Payload, Status]]:
         """Remove and return every reply that may leave now: `positions.replicated` is what the group has committed."""
-        waiting, committed, timeout_s = self._waiting, positions.replicated, self.rule.replica_timeout_s
+        waiting = self._waiting
+        committed = positions.replicated
+        timeout_s = self.rule.replica_timeout_s
         while waiting:
             end, since, payload = waiting[0]
             if end <= committed:

@@ -127,7 +127,8 @@ class DelayedDelivery:
 
     def _deliver(self, level: int) -> None:
         del self._timers[level]
-        core, wait_ms = self._core, self._wait_ms(level)
+        core = self._core
+        wait_ms = self._wait_ms(level)
         if core.serving.fenced_reason or len(self._unconfirmed) >= _UNCONFIRMED_MAX:
             self._schedule_delivery(level, _RETRY_S)
             return
@@ -146,7 +147,9 @@ class DelayedDelivery:
             return
         if batch.status is not ReadStatus.FOUND:
             return
-        now_ms, next_due_ms, end = core.clock.now_ms(), 0, 0
+        now_ms = core.clock.now_ms()
+        next_due_ms = 0
+        end = 0
         for record in batch.records:
             stored = layout.decode_record(record)
             due_ms = self._stored_ms(level, cursor, stored.store_timestamp, batch.max_offset, now_ms) + wait_ms

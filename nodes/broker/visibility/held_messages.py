@@ -64,7 +64,8 @@ class _Record(msgspec.Struct, omit_defaults=True):
 
 def destination_of(message: layout.StoredMessage) -> tuple[str, int] | None:
     """Return the topic and queue that a held message was sent to, or None if it does not name them."""
-    topic, queue = message.properties.get(layout.REAL_TOPIC, ""), message.properties.get(layout.REAL_QID, "")
+    topic = message.properties.get(layout.REAL_TOPIC, "")
+    queue = message.properties.get(layout.REAL_QID, "")
     return (topic, int(queue)) if topic and queue.isdecimal() else None
 
 
@@ -102,7 +103,8 @@ class _Schedule:
                 heappush(self._heap, entry)
 
     def _heap_of_first(self) -> list[int]:
-        heap, old = self._heap, self._old_heap
+        heap = self._heap
+        old = self._old_heap
         return old if old and (not heap or old[0] < heap[0]) else heap
 
 
@@ -166,9 +168,13 @@ class HeldMessages(ABC):
 
     def _find_unfinished(self, end: int) -> Steps[None]:
         """Read the journal from the newest list of unfinished messages on, or from the oldest one if that is later."""
-        store, journal = self._core.store, self.journal
-        last, begin = journal.last() or _Record(0), store.queue_bounds(self._topic, 0)[0]
-        self._floor, self._list_from, self._list_end = max(begin, last.floor), last.list_from, last.list_end
+        store = self._core.store
+        journal = self.journal
+        last = journal.last() or _Record(0)
+        begin = store.queue_bounds(self._topic, 0)[0]
+        self._floor = max(begin, last.floor)
+        self._list_from = last.list_from
+        self._list_end = last.list_end
         self._records_to_replay = 0
         if begin > last.floor and last.floor not in last.finished and not journal.has_expired:
             text = "their files have expired; the journal does not say that all of them were finished"
@@ -201,13 +207,17 @@ class HeldMessages(ABC):
     def _list_unfinished(self) -> Steps[None]:
         """Write the unfinished messages to the journal, so that the next master need not read about all finished ones
         behind the oldest of them. Raises RequestError, OSError."""
-        first_offset, end, offsets = self.journal.next_offset, self._end, list(self._unfinished)
+        first_offset = self.journal.next_offset
+        end = self._end
+        offsets = list(self._unfinished)
         count = self.journal.entries_per_record(_LISTED_BYTES)
         for start in range(0, len(offsets), count):
             part = filter(self._unfinished.__contains__, offsets[start : start + count])
             self._append([], {offset: self._unfinished[offset] for offset in part})
             yield
-        self._list_from, self._list_end, self._records_to_replay = first_offset, end, 0
+        self._list_from = first_offset
+        self._list_end = end
+        self._records_to_replay = 0
         if self._unfinished:  # only a later record says that the list is complete
             self._append([], {})
 
@@ -221,11 +231,13 @@ class HeldMessages(ABC):
             raise RequestError(ResponseCode.SYSTEM_BUSY, limit)
         added = {**added, layout.REAL_TOPIC: message.topic, layout.REAL_QID: str(message.queue_id)}
         message.properties = without_properties(message.properties, *added) + layout.encode_properties(added)
-        message.topic, message.queue_id = self._topic, 0
+        message.topic = self._topic
+        message.queue_id = 0
 
     def stored(self, message: MessageIn, offset: int) -> None:
         """Hold a message that was just appended to the internal queue at this offset."""
-        self._unfinished[offset], self._end = 0, offset + 1
+        self._unfinished[offset] = 0
+        self._end = offset + 1
         properties = layout.decode_properties(message.properties)
         self._look_again(offset, self._admit(offset, properties, self._core.clock.now_ms()))
 
@@ -250,7 +262,8 @@ class HeldMessages(ABC):
         if not self.journal.is_writable:
             self._set_timer(_RETRY_MS // 10)
             return
-        now_ms, bytes_end = self._now_ms(), self._bytes_read + _BATCH_BYTES
+        now_ms = self._now_ms()
+        bytes_end = self._bytes_read + _BATCH_BYTES
         for _ in range(_BATCH):
             if not self._schedule or self._schedule.first_due_ms > now_ms or self._bytes_read >= bytes_end:
                 break
@@ -289,7 +302,8 @@ class HeldMessages(ABC):
 
     def _delivered_copy(self, message: layout.StoredMessage, *dropped: str) -> list[MessageIn]:
         """Return the copy for consumers, without the properties `dropped`; none if the topic was deleted meanwhile."""
-        core, destination = self._core, destination_of(message)
+        core = self._core
+        destination = destination_of(message)
         topic, queue_id = destination or ("", 0)
         if is_retry_topic(topic) or is_dead_letter_topic(topic):
             core.ensure_topic(TopicConfig(topic, queue_id + 1, queue_id + 1))
@@ -319,7 +333,8 @@ class HeldMessages(ABC):
 
     def _append(self, finished: list[int], checks: dict[int, int], copies: Sequence[MessageIn] = ()) -> Appended:
         """Append the copies and a record to the journal. Raises RequestError."""
-        floor, limit = self._floor, min(self._end, self._floor + _FLOOR_STEPS_MAX)
+        floor = self._floor
+        limit = min(self._end, self._floor + _FLOOR_STEPS_MAX)
         ending = set(finished)
         while floor < limit and (floor not in self._unfinished or floor in ending):
             floor += 1
@@ -327,7 +342,8 @@ class HeldMessages(ABC):
             floor = max(floor, self._end)
         record = _Record(floor, finished, checks)
         if floor < self._list_end:
-            record.list_from, record.list_end = self._list_from, self._list_end
+            record.list_from = self._list_from
+            record.list_end = self._list_end
         appended = self.journal.append(record, copies)
         self._floor = floor
         self._records_to_replay += 1

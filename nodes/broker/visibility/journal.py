@@ -99,7 +99,8 @@ class Journal(Generic[Record]):
             self._core.log.error("journal-not-readable", topic=self._topic, reason=error)
             self._loading = self._core.loop.call_later(_RETRY_S, self.load, rebuild)
             return
-        self._loading, self.is_loaded = None, True
+        self._loading = None
+        self.is_loaded = True
         self._run_deferred()
 
     def unload(self) -> None:
@@ -107,7 +108,9 @@ class Journal(Generic[Record]):
         for work in (self._loading, self._rewriting):
             if work is not None:
                 work.cancel()
-        self._loading, self._rewriting, self.is_loaded = None, None, False
+        self._loading = None
+        self._rewriting = None
+        self.is_loaded = False
         self._run_deferred()
 
     def when_loaded(self, action: Callable[[], None]) -> None:
@@ -118,8 +121,11 @@ class Journal(Generic[Record]):
             self._actions.append(action)
 
     def _run_deferred(self) -> None:
-        actions, deferred = self._actions, self._deferred
-        self._actions, self._deferred, self._deferred_bytes = [], [], 0
+        actions = self._actions
+        deferred = self._deferred
+        self._actions = []
+        self._deferred = []
+        self._deferred_bytes = 0
         for action in actions:
             action()
         if deferred:

@@ -91,7 +91,8 @@ class PendingChecks(Generic[Key]):
             self._answered_s = self._pause_began_s = now_s
         self.discard(key)
         if not self._queued:
-            self._pause_s, self._pause_began_s = 0.0, None
+            self._pause_s = 0.0
+            self._pause_began_s = None
 
     def deadline_s(self, key: Key, wait_s: float) -> float:
         """Return when a pending check-back counts as unanswered, if a producer has `wait_s` once it has reached it."""

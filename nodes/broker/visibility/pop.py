@@ -111,7 +111,8 @@ class PopProcessor:
 
     def _attempt(self, pop: Pop) -> Command | None:
         """Return the response to a POP, or None if it should wait. Raises RequestError, OSError."""
-        core, request = self._core, pop.request
+        core = self._core
+        request = pop.request
         settings, topic = core.check_readable(request.group, request.topic)
         queue_count = topic.read_queue_nums
         if request.queue_id >= queue_count:
@@ -199,7 +200,8 @@ class PopProcessor:
         progress = self.table.queues(group, topic).get(queue_id)
         if progress is None:
             return False
-        finished, are_all_known = [], True
+        finished = []
+        are_all_known = True
         for offset in offsets:
             delivery = progress.deliveries.get(offset)
             if delivery is not None and receipt.pop_time in delivery.pop_times:
@@ -271,7 +273,8 @@ def _parse_receipt(ext: dict[str, str]) -> tuple[str, str, int, int, Receipt]:
         receipt = Receipt.decode(text_field(ext, "extraInfo"))
     except ValueError as error:
         raise RequestError(ResponseCode.INVALID_PARAMETER, f"extraInfo: {error}") from None
-    group, topic = text_field(ext, "consumerGroup"), text_field(ext, "topic")
+    group = text_field(ext, "consumerGroup")
+    topic = text_field(ext, "topic")
     return group, topic, int_field(ext, "queueId"), int_field(ext, "offset"), receipt
 
 

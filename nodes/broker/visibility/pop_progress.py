@@ -110,7 +110,8 @@ class QueueProgress:
     def apply(self, event: Taken | Changed | Finished | Whole, now: Now) -> None:
         """Change the progress as the event says."""
         if isinstance(event, Taken):
-            self.cursor, self.attempt_id = event.cursor, event.attempt_id
+            self.cursor = event.cursor
+            self.attempt_id = event.attempt_id
             for offset in event.offsets:
                 before = self.deliveries.get(offset) or Delivery(offset, 0, (), 0, 0)
                 pop_times = (*before.pop_times, event.pop_time)[-_RECEIPTS_MAX:]
@@ -133,7 +134,8 @@ class QueueProgress:
 
     def add_part(self, part: Whole, now: Now) -> None:
         """Take over the cursor and the deliveries of `part`, and keep all others. They may be out of order then."""
-        self.cursor, self.attempt_id = part.cursor, part.attempt_id
+        self.cursor = part.cursor
+        self.attempt_id = part.attempt_id
         for delivery in part.deliveries:
             self._put(delivery, now)
 
@@ -182,7 +184,8 @@ class QueueProgress:
 
     def _expired(self, loop_s: float) -> Iterator[int]:
         """Yield the offsets whose invisible time is over, the longest overdue first. The heap stays as it is."""
-        heap, seen = self._expiries, set()
+        heap = self._expiries
+        seen = set()
         candidates = [(heap[0], 0)] if self.next_visible_at(ordered=False) is not None else []
         while candidates and candidates[0][0][0] <= loop_s:
             (at, offset), index = heappop(candidates)

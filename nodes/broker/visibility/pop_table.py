@@ -80,7 +80,8 @@ class PopTable:
         self.journal.unload()
         for timer in self._postponed_commits.values():
             timer.cancel()
-        self._postponed_commits, self._dead_letter_ends = {}, {}
+        self._postponed_commits = {}
+        self._dead_letter_ends = {}
         self._clear()
 
     def _clear(self) -> None:
@@ -199,8 +200,10 @@ class PopTable:
 
     def _write_in_full(self) -> Steps[None]:
         """Write the progress of every queue. The records before are no longer needed then. Raises RequestError."""
-        journal, has_parts = self.journal, False
-        first_offset, count = journal.next_offset, journal.entries_per_record(_DELIVERY_BYTES)
+        journal = self.journal
+        has_parts = False
+        first_offset = journal.next_offset
+        count = journal.entries_per_record(_DELIVERY_BYTES)
         for group, topic in list(self._progress):
             for queue_id in list(self.queues(group, topic)):
                 offsets = list(self.queues(group, topic).get(queue_id, QueueProgress()).deliveries)
@@ -215,7 +218,8 @@ class PopTable:
                         journal.append(_Record(self._replay_from, group, topic, [], self._parts_from, part))
                         has_parts = True
                     yield
-        self._parts_from, self._events_to_replay = first_offset, 0
+        self._parts_from = first_offset
+        self._events_to_replay = 0
         if not has_parts:
             self._replay_from = first_offset
 

@@ -59,7 +59,9 @@ class Taking:
 
     def run(self, queue_ids: list[int]) -> None:
         """Take messages from these queues, in this order, and record it. Raises RequestError, OSError."""
-        request, table, store = self._request, self._table, self._core.store
+        request = self._request
+        table = self._table
+        store = self._core.store
         self._begin_queues(queue_ids)
         queues = table.queues(request.group, request.topic)
         cursors: dict[int, int] = {}
@@ -87,7 +89,9 @@ class Taking:
 
     def _begin_queues(self, queue_ids: list[int]) -> None:
         """Record where the group begins in queues from which it takes for the first time."""
-        group, topic, table = self._request.group, self._request.topic, self._table
+        group = self._request.group
+        topic = self._request.topic
+        table = self._table
         known = table.queues(group, topic)
         new = [queue_id for queue_id in queue_ids if queue_id not in known]
         if not new:
@@ -111,7 +115,8 @@ class Taking:
 
     def _take_from(self, queue_id: int, progress: QueueProgress, end: int) -> int:
         """Take messages from one queue, and return its new cursor."""
-        request, table = self._request, self._table
+        request = self._request
+        table = self._table
         begin, _ = self._core.store.queue_bounds(request.topic, queue_id)
         table.skip_to(progress, min(end, table.committed(request.group, request.topic, queue_id) or 0))
         if progress.lowest_unfinished < begin:
@@ -150,7 +155,8 @@ class Taking:
     def _take_again(self, queue_id: int, delivery: Delivery) -> None:
         message = self._read(queue_id, delivery.offset)
         if message is None or not self._is_wanted(message):
-            group, topic = self._request.group, self._request.topic
+            group = self._request.group
+            topic = self._request.topic
             self._table.record(group, topic, [Finished(queue_id, [delivery.offset])], self.now)
             reason = "it is no longer in its queue" if message is None else "the group's filter no longer selects it"
             place = {"group": group, "topic": topic, "queue": queue_id, "offset": delivery.offset}
@@ -166,7 +172,8 @@ class Taking:
         self.is_cut_short = True
 
     def _take_new(self, queue_id: int, progress: QueueProgress, end: int) -> int:
-        cursor, store = progress.cursor, self._core.store
+        cursor = progress.cursor
+        store = self._core.store
         allowed_in_queue = UNACKNOWLEDGED_IN_QUEUE_MAX - len(progress.deliveries)
         allowed = min(allowed_in_queue, UNACKNOWLEDGED_MAX - self._table.unacknowledged - self._new_count)
         if cursor < end and allowed_in_queue <= 0:
@@ -219,7 +226,8 @@ class Taking:
 
     def _make_dead_letter(self, message: layout.StoredMessage, deliveries: int) -> bool:
         """Move a message to the group's dead letters. Returns False if that fails; it is delivered again then."""
-        group, topic = self._request.group, dead_letter_topic(self._request.group)
+        group = self._request.group
+        topic = dead_letter_topic(self._request.group)
         properties = without_properties(message.properties_text, layout.DELAY, layout.REAL_TOPIC, layout.REAL_QID)
         for name, value in ((layout.RETRY_TOPIC, message.topic), (layout.ORIGIN_MESSAGE_ID, message.offset_message_id)):
             if name not in message.properties:

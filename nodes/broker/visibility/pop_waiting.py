@@ -67,7 +67,8 @@ class WaitingPops:
 
     def add(self, pop: Pop) -> None:
         """Let a request wait whose first attempt has found nothing."""
-        request, now = pop.request, self._loop.time()
+        request = pop.request
+        now = self._loop.time()
         lines = self.topics.setdefault(request.topic, {}).setdefault(request.group, {})
         line = lines.setdefault(request.queue_id, _Line())
         deadline = pop.deadline if pop.deadline > now else now + _SEARCH_S

@@ -47,14 +47,17 @@ class Timers(HeldMessages):
 
     def stop(self) -> None:
         super().stop()
-        self._newest, self._earlier = {}, {}
+        self._newest = {}
+        self._earlier = {}
 
     def hold(self, message: MessageIn, properties: dict[str, str]) -> dict[str, str] | None:
         """Make a producer's message a timer message. Returns more header fields for the answer. Raises RequestError.
 
         If it is due already, it stays as it is and the result is None.
         """
-        config, topic, now_ms = self._core.config, message.topic, self._now_ms()
+        config = self._core.config
+        topic = message.topic
+        now_ms = self._now_ms()
         if not config.timer_wheel_enable:
             raise RequestError(ResponseCode.SYSTEM_ERROR, "timerWheelEnable=false forbids timer messages here")
         due_ms = _asked_due_ms(properties, now_ms)
@@ -91,7 +94,8 @@ class Timers(HeldMessages):
         self._forget(_key_of(message.properties))
 
     def _offsets_of(self, key: bytes) -> list[int]:
-        offsets, offset = [], self._newest.get(key)
+        offsets = []
+        offset = self._newest.get(key)
         while offset is not None:
             offsets.append(offset)
             offset = self._earlier.get(offset)
@@ -104,7 +108,8 @@ class Timers(HeldMessages):
 
     def _recall(self, connection: Connection, command: Command) -> None:
         """Request 370: withdraw a message that is not due yet. Success is as safe as a message with SEND_OK."""
-        core, topic = self._core, text_field(command.ext, "topic")
+        core = self._core
+        topic = text_field(command.ext, "topic")
         if not core.config.recall_message_enable:
             raise RequestError(ResponseCode.NO_PERMISSION, "recalling needs recallMessageEnable=true")
         if core.tables.topics.get(topic) is None:

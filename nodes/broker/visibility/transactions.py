@@ -54,7 +54,10 @@ class Transactions(HeldMessages):
         super().stop()
         if self._ask_timer is not None:
             self._ask_timer.cancel()
-        self._given_up_end, self._groups, self._asked, self._ask_timer = 0, {}, {}, None
+        self._given_up_end = 0
+        self._groups = {}
+        self._asked = {}
+        self._ask_timer = None
 
     def handlers(self) -> dict[RequestCode, Handler]:
         """Return the handler of each request code."""
@@ -118,7 +121,8 @@ class Transactions(HeldMessages):
 
     def _is_past_own_immunity(self, half: layout.StoredMessage) -> bool:
         """Tell whether a message has an immunity time of its own, and both that and transactionTimeOut are over."""
-        timeout_ms, age_ms = self._core.config.transaction_time_out, self._core.clock.now_ms() - half.born_timestamp
+        timeout_ms = self._core.config.transaction_time_out
+        age_ms = self._core.clock.now_ms() - half.born_timestamp
         return CHECK_IMMUNITY in half.properties and age_ms > max(timeout_ms, _immunity_ms(half.properties, 0))
 
     def _check_not_given_up(self, half: layout.StoredMessage) -> None:
@@ -134,7 +138,8 @@ class Transactions(HeldMessages):
 
         After a promotion another half message may lie at the same offsets, so its id must be the named one, too.
         """
-        offset, offset_log = int_field(ext, "tranStateTableOffset"), int_field(ext, "commitLogOffset")
+        offset = int_field(ext, "tranStateTableOffset")
+        offset_log = int_field(ext, "commitLogOffset")
         group = text_field(ext, "producerGroup")
         half = read_message(self._core, HALF_TOPIC, 0, offset)
         if half is None or half.offset_log != offset_log:
@@ -151,7 +156,9 @@ class Transactions(HeldMessages):
     # The broker asks
 
     def _look_at(self, message: layout.StoredMessage) -> None:
-        core, offset, name = self._core, message.queue_offset, message.properties.get(layout.PGROUP, "")
+        core = self._core
+        offset = message.queue_offset
+        name = message.properties.get(layout.PGROUP, "")
         if offset in self._asked and self._await_answer(offset):
             return
         if destination_of(message) is None or self._unfinished[offset] >= core.config.transaction_check_max:
@@ -170,7 +177,8 @@ class Transactions(HeldMessages):
 
     def _await_answer(self, offset: int) -> bool:
         """Wait longer for the answer to a check-back that is still on its way. Returns False if it no longer is."""
-        group, now_ms = self._asked[offset], self._now_ms()
+        group = self._asked[offset]
+        now_ms = self._now_ms()
         producer = group.asked_producer(offset)
         assert producer is not None
         if producer.closed:
@@ -245,9 +253,11 @@ class Transactions(HeldMessages):
 
     def _ask(self, group: GroupChecks, producers: list[Connection], half: layout.StoredMessage) -> None:
         """Send a check-back to one of the producers, if there is any. Raises RequestError, FrameError."""
-        offset, destination = half.queue_offset, destination_of(half)
+        offset = half.queue_offset
+        destination = destination_of(half)
         if producers and destination is not None:
-            core, checks = self._core, self._count_check(offset)
+            core = self._core
+            checks = self._count_check(offset)
             if not core.differences.strict and core.config.transaction_check_interval >= _NOTICEABLE_INTERVAL_MS:
                 core.differences.note(Difference.EARLY_CHECK_BACK, _subject_of(half))
             producer = producers[(offset + checks) % len(producers)]

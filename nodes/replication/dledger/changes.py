@@ -26,7 +26,8 @@ class GroupChanges:
 
         True if this member leads no more. Raises GroupError.
         """
-        member, raft = self._member, self._member.raft
+        member = self._member
+        raft = self._member.raft
         if not self._leads:
             return True
         if len(raft.membership.voters) < 2:
@@ -59,7 +60,8 @@ class GroupChanges:
         One that makes sense but cannot be made now (another one is pending, a learner has not caught up) is tried for
         `patience_s`.
         """
-        member, raft = self._member, self._member.raft
+        member = self._member
+        raft = self._member.raft
         deadline = self._loop.time() + patience_s
         while True:
             try:

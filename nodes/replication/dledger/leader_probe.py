@@ -42,10 +42,12 @@ class LeaderProbe:
 
     async def run(self) -> None:
         """Watch until cancelled."""
-        loop, raft = asyncio.get_running_loop(), self._raft
+        loop = asyncio.get_running_loop()
+        raft = self._raft
         late_s = LATE_HEARTBEATS * self._timing.heartbeat
         while True:
-            leader, heard = raft.leader, raft.leader_heard
+            leader = raft.leader
+            heard = raft.leader_heard
             handshake = self._links.handshake_with(leader) if raft.role is Role.FOLLOWER else None
             wait_s = heard + late_s - loop.time()
             if handshake is not None and wait_s <= 0:

@@ -237,7 +237,8 @@ class _Dialler:
                     pause = RETRY_FIRST_S
             except Exception as error:  # it would end this task unnoticed, and the member would never be dialled again
                 self._links.warn_once(f"{self.name} {error!r}", peer=self.name, reason=f"dialling failed: {error!r}")
-                link, self.link = self.link, None
+                link = self.link
+                self.link = None
                 if link is not None:
                     link.end()
             try:

@@ -145,7 +145,8 @@ class GroupNode:
     def status(self) -> Status:
         """The state for operators. After a failure the core may be ahead by orders that were never carried out, so the
         positions are then limited to what the store holds."""
-        status, store = self.raft.status(), self._store
+        status = self.raft.status()
+        store = self._store
         if self.failed is None:
             return status
         end = store.written_end
@@ -411,7 +412,8 @@ class GroupNode:
 
     def _reset(self, order: Reset) -> None:
         """Drop the log and begin anew, tables first; what a crash leaves of it is removed by `recovery`."""
-        head, seed = order.head, decode_snapshot_data(order.head.tables)
+        head = order.head
+        seed = decode_snapshot_data(order.head.tables)
         self._files.save_head(dataclasses.replace(head, tables=encode_snapshot_data(SnapshotData(seed.queues))))
         self._store.truncate_to(0)
         self._committed = max(self._committed, head.begin)

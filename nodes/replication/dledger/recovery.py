@@ -41,8 +41,10 @@ def restore(store: MessageStore, files: GroupFiles, members: dict[str, str], com
 
     Raises StateDamaged if the log and the group's files do not belong together, OSError.
     """
-    hard, head = files.load_state(), files.load_head()
-    begin, end = store.min_offset, store.written_end
+    hard = files.load_state()
+    head = files.load_head()
+    begin = store.min_offset
+    end = store.written_end
     if hard is None:
         if end > begin or head is not None:
             raise StateDamaged(
@@ -61,7 +63,10 @@ def restore(store: MessageStore, files: GroupFiles, members: dict[str, str], com
         # The installation of a snapshot was interrupted, perhaps before its tables were written: the leader sends it
         # again.
         store.truncate_to(0)
-        head, snapshot_data, begin, end = None, SnapshotData(), 0, 0
+        head = None
+        snapshot_data = SnapshotData()
+        begin = 0
+        end = 0
         files.save_head(Snapshot())
     elif head is not None and head.begin > begin:
         begin = head.begin  # a deletion was interrupted; the next one finishes it

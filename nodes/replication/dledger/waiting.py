@@ -36,7 +36,8 @@ class Waiting:
 
     def forget(self, why: str) -> None:
         """Fail all futures that wait for a commit."""
-        commits, self._commits = self._commits, []
+        commits = self._commits
+        self._commits = []
         for _, _, future in commits:
             if not future.done():
                 future.set_exception(GroupError(why))
@@ -49,7 +50,8 @@ class Waiting:
 
     def tell_news(self) -> None:
         """Something has changed."""
-        news, self._news = self._news, []
+        news = self._news
+        self._news = []
         for future in news:
             if not future.done():
                 future.set_result(None)

@@ -115,7 +115,8 @@ class Decoder:
                 raise WireError("a frame does not match its CRC")
             if header_length > len(body) - 5:
                 raise WireError(f"a header of {header_length} bytes in a frame of {length}")
-            header, data_part = body[5 : 5 + header_length], body[5 + header_length :]
+            header = body[5 : 5 + header_length]
+            data_part = body[5 + header_length :]
             if self.hello is None:
                 self.hello = self._read_hello(kind, header)
             else:

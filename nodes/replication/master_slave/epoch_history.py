@@ -225,8 +225,11 @@ class EpochHistory:
         rows = [(epoch.number, epoch.id, epoch.start_offset) for epoch in table]
         text = msgspec.json.encode(_Document(1, self.store_id, highest, followed, rows, slave, superseded_broker_id))
         self._disk.replace_atomically(self._path, text + f"\n{zlib.crc32(text):08x}\n".encode())
-        self.table, self.highest, self.followed = table, highest, followed
-        self.slave, self.superseded_broker_id = slave, superseded_broker_id
+        self.table = table
+        self.highest = highest
+        self.followed = followed
+        self.slave = slave
+        self.superseded_broker_id = superseded_broker_id
 
 
 def _draw(rng: Random) -> str:

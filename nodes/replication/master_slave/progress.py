@@ -65,7 +65,9 @@ class Marks:
                 return False
             self._marks[key, queue_id] = _Mark(offset)
         elif mark.offset != offset:
-            mark.offset, mark.sent_as, mark.merged_at = offset, 0, None
+            mark.offset = offset
+            mark.sent_as = 0
+            mark.merged_at = None
         else:
             return True
         self.unsent = True
@@ -75,7 +77,8 @@ class Marks:
     def reconnected(self) -> None:
         """A new connection: what was sent on the old one may not have arrived."""
         for mark in self._marks.values():
-            mark.sent_as, mark.merged_at = 0, None
+            mark.sent_as = 0
+            mark.merged_at = None
         self.unsent = bool(self._marks)
 
     def outgoing(self) -> tuple[int, Progress] | None:

@@ -150,7 +150,9 @@ class Replica:
         pause = RECONNECT_FIRST_S
         now = asyncio.get_running_loop().time
         while True:
-            longest, since, end = RECONNECT_MAX_S, now(), self._store.written_end
+            longest = RECONNECT_MAX_S
+            since = now()
+            end = self._store.written_end
             try:
                 async with asyncio.timeout(CONNECT_TIMEOUT_S):
                     link = await self._connect()
@@ -192,7 +194,8 @@ class Replica:
             return
         self._link = link
         self.trouble = ""
-        store, epoch_history = self._store, self._epoch_history
+        store = self._store
+        epoch_history = self._epoch_history
         self._do(
             self._machine.connected(
                 epoch_history.claims(store.written_end),

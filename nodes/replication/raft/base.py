@@ -128,7 +128,8 @@ class SharedState:
 
     def take(self) -> Ready:
         """All that the input has led to."""
-        hard, saving = self.hard, self.saving
+        hard = self.hard
+        saving = self.saving
         save = hard if saving and self._requested_hard != hard else None
         self._requested_hard = hard
         outside = self.outside

@@ -152,7 +152,8 @@ class Raft:
     def status(self) -> Status:
         """The whole state at once, for operators and tests. Term and vote are those on disk: what a crash takes back
         was never so."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         hard = state.durable_hard
         peers: tuple[PeerStatus, ...] = ()
         if self._state.role is Role.LEADER:
@@ -367,6 +368,7 @@ class Raft:
             state.discard_messages()
             if best:
                 state.send(TimeoutNow(state.name, best, state.hard.term))
-            state.role, state.leader = Role.FAILED, ""
+            state.role = Role.FAILED
+            state.leader = ""
             state.event("disk failed", hands_over_to=best)
         return state.take()

@@ -56,7 +56,8 @@ class Elections:
         state.role = Role.PRE_CANDIDATE
         state.leader = ""
         self._schedule_retry(now)
-        self._granted, self._conditional = {state.name}, set()
+        self._granted = {state.name}
+        self._conditional = set()
         state.event("asks for pre-votes", log_term=state.log.last_term, end=state.log.end)
         for peer in state.other_voters:
             state.send(
@@ -96,7 +97,8 @@ class Elections:
         state.leader = ""
         state.remember(term=state.hard.term + 1, vote=state.name)
         state.matched = 0
-        self._granted, self._conditional = set(), set()
+        self._granted = set()
+        self._conditional = set()
         self._schedule_retry(now)
         state.event("asks for votes", log_term=state.log.last_term, end=state.log.end)
         for peer in state.other_voters:

@@ -48,17 +48,20 @@ class Following:
 
     def on_append(self, message: Append, now: float) -> None:
         """Compare, cut, write; answer at once if nothing has to become durable first."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         state.follow(message.term, message.sender, now)
         if self.installing_snapshot:
             return
-        prev, prev_term = message.prev, message.prev_term
+        prev = message.prev
+        prev_term = message.prev_term
         if log.committed > log.end and Flaw.COMMIT_PAST_END in state.flaws:
             return  # it believes to hold all this
         if prev < log.committed and Flaw.VOTE_FOR_SHORTER_LOG not in state.flaws:
             self._demand_agreement(message)
             # Both hold everything committed, so compare there. Below may even be deleted here.
-            prev, prev_term = log.committed, log.table.term_at(log.committed)
+            prev = log.committed
+            prev_term = log.table.term_at(log.committed)
             if message.end <= prev:
                 self._accept(message, message.end)  # no further: what follows is compared when it comes
                 return
@@ -92,7 +95,8 @@ class Following:
         That takes disks that lost what they had acknowledged: ASYNC_FLUSH and a power cut, or worse.
         """
         log = self._state.log
-        start, end = max(message.prev, log.begin), min(message.end, log.committed)
+        start = max(message.prev, log.begin)
+        end = min(message.end, log.committed)
         differs = message.prev >= log.begin and log.table.term_at(message.prev) != message.prev_term
         if not differs and start < end:
             differs = log.shared_with_batch(start, end, message.records_term) < end
@@ -104,7 +108,8 @@ class Following:
             )
 
     def _write_new_records(self, message: Append, prev: int) -> None:
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if message.end == message.prev:
             self._accept(message, prev)
             return
@@ -169,7 +174,8 @@ class Following:
 
         The leader must have committed a record of its own term, or else it may not know yet what is committed.
         """
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if state.hard.joined or self._snapshot is not None:
             return
         held = min(log.durable, log.committed)
@@ -196,7 +202,8 @@ class Following:
     def on_install_snapshot(self, message: InstallSnapshot, now: float) -> None:
         """The leader has deleted records that this log lacks: replace the log by its snapshot, after the hard state
         says so."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         state.follow(message.term, message.sender, now)
         if self.installing_snapshot:
             return
@@ -206,7 +213,9 @@ class Following:
             self._refuse_with_terms(head.begin, state.hard.term)  # it is not needed
             return
         state.event("is re-seeded", begin=head.begin, end=log.end)
-        self._snapshot, self._reset_ordered, self._was_joined = head, False, state.trusted
+        self._snapshot = head
+        self._reset_ordered = False
+        self._was_joined = state.trusted
         state.begin_snapshot_install(head)
         self.saved()
 

@@ -143,7 +143,8 @@ class Leading:
 
     def appended(self, term: int, end: int, membership: Membership | None, now: float) -> None:
         """The driver has written records of this term."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if state.role is not Role.LEADER or term != state.hard.term:
             raise RaftError(f"records appended in term {term}, but this node is {state.role} in {state.hard.term}")
         if membership != self._proposed and membership is not None:
@@ -168,7 +169,8 @@ class Leading:
 
     def _replicate_to(self, name: str, peer: Progress, now: float) -> None:
         """Order a read if there is something to send and room for it."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         limits = state.settings.limits
         if peer.state is not ProgressState.REPLICATE or peer.reading or peer.next >= log.end:
             return
@@ -193,7 +195,8 @@ class Leading:
 
     def loaded(self, read: Read, end: int, now: float) -> None:
         """The bytes are there: the Append that carries them may go, unless the world has moved on."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if state.role is not Role.LEADER or read.term != state.hard.term or read.to not in self.peers:
             return
         peer = self.peers[read.to]
@@ -224,10 +227,13 @@ class Leading:
 
     def _probe_or_install(self, name: str, peer: Progress, now: float) -> None:
         """Send a probe, or a snapshot if the records at the position to compare were deleted here."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if peer.next < log.begin or peer.state is ProgressState.SNAPSHOT:
             peer.backoff = min(_BACKOFF_MAX, peer.backoff * 2) if peer.state is ProgressState.SNAPSHOT else 1
-            peer.state, peer.next, peer.progressed_at = ProgressState.SNAPSHOT, log.begin, now
+            peer.state = ProgressState.SNAPSHOT
+            peer.next = log.begin
+            peer.progressed_at = now
             state.send(InstallSnapshot(state.name, name, state.hard.term, log.snapshot_at(log.begin)))
             return
         term = log.table.term_at(peer.next)
@@ -235,15 +241,19 @@ class Leading:
 
     def on_append_reply(self, reply: AppendReply, now: float) -> None:
         """A follower holds more, or its log differs."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         peer = self.peers[reply.sender]
-        peer.heard, peer.joined = now, reply.joined
+        peer.heard = now
+        peer.joined = reply.joined
         if reply.accepted:
             if max(reply.match, reply.end) > log.end:
                 state.event("is told of more than it has", peer=reply.sender, match=reply.match, end=reply.end)
                 return
             if reply.match > peer.match or (not reply.joined and reply.match < peer.match):
-                peer.match, peer.progressed_at, peer.backoff = reply.match, now, 1
+                peer.match = reply.match
+                peer.progressed_at = now
+                peer.backoff = 1
             if peer.state is not ProgressState.REPLICATE:
                 peer.replicate(reply.end, now)
                 if peer.next < log.begin:
@@ -266,7 +276,8 @@ class Leading:
         """A follower answers a heartbeat. If it reports less than it has acknowledged, it was restarted: compare the
         logs again."""
         peer = self.peers[reply.sender]
-        peer.heard, peer.joined = now, reply.joined
+        peer.heard = now
+        peer.joined = reply.joined
         if reply.end < peer.match and peer.state is ProgressState.REPLICATE:
             peer.probe(max(peer.match, self._state.log.begin), now)
             self._probe_or_install(reply.sender, peer, now)
@@ -298,7 +309,8 @@ class Leading:
         self._advance_commit(now)
 
     def _advance_commit(self, now: float) -> None:
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if state.role is not Role.LEADER or log.committed == log.end:
             return
         agreed = self._quorum_position(now)
@@ -313,7 +325,8 @@ class Leading:
             self._committed_membership(now)
 
     def _quorum_position(self, now: float) -> int:
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if Flaw.ACK_BEFORE_QUORUM in state.flaws:
             return log.durable
         if Flaw.DEPOSED_LEADER_ACKS in state.flaws and not self._has_quorum_contact(now):
@@ -332,7 +345,8 @@ class Leading:
 
     def change(self, change: Change) -> None:
         """Ask the driver for a membership record. Raises MembershipError when refused."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if state.role is not Role.LEADER:
             raise MembershipError(f"{state.name} does not lead; ask {state.leader or 'again after the election'}")
         if self.target:
@@ -360,7 +374,8 @@ class Leading:
         state.membership_entry = MembershipEntry(state.hard.term, self._proposed)
 
     def _committed_membership(self, now: float) -> None:
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if log.committed < log.membership_end:
             return
         for peer in self.peers.values():
@@ -395,7 +410,8 @@ class Leading:
             raise MembershipError("there is no other voter that could lead")
         if to not in state.other_voters:
             raise MembershipError(f"{to} is no other voter of this group; voters: {', '.join(state.other_voters)}")
-        self.target, self._target_until = to, now + state.timing.election_max
+        self.target = to
+        self._target_until = now + state.timing.election_max
         state.event("hands over", to=to)
         self._hand_over()
 
@@ -407,7 +423,8 @@ class Leading:
 
     def _hand_over_to_preferred(self, now: float) -> None:
         """Hand over to a preferred node that is here and has everything, now and then and not at once."""
-        state, log = self._state, self._state.log
+        state = self._state
+        log = self._state.log
         if now < self._next_preference_check_at or self.target or not state.settings.preferred:
             return
         if log.committed <= self.term_start:

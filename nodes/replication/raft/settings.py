@@ -29,7 +29,8 @@ class Timing:
 
     def __post_init__(self) -> None:
         for kind in ("election", "retry", "early"):
-            low, high = getattr(self, kind + "_min"), getattr(self, kind + "_max")
+            low = getattr(self, kind + "_min")
+            high = getattr(self, kind + "_max")
             if not 0 < low <= high:
                 raise ValueError(f"{kind}_min={low} must be above 0 and not above {kind}_max={high}")
         if not 0 < self.heartbeat < self.election_min:

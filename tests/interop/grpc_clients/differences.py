@@ -41,7 +41,8 @@ class Client:
         )
         self.metadata = [("x-mq-client-id", uuid.uuid4().hex), ("x-mq-language", "PYTHON")]
         self.metadata.append(("x-mq-client-version", "5.1.2"))
-        self.topic, self.group = {"name": topic}, {"name": group or topic}
+        self.topic = {"name": topic}
+        self.group = {"name": group or topic}
 
     def call(self, method, **fields):
         request = getattr(calls, f"{method}Request")(**fields)
@@ -143,7 +144,8 @@ def filters():
     expressions += [(types.SQL, f"a > {number}") for number in ("0.0", "1e-300", "010", "10", "0L AND a > 10")]
 
     def select(number):
-        client, (kind, expression) = Client("filters", f"filters-{number}").subscribe(), expressions[number]
+        client = Client("filters", f"filters-{number}").subscribe()
+        kind, expression = expressions[number]
         selected = bodies(client.receive(expression=expression, kind=kind))
         if len(selected) == 1:  # the other message may come in an answer of its own
             selected = sorted(selected + bodies(client.receive(expression=expression, kind=kind)))

@@ -36,7 +36,8 @@ class ClusterStory(Story):
 
     def _send_to(self, group: str, node: str | None) -> None:
         self.sent += 1
-        message, queue = value(f"m{self.sent}"), f"t/{group}/0"
+        message = value(f"m{self.sent}")
+        queue = f"t/{group}/0"
         self.add(0, "invoke", "send", message, queue=queue)
         self.now += MS
         if node is None:

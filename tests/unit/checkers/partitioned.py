@@ -63,7 +63,8 @@ class PartitionedStory(Story):
             self.at(second)
             for name, log in self.logs.items():
                 self.sent += 1
-                position, extras = max(log, default=-1) + 1, {"queue": f"t/{name}/0"}
+                position = max(log, default=-1) + 1
+                extras = {"queue": f"t/{name}/0"}
                 log[position] = f"m{self.sent}"
                 self.add(0, "invoke", "send", value(log[position]), **extras)
                 self.now += MS
@@ -102,7 +103,8 @@ class PartitionedStory(Story):
         self.node = self.epoch = None
         first = len(self.events)
         for name, log in self.logs.items():
-            self.queue, self.draining = f"t/{name}/0", True
+            self.queue = f"t/{name}/0"
+            self.draining = True
             content = ",".join(f"{position}:{held}" for position, held in log.items())
             self.drain(f"[{content}]", top=max(log, default=-1) + 1, finish=False)
         for event in self.events[first:]:

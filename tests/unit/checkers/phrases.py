@@ -248,7 +248,8 @@ class Teller:
         if words[0] != "until":
             self.story.now += round(float(words[0]) * UNITS[words[1]])
             return
-        repeated, self.each_second = self.each_second, ""
+        repeated = self.each_second
+        self.each_second = ""
         for now in range(self.story.now, round(float(words[1]) * SECOND), SECOND):
             self.story.now = now
             self.tell(repeated)
@@ -266,8 +267,10 @@ class Teller:
         self.story.queue = words[0]
 
     def do_load(self, words: list[str], answer: list[str], fields: Fields) -> None:
-        story, end = self.story, round(float(words[1]) * SECOND)
-        repeated, self.each_second = self.each_second, ""
+        story = self.story
+        end = round(float(words[1]) * SECOND)
+        repeated = self.each_second
+        self.each_second = ""
         self.sent = fields.get("first", self.sent)
         if "every" in fields:
             for now in range(story.now, end, round(fields["every"] * SECOND)):
@@ -289,7 +292,8 @@ class Teller:
 
     def leads(self, node: str, term: int | None) -> None:
         addresses = ADDRESS if isinstance(self.story, RaftStory) else {}
-        self.story.node, self.story.epoch = addresses.get(node, f"{node}:10911"), term
+        self.story.node = addresses.get(node, f"{node}:10911")
+        self.story.epoch = term
 
     def do_phase(self, words: list[str], answer: list[str], fields: Fields) -> None:
         self.story.phase(words[0])
@@ -309,7 +313,8 @@ class Teller:
 
     def do_done(self, words: list[str], answer: list[str], fields: Fields) -> None:
         """A fault that began with `ends=false` is injected or healed by now."""
-        story, (name, *targets) = self.story, words
+        story = self.story
+        name, *targets = words
         begun = next(
             event for event in reversed(story.events) if event.process == "nemesis" and event.value["id"] == name
         )
@@ -338,7 +343,8 @@ class Teller:
 
     def do_drain(self, words: list[str], answer: list[str], fields: Fields) -> None:
         rules = {rule: fields.pop(rule) for rule in tuple(fields) if rule.startswith("D")}
-        content, second = " ".join(answer), None
+        content = " ".join(answer)
+        second = None
         if " then " in f" {content} ":
             content, second = (part.strip() for part in f" {content} ".split(" then "))
         if words:  # `drain begins`, and the lab waits for equal replicas
@@ -346,7 +352,8 @@ class Teller:
             return
         if "excluded" in fields:
             fields["excluded"] = fields["excluded"].split(",")
-        begin, first_round = len(self.story.events), fields.pop("round", 1)
+        begin = len(self.story.events)
+        first_round = fields.pop("round", 1)
         texts = [None if part is None else _listed(part) for part in (content, second)]
         self.story.drain(texts[0] or "[]", second=texts[1], rules=rules, finish="ends" not in fields,
                          **{key: field for key, field in fields.items() if key != "ends"})  # fmt: skip

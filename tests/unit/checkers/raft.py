@@ -12,7 +12,8 @@ from tests.unit.checkers.story import GROUP, MS, QUEUE, Story
 A, B, C = (f"broker-a-{number}" for number in range(3))
 THREE = [A, B, C]
 ADDRESS = {node: f"10.0.0.{number}:10911" for number, node in enumerate(THREE, 1)}
-CLIENT, SERVERS = "client-1", ["namesrv-1", "namesrv-2"]
+CLIENT = "client-1"
+SERVERS = ["namesrv-1", "namesrv-2"]
 
 META: dict[str, Any] = {
     "groups": {GROUP: {"nodes": THREE, "copies": 2, "flush": "SYNC_FLUSH", "role": "LEADER"}},
@@ -145,7 +146,8 @@ class _RaftRun:
     """The events of a made-up run, in the order in which its parts add them."""
 
     def __init__(self, settings: SimulatedRaftRun) -> None:
-        self.settings, self.end = settings, settings.seconds
+        self.settings = settings
+        self.end = settings.seconds
         self.rng = random.Random(settings.seed)
         self.todo: list[tuple[int, int, dict[str, Any]]] = []
         self.leaderships: list[tuple[float, str, int]] = []
@@ -167,7 +169,8 @@ class _RaftRun:
         return next((kind for a, b, kind, victim in self.broken if victim == node and a <= when <= b + 0.2), "")
 
     def add_faults(self) -> None:
-        leader, term = self.rng.choice(THREE), 1
+        leader = self.rng.choice(THREE)
+        term = 1
         self.leaderships.append((0.0, leader, term))
         at = 5.0
         for number in range(self.settings.faults):
@@ -194,7 +197,8 @@ class _RaftRun:
             at = until + 4
 
     def add_sends(self) -> None:
-        now, count = 0.5, 0
+        now = 0.5
+        count = 0
         process = 0
         while now < self.end:
             _, leader_then, number = self.leadership_at(now)
@@ -214,13 +218,15 @@ class _RaftRun:
             now += 1 / self.settings.rate
 
     def add_polls(self) -> None:
-        read, now = 0, 0.6
+        read = 0
+        now = 0.6
         while now < self.end:
             have = sum(1 for acked, _ in self.log if acked <= now)
             self.put(now, 5000, "invoke", "poll", None, queue=QUEUE, mode="assign")
             batch = [[place, self.log[place][1]] for place in range(read, have)]
             self.put(now + 0.004, 5000, "ok", "poll", {QUEUE: batch}, queue=QUEUE, mode="assign")
-            read, now = have, now + 0.2
+            read = have
+            now = now + 0.2
 
     def add_statuses(self) -> None:
         now = 0.2
@@ -293,7 +299,8 @@ def simulate_raft_run(settings: SimulatedRaftRun) -> list[Event]:
     run.add_elections()
     run.add_routes()
     story = RaftStory(gates=settings.gates, not_applicable={"C7": "no dumps in this run"}, **settings.meta)
-    todo, log = run.todo, run.log
+    todo = run.todo
+    log = run.log
     for _, _, entry in sorted(todo, key=lambda item: item[:2]):
         story.now = max(story.now, 0)
         extras = {key: value for key, value in entry.items() if key not in ("process", "kind", "f", "value")}

@@ -58,7 +58,10 @@ def simulate_run(settings: SimulatedRun) -> list[Event]:
     }  # fmt: skip
     put(0.0, "lab", "info", "meta", meta)
     put(0.001, "lab", "info", "phase", "load-begin")
-    cut, destroyed, promoted, load_end = 8.0, 11.0, 13.0, float(settings.seconds)
+    cut = 8.0
+    destroyed = 11.0
+    promoted = 13.0
+    load_end = float(settings.seconds)
     logs: list[list[str]] = [[] for _ in names]
     safe = [0] * settings.queues
     read = [0] * settings.queues

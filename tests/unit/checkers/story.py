@@ -109,7 +109,9 @@ class Story:
         return self
 
     def _word(self, match: re.Match[str]) -> None:
-        process, kind, f = int(match["process"]), TYPE[match["mark"]], match["f"]
+        process = int(match["process"])
+        kind = TYPE[match["mark"]]
+        f = match["f"]
         result = match["result"]
         offset = int(match["offset"]) if match["offset"] else None
         if f == "s":

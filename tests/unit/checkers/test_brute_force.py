@@ -60,7 +60,8 @@ def test_spans_merge_and_hold_what_lies_inside(seed: int) -> None:
 def test_gaps_are_the_windows_without_success(seed: int) -> None:
     rng = random.Random(seed)
     done = np.array(sorted(rng.randrange(30) for _ in range(rng.randrange(8))), dtype=np.int64)
-    begin, window = rng.randrange(10), rng.randrange(1, 8)
+    begin = rng.randrange(10)
+    window = rng.randrange(1, 8)
     end = begin + rng.randrange(1, 20)
     wide_gaps = gaps(done, begin, end, window)
     for low, high in wide_gaps:
@@ -103,7 +104,9 @@ def test_c11_agrees_with_floor_and_ceiling_by_definition(seed: int) -> None:
     rng = random.Random(seed)
     story = Story(offsets={"durable": True})
     commits: list[tuple[int, int | None, int]] = []  # invoked, returned ok, offset
-    value, process, pending = 0, 0, False
+    value = 0
+    process = 0
+    pending = False
     for _ in range(rng.randrange(1, 10)):
         story.now += MS
         if pending:

@@ -93,7 +93,8 @@ class Script:
             return lines
         if command == "run" or self.judged:
             words, settings = split_fields(rest if command == "run" else "")
-            self.teller, self.judged = CallTeller(story_of(" ".join(words)), self.folder), False
+            self.teller = CallTeller(story_of(" ".join(words)), self.folder)
+            self.judged = False
             self.teller.do_set([], [], settings)
         if command != "run":
             self.teller.tell(phrase)

@@ -95,7 +95,8 @@ def test_a_system_without_terms_is_not_asked_for_them():
 
 
 def test_remedies_keep_their_released_form_in_a_history():
-    late, atomic = Remedy({"version": "2"}), Remedy({"fencing": "on"}, version="4.1.0", client="java")
+    late = Remedy({"version": "2"})
+    atomic = Remedy({"fencing": "on"}, version="4.1.0", client="java")
     stored = claims(to_acknowledge_late=late, to_be_atomic=atomic, to_sync=Remedy({"sync": "true"}))
     assert stored["to_be_atomic"] == {"fencing": "on", "--version": "4.1.0", "--client": "java"}
     assert (stored["to_keep_progress"], stored["to_sync"]) == ({}, {"settings": {"sync": "true"}})

@@ -25,7 +25,8 @@ def lost_and_undecided(folder, claims, meanwhile="", disk="disk_used=0.2", drain
     return lost.lost.tolist(), lost.undecided.tolist()
 
 
-LOST, UNDECIDED = ([0, 1], []), ([], [0, 1])
+LOST = ([0, 1], [])
+UNDECIDED = ([], [0, 1])
 
 
 @pytest.mark.parametrize(

@@ -20,7 +20,9 @@ from tests.unit.checkers.partitioned import failover
 
 TESTS = Path(__file__).parents[2]
 S = 10**9
-A0, A1, A2 = "broker-a-0", "broker-a-1", "broker-a-2"
+A0 = "broker-a-0"
+A1 = "broker-a-1"
+A2 = "broker-a-2"
 
 
 def cluster_of(story):
@@ -57,7 +59,8 @@ def test_recordings_of_the_first_release_have_leaders(name):
 
 def test_two_masters_are_rivals_and_each_holds_its_own_messages():
     story = ClusterStory().until(2.1).isolate("cut", A0).until(3.1)
-    story.roles[A1], story.serving["broker-a"] = "ASYNC_MASTER", A1
+    story.roles[A1] = "ASYNC_MASTER"
+    story.serving["broker-a"] = A1
     facts = gather(story.until(5.1).history())
     cluster = cluster_history(facts)
     assert (cluster.at(2 * S).rivals(), cluster.at(4 * S).rivals()) == ({}, {"broker-a": [A0, A1]})

@@ -113,7 +113,8 @@ def test_damaged_histories_are_read_the_same(seed: int, tmp_path: Path) -> None:
             event[chance.choice(list(event))] = chance.choice([None, True, 1, 2**70, "x", [], {}, ["a"], 1.5, -1])
             kept[at] = json.dumps(event).encode()
         else:
-            line, place = kept[at].decode(), chance.randrange(len(kept[at]))
+            line = kept[at].decode()
+            place = chance.randrange(len(kept[at]))
             damage = chance.choice(DAMAGE)
             changed = line[:place] + damage + line[place + chance.randrange(3) :]
             kept[at] = changed.encode("latin-1" if damage == "\xff" and changed.isascii() is False else "utf-8")
@@ -278,7 +279,8 @@ def test_records_of_dumps(record: Any, plain: bool, tmp_path: Path) -> None:
 
 def test_keys_of_sends_and_orderly_handlers_have_columns(tmp_path: Path) -> None:
     """Users' own checks read them, also under the names of earlier releases."""
-    send, handle = ',"value":"%s","queue":"q"', ',"value":{"q":[[0,"a"]]}'
+    send = ',"value":"%s","queue":"q"'
+    handle = ',"value":{"q":[[0,"a"]]}'
     operations = [
         ("send", send % "a"), ("send", send % "b" + ',"key":"k"'), ("handle", handle + ',"orderly":true'),
         ("handle", handle),

@@ -11,7 +11,8 @@ from tests.unit.checkers.raft import declared_story
 from tests.unit.checkers.story import MS, Story, value
 from tests.unit.checkers.test_check_scripts import story_of
 
-MEMBER, READER = 900, 901
+MEMBER = 900
+READER = 901
 STEP = 100 * MS
 
 
@@ -28,7 +29,9 @@ def consumed(serves, *, handling_ns=MS, names_partition=True):
     (group,) = meta["groups"].values()
     names = ["partition-0", "partition-1"]
     meta |= {"groups": dict.fromkeys(names, group), "topics": {"t": dict.fromkeys(names, 1)}, "consumer_groups": ["g"]}
-    queues, backlog, free_at = [f"t/{name}/0" for name in names], [[], []], 0
+    queues = [f"t/{name}/0" for name in names]
+    backlog = [[], []]
+    free_at = 0
     for step in range(200):
         story.now = step * STEP
         for partition, queue in enumerate(queues):
@@ -39,7 +42,8 @@ def consumed(serves, *, handling_ns=MS, names_partition=True):
             story.add(READER, "ok", "read", {queue: [entry]})
             backlog[partition].append(entry)
         while (now := max(free_at, step * STEP)) < (step + 1) * STEP:
-            story.now, asking = now, {"mode": "subscribe", "group": "g"}
+            story.now = now
+            asking = {"mode": "subscribe", "group": "g"}
             partition = next((one for one in (0, 1) if backlog[one] and serves(now / 1e9, one)), None)
             story.add(MEMBER, "invoke", "poll", **asking)
             if partition is None:

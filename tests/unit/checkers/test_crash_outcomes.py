@@ -240,7 +240,8 @@ def test_a_group_has_vanished_if_it_existed_before_a_crash_and_had_to_be_created
 
 def test_a_failed_start_names_the_crash_from_which_the_node_was_still_recovering():
     story = story_with()
-    first, second = fault(story.at(5), "kill"), fault(story, "kill")
+    first = fault(story.at(5), "kill")
+    second = fault(story, "kill")
     fail_to_start(story, second)
     (report,) = judge(story.at(20).finish().events).crashes
     assert (report.fault, report.earlier) == (second, (f"{first}, before rename db/meta",))

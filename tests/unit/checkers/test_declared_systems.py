@@ -17,7 +17,8 @@ SENDS = "0>s(a) 0<s(a)@0 0>s(b) 0<s(b)@1"
 
 
 def test_an_older_recording_has_the_abilities_of_its_file_and_not_of_the_mode_that_it_names():
-    older, newer = parse_meta({"mode": "dledger", "described": {"resends": True}}), parse_meta({"declared": {}})
+    older = parse_meta({"mode": "dledger", "described": {"resends": True}})
+    newer = parse_meta({"declared": {}})
     assert older.abilities == newer.abilities != parse_meta({"mode": "dledger"}).abilities
     assert older.claims.resends
     assert newer.described is not None
@@ -78,7 +79,8 @@ def test_a_queue_without_positions_may_refuse_a_final_read_until_it_has_its_mess
 def test_replicas_without_positions_must_hold_the_same_acknowledged_messages_in_any_order(held, word, tmp_path):
     story = declared_story().tell(f"{SENDS} 1>s(x) 1?s(x)")
     meta = story.events[0].value
-    meta["declared"]["has_positions"], meta["not_applicable"] = False, {}
+    meta["declared"]["has_positions"] = False
+    meta["not_applicable"] = {}
     story.drain("[a,b]", finish=False)
     for node in meta["groups"][GROUP]["nodes"]:
         names = [*(held if node == A else "ab"), "r/9/1"]
@@ -113,7 +115,8 @@ def test_a_restart_by_a_supervisor_excuses_sends_until_the_node_is_ready(supervi
 @pytest.mark.parametrize(("usual_s", "stalls"), [(5, 0), (0.1, 1)])
 def test_a_read_that_takes_as_long_as_the_files_reads_usually_do_is_no_stall(usual_s, stalls):
     """A file's read() may wait for a full batch. Here the last read takes 5 s, while sends succeed."""
-    story, asked = declared_story(), [0, 6, 12, 18]
+    story = declared_story()
+    asked = [0, 6, 12, 18]
     steps = [(number / 2, f"0>s(m{number}) 0<s(m{number})@{number}") for number in range(50)]
     for second in asked:
         steps += [(second + 0.1, f"1>read@{2 * second}")]

@@ -260,7 +260,8 @@ def _recorded(statuses: list[dict[str, Any]], sends: list[dict[str, Any]]) -> Ra
             }
             story.add("lab", "info", "status", {**record, **status, "t_asked": record["t_asked"] * MS})
             continue
-        process, value = 100 + record["offset"], f"r/0/{record['offset']}"
+        process = 100 + record["offset"]
+        value = f"r/0/{record['offset']}"
         if kind == "begin":
             story.add(process, "invoke", "send", value, queue=QUEUE)
         else:

@@ -10,7 +10,8 @@ from checkers.judgement import judge
 from checkers.report.tables import tables
 from tests.unit.checkers.raft import A, B, C, RaftStory, apart
 
-N1, N2 = "namesrv-1", "namesrv-2"
+N1 = "namesrv-1"
+N2 = "namesrv-2"
 REST = [B, C, N1, N2, "client-1"]
 
 

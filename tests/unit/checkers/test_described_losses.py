@@ -24,7 +24,8 @@ def story(copies=2, flush="ASYNC_FLUSH", described=ADVICE, sync="2m"):
         started={"command": "lab run mine.toml"},
     )
     told.events[0].value["mode"] = "dledger"
-    told.node, told.epoch = None, None
+    told.node = None
+    told.epoch = None
     return leads(told, NODES[0], 1).tell(SENDS)
 
 

@@ -134,7 +134,9 @@ def copy_of_recording(seed: int) -> Recording:
 def outcome_nobody_knows(run: Recording) -> None:
     """Change a promised send into one with an unknown outcome."""
     answer = run.ack()
-    answer.type, answer.status, answer.offset = "info", None, None
+    answer.type = "info"
+    answer.status = None
+    answer.offset = None
 
 
 def answer_that_never_came(run: Recording) -> None:
@@ -144,7 +146,8 @@ def answer_that_never_came(run: Recording) -> None:
 
 def weaker_status(run: Recording) -> None:
     answer = run.ack()
-    answer.status, answer.ack = "FLUSH_DISK_TIMEOUT", "weak"
+    answer.status = "FLUSH_DISK_TIMEOUT"
+    answer.ack = "weak"
 
 
 def answer_without_its_place(run: Recording) -> None:
@@ -177,7 +180,8 @@ def handlers_that_took_what_was_read(run: Recording) -> None:
     for event in run.events:
         events.append(event)
         if event.f == "poll" and event.type == "ok" and event.value[QUEUE]:
-            got, after = {QUEUE: event.value[QUEUE]}, event.value[QUEUE][-1][0] + 1
+            got = {QUEUE: event.value[QUEUE]}
+            after = event.value[QUEUE][-1][0] + 1
             events.append(Event(0, event.time, 7000, "invoke", "handle", got))
             events.append(Event(0, event.time, 7000, "ok", "handle", got))
             for f, asked in (("commit", after), ("fetch-offset", None)):
@@ -199,7 +203,8 @@ def message_that_was_sent_back(run: Recording) -> None:
 
 
 def replica_that_was_dumped_before(run: Recording) -> None:
-    node, mark = THREE[0], run.events.index(next(event for event in run.of("phase") if event.value == "load-end"))
+    node = THREE[0]
+    mark = run.events.index(next(event for event in run.of("phase") if event.value == "load-end"))
     last_dump = next(event for event in run.of("dump") if event.value["node"] == node)
     run.dumps["before"] = run.dumps[node][:-1]  # the sentinel came later
     end = len(run.dumps["before"]) * SIZE
@@ -257,7 +262,9 @@ def last_ones_cut_off_everywhere(run: Recording) -> None:
 def read_in_the_end_and_in_no_log(run: Recording) -> None:
     """Nobody promised it, but what readers are shown stands in a log."""
     answer = run.ack()
-    answer.type, answer.status, answer.offset = "info", None, None
+    answer.type = "info"
+    answer.status = None
+    answer.offset = None
     run.undumped(answer.value)
 
 
@@ -284,7 +291,8 @@ def record_of_another_term(run: Recording) -> None:
 def records_of_a_later_term_everywhere(run: Recording) -> None:
     for event in run.of("dump"):
         event.value["epochs"][1][2] -= 3 * SIZE
-        place, term = event.value["epochs"][1][2] // SIZE, event.value["epochs"][1][0]
+        place = event.value["epochs"][1][2] // SIZE
+        term = event.value["epochs"][1][0]
         for line in run.dumps[event.value["node"]][place : place + 3]:
             line["t"] = term
 
@@ -321,12 +329,14 @@ def term_of_an_answer_changed(run: Recording) -> None:
 def answered_by_a_deposed_leader(run: Recording) -> None:
     first = next(event for event in run.acks() if event.epoch == 1)
     late = run.acks()[-1]
-    late.node, late.epoch = first.node, 1
+    late.node = first.node
+    late.epoch = 1
 
 
 def failure_that_happened(run: Recording) -> None:
     answer = run.ack()
-    answer.type, answer.status = "fail", None
+    answer.type = "fail"
+    answer.status = None
 
 
 def promise_recorded_as_unknown(run: Recording) -> None:
@@ -377,7 +387,9 @@ def handled_and_then_gone(run: Recording) -> None:
     """Only a handler was given it, and nobody had promised it."""
     lost = run.acks()[-1]
     handlers_that_took_what_was_read(run)
-    lost.type, lost.status, lost.offset = "info", None, None
+    lost.type = "info"
+    lost.status = None
+    lost.offset = None
     run.unread(lost.value, "poll", "drain")
     run.undumped(lost.value)
     for event in run.events:

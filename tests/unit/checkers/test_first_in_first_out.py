@@ -222,8 +222,10 @@ def redelivering(state: tuple[tuple[Any, ...], frozenset[Any]], op: Operation, u
 @pytest.mark.random
 def test_redeliveries_say_what_trying_all_orders_says() -> None:
     """Empty polls say nothing, and the first delivery may be any that was not over before another began."""
-    kind, rng = KINDS["fifo"], random.Random("c4 again")
-    verdicts, again = Counter[bool](), 0
+    kind = KINDS["fifo"]
+    rng = random.Random("c4 again")
+    verdicts = Counter[bool]()
+    again = 0
     for number in range(examples(300, 1500)):
         ops = history(kind, rng, *shape(rng))
         taken = [op for op in ops if op.f == "dequeue" and op.result is not None]

@@ -10,7 +10,8 @@ from checkers.verdict import Validity
 from tests.unit.checkers.cluster_story import ClusterStory
 from tests.unit.checkers.story import Story
 
-A, B = "broker-a", "broker-b"
+A = "broker-a"
+B = "broker-b"
 
 
 def step(story, kind, effect, targets, *, verified=True):

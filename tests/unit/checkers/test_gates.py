@@ -26,9 +26,13 @@ def run(answer: Answer, fault=(5.0, 8.0), *, clients=4, rate=30, gates=None, inj
     """Return a run whose clients make one send at a time, with a kill between the two times of `fault`."""
     meta = {"threads": clients + 10, "rate": float(rate), "time_limit_ns": TIME_LIMIT_S * SECOND, **meta}
     story = Story(gates={"attempts_per_fault": 20, **(gates or {})}, **meta)
-    free, processes, stored = [0.0] * clients, list(range(clients)), []
+    free = [0.0] * clients
+    processes = list(range(clients))
+    stored = []
     for number in range(TIME_LIMIT_S * rate):
-        client, at, name = number % clients, number / rate, f"m{number}"
+        client = number % clients
+        at = number / rate
+        name = f"m{number}"
         if free[client] > at or (answered := answer(at)) is None:
             continue
         (free[client], outcome), process = answered, processes[client]

@@ -93,7 +93,10 @@ def stories() -> Iterator[tuple[str, list[Event]]]:
     events = simulate_raft_run(raft)
     for event in events:
         if event.f == "send" and event.type == "ok" and 15.0e9 < event.time < 18.0e9:
-            event.type, event.status, event.offset, event.ack = "info", None, None, None
+            event.type = "info"
+            event.status = None
+            event.offset = None
+            event.ack = None
     yield "invalid/raft-stall.jsonl.zst", events
     events = [event for event in simulate_raft_run(raft) if event.f != "status" or event.value["node"] != "broker-a-1"]
     for index, event in enumerate(events):

@@ -18,7 +18,9 @@ from tests.unit.checkers.story import MS, Story
 from tests.unit.lab.commands.test_check_model import GOLDEN_VECTORS
 from tests.unit.scripts import SCRIPTS
 
-VALID, UNKNOWN, INVALID = Validity.VALID, Validity.UNKNOWN, Validity.INVALID
+VALID = Validity.VALID
+UNKNOWN = Validity.UNKNOWN
+INVALID = Validity.INVALID
 
 
 def availability_story() -> Story:

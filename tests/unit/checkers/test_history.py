@@ -40,7 +40,8 @@ def test_what_was_written_is_read(tmp_path: Path, name: str) -> None:
 
 
 def test_a_frame_that_was_never_closed_can_be_read_as_far_as_it_goes(tmp_path: Path) -> None:
-    path, frame = tmp_path / "h.jsonl.zst", zstandard.ZstdCompressor().compressobj()
+    path = tmp_path / "h.jsonl.zst"
+    frame = zstandard.ZstdCompressor().compressobj()
     path.write_bytes(frame.compress(encoded(good_story().events)) + frame.flush(zstandard.COMPRESSOBJ_FLUSH_BLOCK))
     with pytest.raises(HistoryError) as caught:
         list(read_events(path))
@@ -113,7 +114,8 @@ def test_a_bit_that_flipped_on_a_disk_makes_no_other_history(tmp_path: Path) -> 
     path = tmp_path / "history.jsonl.zst"
     events = Story().tell(" ".join(f"0>s({n}) 0<s({n})@{n}" for n in range(300))).events
     write_history(path, map(msgspec.to_builtins, events))
-    whole, draw = path.read_bytes(), random.Random(5)
+    whole = path.read_bytes()
+    draw = random.Random(5)
     for _ in range(100):
         garbled = bytearray(whole)
         garbled[draw.randrange(len(whole) // 2, len(whole))] ^= 1 << draw.randrange(8)

@@ -21,7 +21,8 @@ def found(*states, handled=(), other=None, copies=(), placed_ns=1):
     seen += [Start(t_ns=0, program="two", handles=True)]
     seen += [Keys(t_ns=t_ns, program="two", handled=(key,)) for t_ns, key in other or ()]
     for number, (at_kill, at_restart) in enumerate(states, 1):
-        t_ns, name = 100 * number, f"kill-{number}"
+        t_ns = 100 * number
+        name = f"kill-{number}"
         seen.append(FaultSeen(t_ns=t_ns, id=name, spec="kill:one", hit="CLIENTS", programs=("one",), healed_ns=10))
         seen.append(KillAtWork(t_ns=t_ns, fault=name, at_kill=at_kill, at_restart=at_restart))
         seen.append(Start(t_ns=t_ns + 10, program="one", handles=True))

@@ -32,7 +32,8 @@ def story_of(text, **meta):
         else:
             match = REGISTER.fullmatch(word)
             values = [int(number) for number in (match["value"] or "").split(",") if number]
-            f, value = NAME[match["f"]], values if match["f"] == "cas" else values[0] if values else None
+            f = NAME[match["f"]]
+            value = values if match["f"] == "cas" else values[0] if values else None
             more = {"key": match["key"], "error": {"code": "mismatch"} if match["mark"] == "x" else None}
         story.add(int(match["process"]), TYPE[match["mark"]], f, value, **more)
     return story
@@ -45,7 +46,8 @@ def judged(check, text):
 
 
 X = "0>+x 0<+x"
-FAIL, INFO = "2>+y 2x+y", "2>+y 2?+y"
+FAIL = "2>+y 2x+y"
+INFO = "2>+y 2?+y"
 ONE = "0>w(k:1) 0<w(k:1)"
 CASES = [  # check, kind, what it finds, a near miss
     (check_set, "lost", f"{X} 1>read 1<read[]", f"{X} 1>read 1<read[x]"),

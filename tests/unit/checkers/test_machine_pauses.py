@@ -18,7 +18,9 @@ class Watched:
     """Sends a message every fifth of a second, and the lab asks a name server at every other one."""
 
     def __init__(self, *, lab=True, **meta):
-        self.story, self.count, self.lab = RaftStory(**meta), 0, lab
+        self.story = RaftStory(**meta)
+        self.count = 0
+        self.lab = lab
 
     def until(self, seconds, answer="ok"):
         while self.story.now < seconds * SECOND:

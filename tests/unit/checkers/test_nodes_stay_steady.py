@@ -19,7 +19,8 @@ from checkers.verdict import Record, Severity, Validity
 from tests.examples import thorough
 from tests.unit.checkers.story import LAX
 
-A, B = "broker-a-0", "broker-b-0"
+A = "broker-a-0"
+B = "broker-b-0"
 RATE = 500
 MS = 1_000_000
 S = 1_000 * MS
@@ -54,8 +55,10 @@ def sends(ops: int, took: Callable[[str, int], float]) -> list[Row]:
     for number in range(ops):
         node = (A, B)[number % 2]
         queue = f"t/{node[:-2]}/0"
-        begin, wait = number * S // RATE, took(node, number)
-        value, process = f"r/0/{number}", number
+        begin = number * S // RATE
+        wait = took(node, number)
+        value = f"r/0/{number}"
+        process = number
         rows.append((begin, process, "invoke", "send", value, {"queue": queue}))
         done = begin + round(min(wait, 1000) * MS)
         if wait > 1000:
@@ -410,7 +413,8 @@ def copies(late_ms: float, found_late: int = 1) -> list[Row]:
     for number, late in enumerate((0, 3, 4, late_ms)):
         for poll_number, now in enumerate(range(S + number * 60 * MS, 9 * S, 200 * MS)):
             behind = late if number < 3 or poll_number % found_late == 0 else 3
-            role, end = ("SLAVE" if number else "SYNC_MASTER"), (now - round(behind * MS)) // 1000
+            role = "SLAVE" if number else "SYNC_MASTER"
+            end = (now - round(behind * MS)) // 1000
             value = {"node": f"broker-a-{number}", "group": "broker-a", "role": role, "max": end, "answered": True}
             rows.append((now, "lab", "info", "status", {**value, "t_asked": now - MS}, {}))
     return rows

@@ -61,7 +61,9 @@ class Run:
 def random_run(seed: int) -> Run:
     """Return the sends of a few clients to a service that some faults take away, at once, late or when they heal."""
     rng = random.Random(seed)
-    faults, downs, at = [], [], 2000
+    faults = []
+    downs = []
+    at = 2000
     for _ in range(rng.randint(1, 4)):
         at += rng.choice((1, 20, 400, 1500, 4000)) + rng.randrange(300)
         injected = at + rng.randrange(1, 200)
@@ -71,12 +73,15 @@ def random_run(seed: int) -> Run:
         starts = (rng.randint(at, injected), rng.choice((at + 6000, heal, heal + 2000)))
         downs += [(start, start + rng.choice((50, 700, 2500, 9000))) for start in starts if rng.random() < 0.45]
     how = rng.choice(((REFUSED,), (UNANSWERED,), (PROMISED,), (WEAKER,), (REFUSED, UNANSWERED, PROMISED)))
-    queues, timeout, flaky = QUEUES[: rng.randint(1, 2)], rng.choice((300, 1000, 3000)), rng.choice((0, 0, 0.02))
+    queues = QUEUES[: rng.randint(1, 2)]
+    timeout = rng.choice((300, 1000, 3000))
+    flaky = rng.choice((0, 0, 0.02))
     sends = []
     for _ in range(rng.randint(1, 3)):
         begin = rng.randrange(300)
         while begin < END:
-            end, answer = begin + rng.choice((2, 10, 150)), PROMISED
+            end = begin + rng.choice((2, 10, 150))
+            answer = PROMISED
             back = _back(downs, end)
             if back > end:
                 answer = rng.choice(how)  # PROMISED: the client tries again until the service is back
@@ -103,7 +108,8 @@ def rule_outages(sends: list[Send], faults: list[Fault]) -> list[dict[str, float
     found: list[dict[str, float]] = []
     failing = None  # the latest outage with a failed send
     for number, begun in gaps.items():
-        before, after = acks[number - 1], acks[number]
+        before = acks[number - 1]
+        after = acks[number]
         bad = [send for send in begun if send.answer != PROMISED]
         failed = [
             send
@@ -245,11 +251,13 @@ def history_of(run: Run, bound_s: float) -> Story:
 
 @pytest.mark.parametrize("seed", range(30))
 def test_every_place_shows_the_figure_of_the_rule(seed: int) -> None:
-    run, bound_s = random_run(seed), 2
+    run = random_run(seed)
+    bound_s = 2
     figures = [(lower / 1000, None if upper == inf else upper / 1000) for lower, upper in rule_figures(run)]
     verdict = judge(history_of(run, bound_s).events, only=["C14"])
     assert [tuple(fault["rto"]["rto"]) for fault in verdict.faults] == figures
-    lower, upper = max(low for low, _ in figures), max(inf if high is None else high for _, high in figures)
+    lower = max(low for low, _ in figures)
+    upper = max(inf if high is None else high for _, high in figures)
     longest = (lower, None if upper == inf else upper)
     assert verdict.summary.rto_s == longest
     expected = Validity.INVALID if lower > bound_s else Validity.UNKNOWN if upper > bound_s else Validity.VALID

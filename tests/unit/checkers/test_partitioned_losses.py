@@ -64,7 +64,8 @@ def test_a_crash_takes_only_the_end_of_a_log(kind, cause):
 
 
 def test_a_crash_is_not_blamed_for_what_a_reader_had_missed_before():
-    story, queue = unsynced().load(1, 2, 3), "t/partition-0/0"
+    story = unsynced().load(1, 2, 3)
+    queue = "t/partition-0/0"
     story.add(7, "invoke", "read", {queue: 0})
     story.add(7, "ok", "read", {queue: [[0, value("m1")], [2, value("m3")]]})
     story.strike("power", BROKERS[:1], 4).heal("power", 5).forget(0, range(3)).load(6)
@@ -218,7 +219,8 @@ def test_a_leader_that_lost_its_disk_is_not_blamed_if_another_replica_went_on():
 
 @pytest.mark.parametrize(("contents", "is_named"), [(["[m1,m2]"] * 3, True), (["[m1]", "[m1,m2]"], False)])
 def test_final_reads_that_always_end_early_are_not_blamed_on_the_machine(contents, is_named):
-    story, queue = PartitionedStory(gates={"info_ratio": 0.05}).load(1, 2, 3, 4), "t/partition-0/0"
+    story = PartitionedStory(gates={"info_ratio": 0.05}).load(1, 2, 3, 4)
+    queue = "t/partition-0/0"
     story.begin_drain()
     story.add(90, "invoke", "send", value("last"), queue=queue, sentinel=True)
     story.add(90, "ok", "send", value("last"), queue=queue, sentinel=True, offset=4)
@@ -234,7 +236,8 @@ def test_final_reads_that_always_end_early_are_not_blamed_on_the_machine(content
 
 @pytest.mark.parametrize("is_late", [True, False])
 def test_a_reader_that_passes_a_message_in_flight_is_named_with_its_setting(is_late):
-    story, queue = PartitionedStory().load(1, 2, 3), "t/partition-0/0"
+    story = PartitionedStory().load(1, 2, 3)
+    queue = "t/partition-0/0"
     answer = next(event for event in story.events if event.type == "ok" and event.value == value("m2"))
     story.add(7, "invoke", "read", {queue: 0})
     story.add(7, "ok", "read", {queue: [[0, value("m1")], [2, value("m3")]]})

@@ -69,7 +69,8 @@ def deposed_leader_acknowledges(made: list[Event], rng: random.Random) -> None:
     old = min(event.epoch for event in promises(made) if event.epoch is not None)
     mine = next(event for event in promises(made) if event.epoch == old)
     later = rng.choice([event for event in promises(made) if (event.epoch or 0) > old][5:])
-    later.epoch, later.node = old, mine.node
+    later.epoch = old
+    later.node = mine.node
 
 
 def two_lead_one_term(made: list[Event], rng: random.Random) -> None:
@@ -124,7 +125,10 @@ def the_group_stalls(made: list[Event], rng: random.Random) -> None:
     lost = {e.value for e in promises(made) if end - 4_000_000_000 < e.time < end - 1_000_000_000}
     for event in made:
         if event.f == "send" and event.type == "ok" and event.value in lost:
-            event.type, event.status, event.offset, event.ack = "info", None, None, None
+            event.type = "info"
+            event.status = None
+            event.offset = None
+            event.ack = None
 
 
 def a_route_stays_old(made: list[Event], rng: random.Random) -> None:

@@ -78,16 +78,21 @@ def respects_time(order: Sequence[Op]) -> bool:
 
 
 def ranged(ops: Sequence[Op]) -> Ranged:
-    lo, hi = [], []
+    lo = []
+    hi = []
     for _, _, kind, number in ops:
         if kind == "append":
-            low, high = 2 * number + 1, 2 * number + 1
+            low = 2 * number + 1
+            high = 2 * number + 1
         elif kind == "read":
-            low, high = 2 * number, int(NEVER)
+            low = 2 * number
+            high = int(NEVER)
         elif kind == "empty":
-            low, high = 0, 2 * number
+            low = 0
+            high = 2 * number
         else:
-            low, high = 2 * number, 2 * number
+            low = 2 * number
+            high = 2 * number
         lo.append(low)
         hi.append(high)
 
@@ -147,8 +152,10 @@ def stories(draw: st.DrawFn) -> Story:
 @given(stories())
 def test_c1_counts_add_up(story: Story) -> None:
     record = check_acknowledged_survive(gather(story.history()))
-    ok, lost = record.counts["SEND_OK"], record.counts.get("lost", 0)
-    undecided, vanished = record.counts.get("lost (undecided)", 0), record.counts.get("vanished", 0)
+    ok = record.counts["SEND_OK"]
+    lost = record.counts.get("lost", 0)
+    undecided = record.counts.get("lost (undecided)", 0)
+    vanished = record.counts.get("vanished", 0)
     table = {row["status"]: row for row in record.details["by status"]}
     row = table.get("SEND_OK", {"sent": 0, "kept": 0, "lost": 0, "undecided": 0})
     assert row["sent"] == ok

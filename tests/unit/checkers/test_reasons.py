@@ -53,7 +53,8 @@ def test_a_proven_loss_is_a_violation_with_its_finding():
 @pytest.mark.parametrize("rule", [DrainRule.HEALED, DrainRule.READY, DrainRule.RETAINED])
 def test_a_broken_rule_of_the_drain_leaves_the_loss_undecided(rule):
     history = missing_one(rule)
-    drain, verdict = gather(history).drain, judge(history)
+    drain = gather(history).drain
+    verdict = judge(history)
     assert drain.broken_rules(0) == {rule}
     assert drain.why == {0: (f"{rule}: {drain.doubts[0][0].detail}",)}, "as released"
     assert "acknowledged-survive" in verdict.undecided_checks

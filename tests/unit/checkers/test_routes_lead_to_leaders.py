@@ -12,7 +12,8 @@ from checkers.verdict import Record, Severity, Validity
 from tests.unit.checkers.raft import A, B, RaftStory
 from tests.unit.checkers.story import GROUP
 
-N1, N2 = "namesrv-1", "namesrv-2"
+N1 = "namesrv-1"
+N2 = "namesrv-2"
 
 
 def c18(story: RaftStory) -> Record:

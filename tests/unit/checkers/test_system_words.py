@@ -70,7 +70,8 @@ def test_the_meaning_of_a_finding_has_the_words_of_the_system():
 
 
 def test_the_settings_of_a_user_are_not_rewritten(tmp_path):
-    declared, settings = {"to_sync": {"sync": "SYNC_FLUSH"}}, {"sync": "ASYNC_FLUSH"}
+    declared = {"to_sync": {"sync": "SYNC_FLUSH"}}
+    settings = {"sync": "ASYNC_FLUSH"}
     story = PartitionedStory(1, 1, {"flush": "ASYNC_FLUSH"}, declared=declared, settings=settings)
     story.load(1, 2).strike("power", BROKERS[:1], 3).heal("power", 4).forget(0, range(2)).load(5)
     verdict, page = stored(story, tmp_path / "run")

@@ -6,7 +6,9 @@ from checkers.verdict import Validity
 from tests.unit.checkers.story import Story, value
 from tests.unit.checkers.test_grpc_promises import judged
 
-VALID, INVALID, UNKNOWN = Validity.VALID, Validity.INVALID, Validity.UNKNOWN
+VALID = Validity.VALID
+INVALID = Validity.INVALID
+UNKNOWN = Validity.UNKNOWN
 
 
 class Transactions(Story):
@@ -21,7 +23,8 @@ class Transactions(Story):
     def of(self, names, kind="ok", f="send", inputs=None):
         self.add("lab", "info", "transaction", {"name": "t", "values": list(map(value, names)), "inputs": inputs})
         for name in names:
-            process, promise = next(self.processes), {"ack": "local"} if kind == "ok" else {}
+            process = next(self.processes)
+            promise = {"ack": "local"} if kind == "ok" else {}
             self.add(process, "invoke", f, value(name), queue=self.queue)
             self.add(process, kind, f, value(name), queue=self.queue, **promise)
         return self

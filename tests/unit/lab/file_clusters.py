@@ -79,7 +79,10 @@ class Processes:
     """Nodes that start and end at once. `started` lists every start."""
 
     def __init__(self):
-        self.states, self.started, self.on_start, self.on_exit = {}, [], asyncio.Event(), None
+        self.states = {}
+        self.started = []
+        self.on_start = asyncio.Event()
+        self.on_exit = None
         self.starts = {}
 
     async def open(self, on_exit):
@@ -129,7 +132,8 @@ class Processes:
 
 def cluster_of(checked_plan, folder):
     """Return the cluster of a plan, which is not open yet."""
-    processes, hosts = Processes(), checked_plan.topology.hosts
+    processes = Processes()
+    hosts = checked_plan.topology.hosts
     infrastructure = mock.AsyncMock(
         clock=time,
         hosts=SimpleNamespace(address=lambda name: f"127.0.0.{hosts.index(name) + 1}", enter=lambda name: None),

@@ -27,7 +27,9 @@ def until_the_second_signal(out: Path) -> None:
 
 
 def main() -> None:
-    plan, out, result = sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3])
+    plan = sys.argv[1]
+    out = Path(sys.argv[2])
+    result = Path(sys.argv[3])
     if plan == "bug":
         raise AssertionError("this cannot be")
     if plan == "killed":

@@ -46,7 +46,8 @@ def surveyed(driver, *services):
 
 def promise_of(driver, survey, services, **given):
     system = driver.system(survey, services)
-    settings, roles = Settings(system.settings | given), [member.role for member in survey.members.values()]
+    settings = Settings(system.settings | given)
+    roles = [member.role for member in survey.members.values()]
     settings.roles = {role: roles.count(role) for role in ("broker", "sentinel", *roles)}
     settings.given = frozenset(given)
     return system.promise(settings, roles.count("broker"))

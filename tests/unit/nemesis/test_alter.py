@@ -67,7 +67,8 @@ def test_a_change_that_all_brokers_report_is_proven(fake):
 
 @pytest.mark.parametrize("follower", [1, LeverError("no answer")])
 def test_one_broker_that_does_not_report_it_disproves_it(fake, follower):
-    fake.topics.obeying, fake.topics.values[FOLLOWER] = [LEADER], follower
+    fake.topics.obeying = [LEADER]
+    fake.topics.values[FOLLOWER] = follower
     assert injected(fake).verified is Verified.FALSE
 
 
@@ -111,7 +112,8 @@ def test_a_server_that_dies_during_the_call_leaves_the_outcome_unknown_and_is_no
 
 
 def test_a_cut_that_begins_and_ends_during_the_call_leaves_the_outcome_unknown(fake, monkeypatch):
-    ledger, has_looked = fake.world.ledger, asyncio.Event()
+    ledger = fake.world.ledger
+    has_looked = asyncio.Event()
     active = ledger.active
     monkeypatch.setattr(ledger, "active", lambda: has_looked.set() or active())
 
@@ -134,7 +136,8 @@ def test_the_running_brokers_confirm_a_change_while_another_is_down(fake):
 
 
 def test_without_a_leader_nothing_is_sent_and_the_step_may_be_skipped(fake):
-    fake.topics.known_brokers, fake.world.ledger.skips_missed = (), True
+    fake.topics.known_brokers = ()
+    fake.world.ledger.skips_missed = True
     assert (injected(fake).skipped, fake.topics.sent) == (True, 0)
 
 

@@ -20,8 +20,11 @@ class FakeFiles:
     """One trap, which springs at ``coming``, and notes the node's state when it is released."""
 
     def __init__(self, fake, coming):
-        self.fake, self.coming = fake, coming
-        self.armed, self.crashes, self.released_while = [], [], []
+        self.fake = fake
+        self.coming = coming
+        self.armed = []
+        self.crashes = []
+        self.released_while = []
 
     async def arm(self, moment, nodes):
         self.armed.append((moment, nodes))

@@ -31,7 +31,8 @@ def test_isolate_keeps_the_lonely_ones_together_and_isolate_each_does_not() -> N
 
 
 def test_inward_and_outward_lose_opposite_directions() -> None:
-    deaf, mute = grudge.inward(HOSTS, ["a"]), grudge.outward(HOSTS, ["a"])
+    deaf = grudge.inward(HOSTS, ["a"])
+    mute = grudge.outward(HOSTS, ["a"])
     assert deaf == {("b", "a"), ("c", "a"), ("d", "a"), ("e", "a")}
     assert mute == {(b, a) for a, b in deaf}
     assert deaf | mute == grudge.isolate(HOSTS, ["a"])

@@ -193,7 +193,8 @@ def test_a_power_cut_after_which_nothing_is_missing_is_not_proven():
 def test_nobody_syncs_while_the_power_goes(error, monkeypatch):
     """And a cut that fails leaves the nodes as they were."""
     fake = FakeWorld()
-    cut, seen = fake.network.cut, []
+    cut = fake.network.cut
+    seen = []
 
     async def late(fault_id, pairs):
         seen.extend(fake.processes.states[node] for node in ("broker-a-0", "broker-a-1"))
@@ -302,7 +303,8 @@ def test_the_healing_of_a_slow_disk_does_not_start_a_node_that_loses_power_meanw
 def test_a_full_disk_is_proven_although_its_node_has_just_made_room():
     fake = FakeWorld()
     disks = fake.world.failing
-    look, after_deletions = disks.look, [DiskProbe(answered=True)]
+    look = disks.look
+    after_deletions = [DiskProbe(answered=True)]
 
     async def look_after_deletion(node, timeout_s):
         return after_deletions.pop() if after_deletions else await look(node, timeout_s)
@@ -319,7 +321,8 @@ def test_a_node_that_gave_up_is_started_anew_though_it_says_so_late():
         disk = fault_run(fake, "disk:broker-a-0,how=fail-syncs")
         await disk.inject()
         fake.role_reports.gave_up["broker-a-0"] = 1
-        roles, looks = fake.role_reports.roles, itertools.count()
+        roles = fake.role_reports.roles
+        looks = itertools.count()
 
         async def late():
             found = await roles()
@@ -340,7 +343,8 @@ def test_a_node_that_is_silent_after_its_disk_is_well_again_does_not_make_the_fa
         fake = FakeWorld()
         disk = fault_run(fake, "disk:broker-a-0,how=hung")
         await disk.inject()
-        roles, asked = fake.role_reports.roles, []
+        roles = fake.role_reports.roles
+        asked = []
 
         async def hanging():
             asked.append(fake.now_ns())
@@ -499,7 +503,9 @@ def test_a_line_is_mended_while_others_get_worse_and_better() -> None:
         fake = FakeWorld()
         one = fault_run(fake, "line:all,delay=40ms")
         assert (await one.inject()).verified is Verified.TRUE
-        lines, ledger, cross = fake.lines.faults, fake.world.ledger, fake.lines.cross
+        lines = fake.lines.faults
+        ledger = fake.world.ledger
+        cross = fake.lines.cross
         slower = dict.fromkeys(lines["f1"], Impairment(delay_s=1.0))
         changes = iter([
             lambda: (lines.update(f2=slower), ledger.worsen("f2", slower)),
@@ -527,7 +533,8 @@ def test_a_machine_that_stands_still_before_a_line_is_mended_is_no_line_that_lap
         fake.world = replace(fake.world, patience=replace(fake.world.patience, line_s=0.5))
         one = fault_run(fake, "line:all,delay=40ms")
         assert (await one.inject()).verified is Verified.TRUE
-        cross, looks = fake.lines.cross, itertools.count()
+        cross = fake.lines.cross
+        looks = itertools.count()
 
         async def late(meant, question):
             if next(looks) >= silent or not fake.lines.faults:
@@ -576,7 +583,8 @@ def test_a_healing_leaves_what_another_fault_does_to_the_same_part(
 def test_a_node_that_a_later_fault_destroyed_is_not_started_by_the_healing_of_the_first() -> None:
     async def story() -> None:
         fake = FakeWorld()
-        first, second = fault_run(fake, "kill:broker-a-0", "f1"), fault_run(fake, "destroy:broker-a-0", "f2")
+        first = fault_run(fake, "kill:broker-a-0", "f1")
+        second = fault_run(fake, "destroy:broker-a-0", "f2")
         assert (await first.inject()).verified is Verified.TRUE
         assert (await second.inject()).verified is Verified.TRUE
         healed = await first.heal()
@@ -591,7 +599,8 @@ def test_a_node_that_a_later_fault_destroyed_is_not_started_by_the_healing_of_th
 def test_a_node_that_was_paused_and_then_killed_is_started_by_the_later_fault(pause_heals_first: bool) -> None:
     async def story() -> None:
         fake = FakeWorld()
-        pause, kill = fault_run(fake, "pause:broker-a-0", "f1"), fault_run(fake, "kill:broker-a-0", "f2")
+        pause = fault_run(fake, "pause:broker-a-0", "f1")
+        kill = fault_run(fake, "kill:broker-a-0", "f2")
         assert (await pause.inject()).verified is Verified.TRUE
         assert (await kill.inject()).verified is Verified.TRUE
         order = (pause, kill) if pause_heals_first else (kill, pause)
@@ -613,7 +622,8 @@ def test_a_second_healing_proves_again_instead_of_believing_the_first(spec: str)
         fake = FakeWorld()
         one = fault_run(fake, spec)
         assert (await one.inject()).verified is Verified.TRUE
-        answering, fake.processes.deaf = fake.processes.deaf, ["broker-a-0"]
+        answering = fake.processes.deaf
+        fake.processes.deaf = ["broker-a-0"]
         assert (await one.heal()).verified is Verified.FALSE
         assert (await one.heal()).verified is Verified.FALSE
         fake.processes.deaf = answering

@@ -186,7 +186,8 @@ def test_a_watched_node_must_exist() -> None:
 @pytest.mark.parametrize(("target", "questions"), [("that-node", 0), ("broker-a/leader", 1)])
 def test_nodes_are_asked_after_the_moment_only_if_the_target_is_a_role(target: str, questions: int) -> None:
     """A silent node delays the answer by seconds, and the moment would be over."""
-    fake, asked_late = watched(), []
+    fake = watched()
+    asked_late = []
     roles = fake.role_reports.roles
 
     async def counted():

@@ -26,7 +26,9 @@ class LoadedWorld(FakeWorld):
 
     def __init__(self, seen=ENOUGH):
         super().__init__()
-        self.world, self._seen, self.looks = replace(self.world, sends=self), seen, []
+        self.world = replace(self.world, sends=self)
+        self._seen = seen
+        self.looks = []
 
     def watch(self, groups):
         def look():

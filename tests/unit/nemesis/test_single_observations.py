@@ -16,7 +16,8 @@ from nemesis.restarting import Change, Reported
 from nemesis.world import Canaries, Configuration, DiskProbe, LeverError, LimitProbe, NodeState, PortState, Role
 from tests.unit.nemesis.fake_world import FakeWorld
 
-FIRST, LAST = "broker-a-0", "broker-b-1"
+FIRST = "broker-a-0"
+LAST = "broker-b-1"
 ONE_TARGET = pytest.mark.parametrize("node", [FIRST, LAST])
 
 

@@ -31,7 +31,9 @@ from nodes.store.disk import Disk, File, RealDisk
 
 PATIENCE_S = 30.0
 _starts = itertools.count()
-ASYNC, SYNC, SLAVE = BrokerRole.ASYNC_MASTER, BrokerRole.SYNC_MASTER, BrokerRole.SLAVE
+ASYNC = BrokerRole.ASYNC_MASTER
+SYNC = BrokerRole.SYNC_MASTER
+SLAVE = BrokerRole.SLAVE
 
 
 async def until(condition: Callable[[], bool], description: str = "condition") -> None:

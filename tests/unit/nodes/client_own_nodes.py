@@ -115,7 +115,8 @@ def with_cluster(
         def run(tmp_path: Path) -> None:
             asyncio.run(run_test(tmp_path))
 
-        run.__name__, run.__doc__ = test.__name__, test.__doc__
+        run.__name__ = test.__name__
+        run.__doc__ = test.__doc__
         return run
 
     return decorate

@@ -60,7 +60,8 @@ def with_fake_cluster(
         def run() -> None:
             asyncio.run(run_test())
 
-        run.__name__, run.__doc__ = test.__name__, test.__doc__
+        run.__name__ = test.__name__
+        run.__doc__ = test.__doc__
         return run
 
     return decorate

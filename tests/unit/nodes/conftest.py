@@ -8,7 +8,8 @@ from nodes.log import EventLog
 @pytest.fixture
 def logged(monkeypatch):
     """Return a function that gives the fields of all events of a name that nodes have logged during the test."""
-    write, events = EventLog._write, []
+    write = EventLog._write
+    events = []
 
     def recording_write(log, name, level, fields):
         events.append((name, fields))

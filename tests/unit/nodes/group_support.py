@@ -95,7 +95,8 @@ class Group:
 
         It stops sending at once, and the disk loses data that was not synced.
         """
-        member, disk = self.member(name), self.disks[name]
+        member = self.member(name)
+        disk = self.disks[name]
         assert isinstance(disk, ForgetfulDisk)
         member._stopped = True
         self.cut_off(name)

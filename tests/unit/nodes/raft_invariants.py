@@ -100,7 +100,8 @@ class Invariants:
             first = self.leaders.setdefault(raft.term, raft.name)
             demand(first == raft.name, "election safety", f"{first} and {raft.name} both led term {raft.term}")
             if node.led != raft.term:
-                node.led, node.led_end = raft.term, raft.end
+                node.led = raft.term
+                node.led_end = raft.end
                 self._complete(node)
             demand(raft.end >= node.led_end, "leader append-only", f"{node.name} shortened its log while leading")
             node.led_end = raft.end

@@ -112,7 +112,8 @@ class Storm:
 
     def play(self) -> None:
         """Raises Broken, RaftError or AssertionError."""
-        world, rng = self.world, self.rng
+        world = self.world
+        rng = self.rng
         kinds = [
             "crash", "power_all", "restart", "partition", "one_way", "isolate_leader", "heal", "pause", "transfer",
             "member", "retain", "wipe",
@@ -189,7 +190,9 @@ class Storm:
     # Troubles at the worst moment.
 
     def _watch(self, node: Node, ready: Ready) -> None:
-        story, world, rng = self.story, self.world, self.rng
+        story = self.story
+        world = self.world
+        rng = self.rng
         soon = world.now + rng.uniform(0, 4) * world.weather.delay[1]
         if self._peaceful:
             return
@@ -229,7 +232,8 @@ class Storm:
 
     def _shrink(self, leader: Node) -> None:
         """A leader removes one or two voters. The first one reaches nobody from then on, the next one one follower."""
-        world, rng = self.world, self.rng
+        world = self.world
+        rng = self.rng
         if self._peaceful or not (leader.up and leader.raft.role is Role.LEADER):
             return
         world.heal()

@@ -223,7 +223,8 @@ class Node:
         if self._syncing:
             return
         self._syncing = True
-        end, generation = self.disk.end, self.raft.generation
+        end = self.disk.end
+        generation = self.raft.generation
 
         def done() -> None:
             self._syncing = False
@@ -319,7 +320,9 @@ class World:
     # The network.
 
     def send(self, message: Message, payload: bytes) -> None:
-        weather, rng, link = self.weather, self.rng, (message.sender, message.to)
+        weather = self.weather
+        rng = self.rng
+        link = (message.sender, message.to)
         for _ in range(2 if rng.random() < weather.repeat else 1):
             if link in self.cut or message.to not in self.nodes or rng.random() < weather.loss:
                 continue

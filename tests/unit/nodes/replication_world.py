@@ -103,7 +103,8 @@ class MemoryLog:
         self.synced = self.written_end
 
     def records(self) -> list[bytes]:
-        found, position = [], 0
+        found = []
+        position = 0
         while position < len(self.data):
             size = int.from_bytes(self.data[position : position + 4], "big")
             found.append(bytes(self.data[position + 4 : position + size]))
@@ -112,7 +113,8 @@ class MemoryLog:
 
     def ends(self) -> list[int]:
         """Where records end, the base included."""
-        found, position = [self.base], 0
+        found = [self.base]
+        position = 0
         while position < len(self.data):
             position += int.from_bytes(self.data[position : position + 4], "big")
             found.append(self.base + position)
@@ -352,7 +354,8 @@ class World:
 
     def follow(self, replica: str, primary: str) -> Link | None:
         """The replica connects; a present connection of it is dropped only by the primary."""
-        follower, leader = self.nodes[replica], self.nodes[primary]
+        follower = self.nodes[replica]
+        leader = self.nodes[primary]
         if not (follower.up and leader.up) or follower.replica is None or leader.primary is None:
             return None
         for link in list(self.links.values()):
@@ -465,7 +468,9 @@ class World:
 
     def _witness(self, link: Link) -> None:
         """An ACK leaves the replica: remember how far its bytes are those of the primary at this moment."""
-        server, mine, other = link.server, link.replica.log, link.primary.log
+        server = link.server
+        mine = link.replica.log
+        other = link.primary.log
         if server is None or link.primary.primary is not server:
             return
         begin = max(mine.base, other.base)

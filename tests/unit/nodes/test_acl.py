@@ -46,9 +46,11 @@ accounts:
     whiteRemoteAddress: 192.168.1.*
     admin: true
 """
-USER, OPERATOR = ("RocketMQ", "012345678"), ("operator", "12345678")
+USER = ("RocketMQ", "012345678")
+OPERATOR = ("operator", "12345678")
 STRANGER = "172.16.0.1"
-NO_RIGHT, NO_ADMIN = "No default permission for", "Need admin permission for request code"
+NO_RIGHT = "No default permission for"
+NO_ADMIN = "Need admin permission for request code"
 SAYS = "org.apache.rocketmq.acl.common.AclException: "
 
 

@@ -8,7 +8,9 @@ from nodes.broker.runtime.acknowledgement import PendingReplies, Positions, Rule
 from nodes.config import BrokerRole, FlushDiskType
 from nodes.flaws import Flaw
 
-ASYNC, SYNC, SLAVE = BrokerRole.ASYNC_MASTER, BrokerRole.SYNC_MASTER, BrokerRole.SLAVE
+ASYNC = BrokerRole.ASYNC_MASTER
+SYNC = BrokerRole.SYNC_MASTER
+SLAVE = BrokerRole.SLAVE
 
 
 @pytest.mark.parametrize(

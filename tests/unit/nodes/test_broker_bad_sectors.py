@@ -39,12 +39,14 @@ def test_a_queue_that_cannot_be_read_is_told_to_who_waits_and_is_no_defect(tmp_p
 
     async def story() -> None:
         asyncio.get_running_loop().set_exception_handler(lambda _, context: unhandled.append(context))
-        config, disk = settings(tmp_path, mapped_file_size_commit_log=64 * 1024), BadDisk()
+        config = settings(tmp_path, mapped_file_size_commit_log=64 * 1024)
+        disk = BadDisk()
         async with running(config) as node:
             for _ in range(150):
                 assert (await node.send(b"x" * 1000)).code == 0
         async with running(config, disk=disk) as node:
-            core, store = node.broker.core, node.broker.store
+            core = node.broker.core
+            store = node.broker.store
             delete_oldest_files(store)
             end = store.queue_bounds("T", 0)[1]
             waiting = asyncio.ensure_future(node.pull(end, sysFlag=6, suspendTimeoutMillis=300, epoch=1))

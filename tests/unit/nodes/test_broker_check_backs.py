@@ -62,7 +62,8 @@ def test_a_producer_with_a_backlog_commits_all(takes_s, from_check, questions_ma
 @pytest.mark.parametrize("no_decision", [UNKNOWN, None], ids=["answered", "silent"])
 def test_undecided_transactions_get_all_their_checks_and_keep_no_others_waiting(no_decision, monkeypatch):
     monkeypatch.setattr(group_checks, "CHECKS_MAX", 4)
-    undecided, committed = [f"open-{number}" for number in range(9)], [f"yes-{number}" for number in range(9)]
+    undecided = [f"open-{number}" for number in range(9)]
+    committed = [f"yes-{number}" for number in range(9)]
 
     async def story():
         async with brokers(**SOON) as cluster:

@@ -18,7 +18,8 @@ def handler_of_new_master(monkeypatch):
     """Return a handler behind a journal that is loaded a few turns later, and the requests that it has got."""
     monkeypatch.setattr(time_slices, "SLICE_S", 0)
     core = SimpleNamespace(slicer=TimeSlicer(), serving=SimpleNamespace(failed=None), can_append=True)
-    journal, handled = Journal(core, "journal", msgspec.Struct), []
+    journal = Journal(core, "journal", msgspec.Struct)
+    handled = []
     journal.load(lambda: (None for _ in range(3)))
     return journal.guard(lambda _, command: handled.append(command)), handled
 

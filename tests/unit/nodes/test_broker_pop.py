@@ -34,7 +34,8 @@ def test_a_message_is_invisible_for_the_time_asked_and_comes_again_until_it_is_a
     async def story():
         async with brokers() as cluster:
             await cluster.send(b"a", b"b", b"c")
-            began, first = now(), await cluster.pop(messages_max=2, invisible_ms=5000)
+            began = now()
+            first = await cluster.pop(messages_max=2, invisible_ms=5000)
             assert seen(first) == [(b"a", 0), (b"b", 0)]
             assert seen(await cluster.pop()) == [(b"c", 0)]
             assert len(await cluster.pop(group="other")) == 3
@@ -198,7 +199,8 @@ def test_acknowledgements_invisible_times_and_receipts_survive_the_master(failov
     async def story():
         async with brokers(failover) as cluster:
             await cluster.send(b"a", b"b", b"c", b"d")
-            began, popped = now(), await cluster.pop(invisible_ms=20_000)
+            began = now()
+            popped = await cluster.pop(invisible_ms=20_000)
             assert await cluster.ack(popped[1][1]) == 0
             await cluster.replace_master()
             assert await cluster.ack(popped[2][1]) == 0
@@ -248,7 +250,8 @@ def test_a_clock_that_is_set_changes_no_invisible_time(ahead_ms):
     async def story():
         async with brokers() as cluster:
             await cluster.send(b"a")
-            began, _ = now(), await cluster.pop(invisible_ms=5000)
+            began = now()
+            _ = await cluster.pop(invisible_ms=5000)
             cluster.clock.ahead_ms = ahead_ms
             assert seen(await cluster.pop(poll_ms=9000, invisible_ms=5000)) == [(b"a", 1)]
             assert now() - began == pytest.approx(5, abs=0.01)
@@ -301,7 +304,8 @@ def test_a_filter_finds_the_message_behind_many_others(selection):
 
 @pytest.mark.parametrize(("body", "text"), [(bytes(250_000), "x"), (b"x", "x" * 30_000)], ids=["bodies", "properties"])
 def test_one_attempt_passes_over_few_large_messages(body, text, monkeypatch):
-    run, passed = pop_taking.Taking.run, [0]
+    run = pop_taking.Taking.run
+    passed = [0]
 
     def counted_run(taking, queue_ids):
         run(taking, queue_ids)
@@ -377,7 +381,10 @@ def test_random_consumers_get_every_message_and_none_after_its_acknowledgement(f
     monkeypatch.setattr(pop_table, "_REPLAY_MIN", 10)
     monkeypatch.setattr(journal, "_PART_BYTES", 1)
     monkeypatch.setattr(time_slices, "SLICE_S", 0)
-    rng, sent, acknowledged, held = Random(seed), set(), set(), []
+    rng = Random(seed)
+    sent = set()
+    acknowledged = set()
+    held = []
 
     async def take(cluster, **more):
         popped = await cluster.pop(messages_max=rng.randint(1, 8), invisible_ms=rng.randint(0, 2000), **more)

@@ -239,7 +239,9 @@ def test_progress_on_a_slave_counts_while_the_master_still_syncs(tmp_path: Path)
                 await until(lambda: slave.broker.core.store.queue_end("T", 0) == 2)
                 await slave.commit(2)
                 await until(lambda: master.broker.core.tables.offsets.get("g", "T", 0) is not None)
-                committed, pulled, beyond = await master.committed(), await master.pull(2), await master.pull(3)
+                committed = await master.committed()
+                pulled = await master.pull(2)
+                beyond = await master.pull(3)
                 disk.gate.set()
                 await sending
         assert committed == 2
@@ -449,7 +451,8 @@ def test_raw_log_and_index_can_be_read(tmp_path: Path) -> None:
                 await master.send(b"%d" % number * 1000)
 
             async def whole_log(node: Node) -> bytes:
-                data, offset = b"", 0
+                data = b""
+                offset = 0
                 while True:
                     answer = await node.ask(RequestCode.LAB_READ_LOG, {"offset": offset, "maxBytes": 3000})
                     assert answer.code == 0

@@ -21,7 +21,8 @@ from tests.unit.nodes.test_broker_transactions import COMMIT, asked, end, send_h
 @pytest.fixture
 def records_read(monkeypatch):
     """The records that masters have read from their journals."""
-    read, records = journal.Journal.read, []
+    read = journal.Journal.read
+    records = []
 
     def counted_read(self, offset):
         for record in read(self, offset):
@@ -56,7 +57,8 @@ def test_lists_of_unfinished_timers_lose_none_and_revive_none(failover, seed, mo
     monkeypatch.setattr(held_messages, "_REPLAY_MIN", 3)
     monkeypatch.setattr(journal, "_PART_BYTES", 1)
     monkeypatch.setattr(time_slices, "SLICE_S", 0)
-    rng, pending = Random(seed), {}
+    rng = Random(seed)
+    pending = {}
 
     async def story():
         async with brokers(failover, recall_message_enable=True) as cluster:
@@ -143,7 +145,8 @@ def test_pop_progress_that_is_larger_than_a_file_is_written_in_parts(records_rea
 @pytest.mark.slow
 def test_a_rewrite_that_fails_halfway_loses_nothing_and_is_not_repeated_at_once(monkeypatch, logged):
     monkeypatch.setattr(pop_table, "_REPLAY_MIN", 400)
-    append, parts = journal.Journal.append, []
+    append = journal.Journal.append
+    parts = []
 
     def failing_append(self, record, after=()):
         if record.part is not None:

@@ -231,7 +231,8 @@ def test_bad_roles_are_refused_and_change_nothing(tmp_path: Path) -> None:
 
 def test_name_servers_are_told_everything_and_at_once(tmp_path: Path) -> None:
     async def story() -> None:
-        first_server, second_server = await FakeNameServer().start(), await FakeNameServer().start()
+        first_server = await FakeNameServer().start()
+        second_server = await FakeNameServer().start()
         config = settings(tmp_path, namesrv_addr=(first_server.address, second_server.address))
         async with running(config) as node:
             await until(lambda: bool(first_server.registrations and second_server.registrations), "both are told")
@@ -293,7 +294,8 @@ def test_a_slave_finds_its_master_by_name_server_and_registers_itself(tmp_path: 
 
 def test_a_broker_whose_disk_failed_leaves_the_name_servers(tmp_path: Path) -> None:
     async def story() -> None:
-        names, disk = await FakeNameServer().start(), GatedDisk()
+        names = await FakeNameServer().start()
+        disk = GatedDisk()
         config = settings(tmp_path, flush_disk_type=FlushDiskType.SYNC_FLUSH, namesrv_addr=(names.address,))
         async with running(config, disk=disk) as node:
             await until(lambda: bool(names.registrations))

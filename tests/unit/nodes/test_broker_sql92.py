@@ -94,7 +94,8 @@ def test_a_pull_gets_the_selected_messages_and_passes_the_others():
     async def story():
         async with brokers(enable_property_filter=True) as cluster:
             await asyncio.gather(*(cluster.send(b"%d" % n, properties=f"n\x01{n}") for n in range(400)))
-            bodies, offset = [], 0
+            bodies = []
+            offset = 0
             while (answer := await cluster.master.pull(offset, **selection)).code != 19:
                 assert answer.code in (0, 20)
                 bodies += [message.body for message in decode_records(answer.body)]

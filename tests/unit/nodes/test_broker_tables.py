@@ -154,7 +154,9 @@ def test_a_large_table_is_indexed_and_encoded_while_it_changes() -> None:
     offsets = ConsumerOffsets()
     table = {f"T{number}@g": {0: number} for number in range(2000)}
     offsets.load(OffsetsDocument({key: dict(queues) for key, queues in table.items()}))
-    index, encoding, indented = offsets.build_index(), offsets.encode(), offsets.encode(indented=True)
+    index = offsets.build_index()
+    encoding = offsets.encode()
+    indented = offsets.encode(indented=True)
     for steps in (index, encoding, indented):
         next(steps)
     offsets.commit("new", "T1", 3, 7)
@@ -237,7 +239,8 @@ def test_tags_become_hashes() -> None:
 
 def test_locks_belong_to_one_client_until_they_expire() -> None:
     locks = LockTable()
-    queue_0, queue_1 = QueueName("T", "b", 0), QueueName("T", "b", 1)
+    queue_0 = QueueName("T", "b", 0)
+    queue_1 = QueueName("T", "b", 1)
     assert locks.lock("g", "c1", [queue_0], 0.0) == [queue_0]
     assert locks.lock("g", "c2", [queue_0, queue_1], 1.0) == [queue_1]
     assert locks.lock("h", "c2", [queue_0], 1.0) == [queue_0], "groups do not share locks"

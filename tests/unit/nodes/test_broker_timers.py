@@ -135,7 +135,8 @@ def test_recalled_messages_count_against_no_limit_and_leave_the_memory(monkeypat
 
     async def story():
         async with brokers(recall_message_enable=True) as cluster:
-            began, held = cluster.clock.now_ms(), cluster.master.broker.delivery.timers
+            began = cluster.clock.now_ms()
+            held = cluster.master.broker.delivery.timers
             for number in range(70):
                 handle = await send_timed(cluster, str(number), TIMER_DELAY_MS=900 - number)
                 assert number % 10 == 0 or await recall(cluster, handle) == 0

@@ -13,7 +13,9 @@ from tests.unit.nodes.broker_support import ASYNC
 from tests.unit.nodes.failover_support import brokers, every_failover, run_virtually
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk
 
-COMMIT, ROLLBACK, UNKNOWN = Resolution.COMMIT, Resolution.ROLLBACK, Resolution.UNKNOWN
+COMMIT = Resolution.COMMIT
+ROLLBACK = Resolution.ROLLBACK
+UNKNOWN = Resolution.UNKNOWN
 
 
 async def send_half(cluster, name, queue=0, **more):

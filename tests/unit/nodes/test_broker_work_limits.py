@@ -23,13 +23,16 @@ MANY_COMPARISONS = " OR ".join(f"n = -{number}.5" for number in range(120))
     ("slow", "text", "most"), [(LONG_SEARCH, "x" * 20_000, 1), (MANY_COMPARISONS, "x", 16)], ids=["search", "numbers"]
 )
 def test_a_request_tests_few_messages_with_a_slow_filter_and_the_next_goes_on(slow, text, most, selected):
-    expression, expected = f"{slow} OR {selected}", [7] if selected == "n = 7" else list(range(20))
+    expression = f"{slow} OR {selected}"
+    expected = [7] if selected == "n = 7" else list(range(20))
 
     async def story():
         async with brokers(enable_property_filter=True) as cluster:
             for number in range(20):
                 await cluster.send(b"x", properties=f"a\x01{text}\x02n\x01{number}")
-            offset, pulled, popped = 0, [], []
+            offset = 0
+            pulled = []
+            popped = []
             while offset < 20:
                 answer = await cluster.master.pull(offset, subscription=expression, **SQL)
                 assert 0 < int(answer.ext["nextBeginOffset"]) - offset <= most
@@ -49,7 +52,8 @@ def test_many_waiting_pulls_are_answered_in_slices(selection, monkeypatch):
 
     async def story():
         async with brokers(enable_property_filter=True) as cluster:
-            pulls, wait = cluster.master.broker.pulls, {"sysFlag": 6, "suspendTimeoutMillis": 9000}
+            pulls = cluster.master.broker.pulls
+            wait = {"sysFlag": 6, "suspendTimeoutMillis": 9000}
             waiting = asyncio.gather(*(cluster.master.pull(0, **wait, **selection) for _ in range(40)))
             await until(lambda: pulls.parked == 40)
             sending = asyncio.ensure_future(cluster.send(b"a"))

@@ -26,7 +26,8 @@ from tests.unit.nodes.fake_cluster import until
 
 @with_cluster()
 async def test_a_group_shares_the_queues_and_gets_everything_once(cluster: Cluster) -> None:
-    first, second = await cluster.client(), await cluster.client()
+    first = await cluster.client()
+    second = await cluster.client()
     await cluster.topic(first, "T")
     listeners = Recorder(), Recorder()
     consumers = [
@@ -176,7 +177,8 @@ async def test_a_listener_that_raises_has_its_message_again(cluster: Cluster) ->
 
 @with_cluster()
 async def test_orderly_consumption_keeps_the_order_of_each_queue(cluster: Cluster) -> None:
-    first, second = await cluster.client(), await cluster.client()
+    first = await cluster.client()
+    second = await cluster.client()
     await cluster.topic(first, "T", 2)
     tried: Counter[str] = Counter()
 

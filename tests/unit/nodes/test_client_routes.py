@@ -69,9 +69,11 @@ async def test_an_empty_name_server_is_not_believed_while_another_knows_better(c
 @with_fake_cluster(name_servers=2)
 async def test_a_name_server_with_an_old_route_is_left(cluster: FakeCluster) -> None:
     """One name server still names the dead master. When its answer brings no change, the other one is asked."""
-    old, new = dict(cluster.routes), cluster.name_servers[1]
+    old = dict(cluster.routes)
+    new = cluster.name_servers[1]
     cluster.route("T", {"broker-a": {0: "a1"}})
-    fresh, cluster.routes = cluster.routes, old
+    fresh = cluster.routes
+    cluster.routes = old
     await cluster.brokers["a0"].stop()
 
     def told(connection: Connection, command: Command) -> Command | None:
@@ -151,7 +153,8 @@ async def test_a_successor_polls_when_its_predecessor_would_have(cluster: FakeCl
     """Clients that live for one operation each would never ask otherwise."""
     async with producing(cluster) as producer:
         await producer.send("T", b"x")
-        snapshot, answered_s = producer.client.routes.snapshot(), producer.client.queries.last_answer_s
+        snapshot = producer.client.routes.snapshot()
+        answered_s = producer.client.queries.last_answer_s
     assert answered_s is not None
     cluster.route("T", {"broker-a": {0: "a1"}})
     minute = 60.0

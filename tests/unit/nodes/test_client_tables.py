@@ -36,7 +36,8 @@ from nodes.remoting.message import (
     encode_record,
 )
 
-MASTER, SLAVE = "10.0.0.1:10911", "10.0.0.2:10911"
+MASTER = "10.0.0.1:10911"
+SLAVE = "10.0.0.2:10911"
 
 
 def route(
@@ -237,7 +238,8 @@ def test_a_failing_broker_is_isolated(profile: LatencyProfile, isolated_s: float
 
 
 def test_with_fault_tolerance_the_usable_group_is_chosen_and_else_the_least_bad() -> None:
-    faults, rotation = LatencyFaults(LatencyProfile.V4_9), QueueRotation(0)
+    faults = LatencyFaults(LatencyProfile.V4_9)
+    rotation = QueueRotation(0)
     faults.record("a", 1.0, 0.0, isolate=True)
     assert {rotation.choose(QUEUES, faults=faults, now_s=1.0).broker_name for _ in range(8)} == {"b"}
     faults.record("b", 2000.0, 0.0, isolate=False)
@@ -250,8 +252,10 @@ def test_with_fault_tolerance_the_usable_group_is_chosen_and_else_the_least_bad(
 
 def naive_share(queues: list[int], clients: list[str], me: str) -> list[int]:
     """AllocateMessageQueueAveragely as its definition reads."""
-    q, c = len(queues), len(clients)
-    index, mod = clients.index(me), q % c
+    q = len(queues)
+    c = len(clients)
+    index = clients.index(me)
+    mod = q % c
     size = 1 if q <= c else (q // c + 1 if mod > 0 and index < mod else q // c)
     start = index * size if mod > 0 and index < mod else index * size + mod
     return [queues[(start + step) % q] for step in range(max(0, min(size, q - start)))]

@@ -42,7 +42,9 @@ def test_a_removed_timeout_does_not_expire_and_one_may_expire_again() -> None:
     async def play() -> None:
         loop = asyncio.get_running_loop()
         wheel = TimerWheel(loop)
-        removed, repeated, overdue = RecordingTimeout(), RecordingTimeout(0.02, 0.02), RecordingTimeout()
+        removed = RecordingTimeout()
+        repeated = RecordingTimeout(0.02, 0.02)
+        overdue = RecordingTimeout()
         for timeout in (removed, repeated):
             wheel.add(timeout, loop.time() + 0.02)
         wheel.remove(removed)

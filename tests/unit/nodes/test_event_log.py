@@ -51,7 +51,8 @@ def test_an_event_is_one_json_line_and_one_readable_line(tmp_path: Path) -> None
 
 
 def test_debug_events_are_dropped_unless_asked_for() -> None:
-    quiet, loud = io.StringIO(), io.StringIO()
+    quiet = io.StringIO()
+    loud = io.StringIO()
     EventLog("n", text=quiet).debug("detail")
     EventLog("n", text=loud, debug=True).debug("detail")
     assert quiet.getvalue() == ""
@@ -60,7 +61,8 @@ def test_debug_events_are_dropped_unless_asked_for() -> None:
 
 def test_two_writers_append_to_one_file(tmp_path: Path) -> None:
     path = tmp_path / "log.jsonl"
-    first, second = EventLog("a", path), EventLog("b", path)
+    first = EventLog("a", path)
+    second = EventLog("b", path)
     first.event("one")
     second.event("two")
     first.event("three")

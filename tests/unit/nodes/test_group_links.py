@@ -8,7 +8,8 @@ from nodes.replication.dledger.wire import VERSION, Hello
 
 
 def test_an_unexpected_error_is_logged_and_the_member_is_dialled_again():
-    log, attempts = Mock(), []
+    log = Mock()
+    attempts = []
 
     async def story():
         reached_again = asyncio.Event()

@@ -20,7 +20,10 @@ from tests.unit.nodes.broker_support import Node, running, settings
 from tests.unit.nodes.group_support import group
 from tests.unit.nodes.loop_turns import measured_turns
 
-TOPICS, GROUPS, TOPICS_PER_GROUP, QUEUES = 1000, 1000, 30, 4
+TOPICS = 1000
+GROUPS = 1000
+TOPICS_PER_GROUP = 30
+QUEUES = 4
 LONGEST_TURN_S = 0.1
 """A turn usually takes 5 to 20 ms. The answer about all groups takes 0.7 s if it is computed at once."""
 

@@ -318,7 +318,8 @@ def test_string_hash_is_javas(text: str, expected: int) -> None:
 
 
 def test_string_hash_counts_surrogates() -> None:
-    high, low = 0xD83D, 0xDE00
+    high = 0xD83D
+    low = 0xDE00
     assert m.string_hash("\U0001f600") == 31 * high + low
 
 

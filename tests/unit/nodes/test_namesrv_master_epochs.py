@@ -12,7 +12,9 @@ from nodes.namesrv.routes import Registration, RegistrationResult, Routes
 from nodes.replication.master_slave.master_epochs import MasterEpoch, epoch_number_of
 from tests.examples import examples
 
-A, B, C = "10.0.0.1:10911", "10.0.0.2:10911", "10.0.0.3:10911"
+A = "10.0.0.1:10911"
+B = "10.0.0.2:10911"
+C = "10.0.0.3:10911"
 
 
 def register(

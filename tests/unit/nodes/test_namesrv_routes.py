@@ -19,7 +19,9 @@ from nodes.namesrv.registration import (
 )
 from nodes.namesrv.routes import QueueData, Registration, RegistrationRefused, RegistrationResult, Routes
 
-A, B, C = "10.0.0.1:10911", "10.0.0.2:10911", "10.0.0.3:10911"
+A = "10.0.0.1:10911"
+B = "10.0.0.2:10911"
+C = "10.0.0.3:10911"
 
 
 def topics(*names: str, queues: int = 4, perm: int = 6) -> dict[str, TopicConfig]:
@@ -216,7 +218,8 @@ def test_a_heartbeat_keeps_a_broker_alive() -> None:
 
 def test_a_broker_goes_with_the_connection_that_registered_it_last() -> None:
     table = Table()
-    old, new = object(), object()
+    old = object()
+    new = object()
     table.broker(A, connection=old)
     table.broker(A, connection=new)
     assert table.connection_closed(old, 5) == []
@@ -305,7 +308,8 @@ def test_the_smallest_slave_brings_topics_if_it_mentions_acting_masters() -> Non
 
 
 def test_missing_topics_are_removed_if_so_configured() -> None:
-    keeping, removing = Table(), Table(delete_missing_topics=True)
+    keeping = Table()
+    removing = Table(delete_missing_topics=True)
     for table in (keeping, removing):
         table.broker(A, 0, "T", "U", counter=1)
         table.broker(A, 0, "T", counter=2)

@@ -27,7 +27,8 @@ from nodes.store.errors import StoreCorrupt
 
 WIRE = Path(__file__).resolve().parents[2] / "golden" / "wire" / "rocketmq-4.9.8-client-and-admin.jsonl"
 PATIENCE_S = 20.0
-A, B = "10.0.0.1:10911", "10.0.0.2:10911"
+A = "10.0.0.1:10911"
+B = "10.0.0.2:10911"
 
 
 class World:
@@ -284,7 +285,9 @@ def test_a_closed_connection_takes_its_broker_along(tmp_path: Path) -> None:
 def test_a_broker_that_reconnected_in_time_stays(tmp_path: Path) -> None:
     async def body() -> None:
         async with World(tmp_path) as world:
-            old, new, marker = RemotingClient(), RemotingClient(), RemotingClient()
+            old = RemotingClient()
+            new = RemotingClient()
+            marker = RemotingClient()
             await world.register(client=old)
             await world.register(client=new)
             await world.register(B, name="broker-b", client=marker)

@@ -61,7 +61,8 @@ def test_a_new_leader_within(fault: str, voters: int, median: float, p95: float)
 
 def elections_by_stalls(timing: Timing, stalled: str, stall_s: float, stalls: int = 20) -> int:
     """Stall the leader, one follower or the whole machine again and again. Returns how often another term began."""
-    world, elections = World(NAMES[:3], 1, settings=Settings(timing)), 0
+    world = World(NAMES[:3], 1, settings=Settings(timing))
+    elections = 0
     for _ in range(stalls):
         leader = world.elect()
         world.run(0.3 + 0.1 * world.rng.random())

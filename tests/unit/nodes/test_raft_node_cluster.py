@@ -33,7 +33,8 @@ async def cluster_with_names(
     tmp_path: Path, count: int = 2
 ) -> AsyncIterator[tuple[Group, list[NameServer], tuple[str, ...]]]:
     """A group of three that registers with some name servers."""
-    names, addresses = [], []
+    names = []
+    addresses = []
     for number in range(count):
         config = NamesrvConfig(listen_port=0, bind_address="127.0.0.1", kv_config_path=f"{tmp_path}/kv{number}.json")
         server = NameServer(config, EventLog(f"ns{number}"), RealDisk())

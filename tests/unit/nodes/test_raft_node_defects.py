@@ -48,7 +48,8 @@ def test_a_leader_that_was_killed_comes_back_as_a_slave(tmp_path: Path) -> None:
         try:
             async with group(tmp_path, namesrv_addr=(names.address,)) as cluster:
                 first = await cluster.leader()
-                own, led = cluster.nodes[first].address, cluster.member(first).raft.term
+                own = cluster.nodes[first].address
+                led = cluster.member(first).raft.term
                 await cluster.send_ok(b"one")
                 await cluster.kill(first)
                 await cluster.leader(other_than=first)

@@ -161,7 +161,8 @@ def test_topics_groups_and_offsets_are_there_at_once_after_a_failover(tmp_path: 
             await cluster.kill(first)
             second = await cluster.leader(other_than=first)
             tables = cluster.nodes[second].broker.core.tables
-            made, of_group = tables.topics.get("Made"), tables.groups.get("made")
+            made = tables.topics.get("Made")
+            of_group = tables.groups.get("made")
             assert made is not None
             assert made.queues == 5
             assert of_group is not None

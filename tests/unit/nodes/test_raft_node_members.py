@@ -325,7 +325,8 @@ def test_a_member_that_has_not_joined_deletes_nothing(tmp_path: Path, monkeypatc
             for number in range(150):
                 await cluster.send_ok(b"%d" % number + b"x" * 900)
             await cluster.agree()
-            broker, member = cluster.nodes[leader].broker, cluster.member(leader)
+            broker = cluster.nodes[leader].broker
+            member = cluster.member(leader)
             assert isinstance(broker.roles, DledgerRoles)
             files = GroupFiles(RealDisk(), str(tmp_path / leader), "broker-a", leader)
             told = type(member.raft).status
@@ -381,7 +382,8 @@ def test_a_master_whose_disk_is_nearly_full_lets_another_one_lead(tmp_path: Path
             first = await cluster.leader()
             await cluster.send_ok(b"one")
             await cluster.agree()
-            crowded, node = cluster.disks[first], cluster.nodes[first]
+            crowded = cluster.disks[first]
+            node = cluster.nodes[first]
             assert isinstance(crowded, CrowdedDisk)
             assert isinstance(node.broker.roles, DledgerRoles)
             crowded.ratio = 0.95

@@ -156,7 +156,9 @@ def test_batches_are_whole_records_and_never_end_with_a_filler() -> None:
     whole = b"".join(read_all(store, segment))
     for _ in range(300):
         first, last = sorted(rng.sample(range(len(ends)), 2))
-        start, stop, most = ends[first], ends[last], rng.randrange(1, 5000)
+        start = ends[first]
+        stop = ends[last]
+        most = rng.randrange(1, 5000)
         data = read_entries(store, start, stop, most, segment)
         assert data == whole[start : start + len(data)], "the bytes of the log"
         assert start + len(data) in ends, "up to the end of a record"
@@ -175,7 +177,8 @@ def test_batches_are_whole_records_and_never_end_with_a_filler() -> None:
 
 
 def read_all(store: MessageStore, segment: int) -> list[bytes]:
-    parts, at = [], 0
+    parts = []
+    at = 0
     while part := store.read_log(at, segment):
         parts.append(part)
         at += len(part)

@@ -90,7 +90,8 @@ def test_a_member_that_was_removed_while_nobody_reached_it_is_told(tmp_path: Pat
         async with cluster_with_names(tmp_path, 1) as (cluster, names, _):
             leader = await cluster.leader()
             gone = next(name for name in cluster.nodes if name != leader)
-            node, member = cluster.nodes[gone], cluster.member(gone)
+            node = cluster.nodes[gone]
+            member = cluster.member(gone)
             await cluster.send_ok(b"one")
             await cluster.agree()
             heal = unreachable(cluster, gone)

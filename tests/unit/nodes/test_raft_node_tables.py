@@ -48,7 +48,8 @@ def test_a_save_writes_only_the_tables_that_have_changed(monkeypatch) -> None:
     store.flushed_end = 1000
     tables = ReplicatedTables(disk, "/store", EventLog("broker"), store.queue_end, store)
     tables.load(frozenset())
-    written, replace = [], disk.replace_atomically_async
+    written = []
+    replace = disk.replace_atomically_async
 
     async def noted(path, data):
         written.append(path.rpartition("/")[2])

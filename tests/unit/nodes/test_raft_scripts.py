@@ -109,7 +109,8 @@ class Stage:
         self.world.crash(name, power=False)
         node = self.node(name)
         self.world.nodes[name] = fresh = Node(self.world, name, node.disk.peers)
-        fresh.events, fresh.life = node.events, node.life
+        fresh.events = node.events
+        fresh.life = node.life
         fresh.start()
         for other in self.world.nodes.values():
             if other.up and other is not fresh:

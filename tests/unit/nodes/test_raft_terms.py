@@ -58,11 +58,14 @@ def grown(rng: Random, shared: list[tuple[int, int]], terms: list[int]) -> list[
 
 
 def view(records: list[tuple[int, int]]) -> LogView:
-    rows, at, last = [], 0, 0
+    rows = []
+    at = 0
+    last = 0
     for term, end in records:
         if term != last:
             rows.append(TermRow(term, at))
-        at, last = end, term
+        at = end
+        last = term
     return LogView(Restored(end=at, stable=at, rows=tuple(rows)))
 
 
@@ -78,7 +81,8 @@ def test_a_leader_finds_where_two_logs_part(many: bool) -> None:
         leader = view(grown(rng, shared, sorted(terms[:half])))
         follower = view(grown(rng, shared, sorted(terms[half : half + rng.randrange(0, half)])))
         expected = shared[-1][1] if shared else 0
-        at, rounds = leader.end, 0
+        at = leader.end
+        rounds = 0
         while not follower.matches(at, leader.table.term_at(at)):
             rows, end = follower.newest_rows(leader.table.term_at(at))
             at = leader.next_comparison(rows, end)

@@ -11,7 +11,9 @@ from tests.unit.nodes.broker_support import name_server, running, settings, unti
 
 def test_only_changes_travel_and_nothing_is_missed(tmp_path, monkeypatch):
     monkeypatch.setattr(registration, "WHOLE_TABLE_MAX", 3)
-    sizes, tables, register = [], [], Routes.register
+    sizes = []
+    tables = []
+    register = Routes.register
 
     def counted(self, request, *arguments):
         sizes.append(len(request.body.topics))

@@ -185,7 +185,8 @@ def test_a_oneway_request_gets_no_answer_at_all() -> None:
     async def body() -> None:
         async with World() as world:
             reader, writer = await world.raw()
-            oneway, unknown = request(ECHO, oneway=True), request(4711, oneway=True)
+            oneway = request(ECHO, oneway=True)
+            unknown = request(4711, oneway=True)
             last = Command(ECHO, {}, opaque=77)
             writer.write(encode(oneway) + encode(unknown) + encode(request(RAISE, oneway=True)) + encode(last))
             decoder = FrameDecoder()
@@ -309,7 +310,8 @@ def test_requests_that_never_arrive_whole_are_bounded_for_all_connections_togeth
 def test_a_request_that_arrives_too_slowly_is_refused_and_its_connection_closed() -> None:
     async def body() -> None:
         async with World(idle_timeout_s=0.8, unfinished_timeout_s=0.4) as world:
-            frame, loop = encode(Command(ECHO, {}, b"x" * 100_000, 7)), asyncio.get_running_loop()
+            frame = encode(Command(ECHO, {}, b"x" * 100_000, 7))
+            loop = asyncio.get_running_loop()
             # The last byte may be unread when the server closes, which resets the connection. A plain socket still
             # returns the answer that came before that; a stream may not.
             with socket.create_connection(("127.0.0.1", world.port)) as client:
@@ -564,7 +566,8 @@ def test_answers_to_the_living_are_written_beside_answers_to_the_dying() -> None
 
     async def body() -> None:
         async with World() as world:
-            dying, living = RemotingClient(), RemotingClient()
+            dying = RemotingClient()
+            living = RemotingClient()
             calls = []
             for number, client in enumerate((dying, living), 1):
                 calls.append(asyncio.ensure_future(client.call(world.address, request(LATER), PATIENCE_S)))

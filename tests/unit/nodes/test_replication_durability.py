@@ -128,9 +128,11 @@ class Meeting:
         self.primary.meetings += 1
         self.number = self.primary.meetings
         follower = ReplicaMachine(GROUP, replica.epoch_history.store_id, Marks())
-        up, down = Decoder(), Decoder()
+        up = Decoder()
+        down = Decoder()
         machine.connected(self.number, "replica", 0.0)
-        store, epoch_history = replica.store, replica.epoch_history
+        store = replica.store
+        epoch_history = replica.epoch_history
         self._carry(
             replica,
             follower.connected(
@@ -161,7 +163,8 @@ class Meeting:
 
 
 def record_ends(store: MessageStore) -> list[int]:
-    ends, position = [], store.min_offset
+    ends = []
+    position = store.min_offset
     while position < store.written_end:
         position += int.from_bytes(store.read_log(position, 4), "big")
         ends.append(position)
@@ -208,7 +211,8 @@ def everything(store: MessageStore, begin: int) -> bytes:
 
 def script(disk: ForgetfulDisk, order: Order, truth: Truth) -> tuple[Broker | None, bool]:
     """The replica's life. Returns the primary that was to be followed last, and whether the power went."""
-    master, stranger = Broker("master"), Broker("stranger")
+    master = Broker("master")
+    stranger = Broker("stranger")
     current: list[Broker] = [master]
 
     async def life() -> None:

@@ -80,10 +80,8 @@ def test_retention_shortens_the_file() -> None:
 
 
 def test_a_log_without_a_file_vouches_only_for_itself() -> None:
-    one, two = (
-        reopened(MemoryDisk(), 900, 100),
-        EpochHistory.open(MemoryDisk(), PATH, log_begin=100, log_end=900, rng=Random(3)),
-    )
+    one = reopened(MemoryDisk(), 900, 100)
+    two = EpochHistory.open(MemoryDisk(), PATH, log_begin=100, log_end=900, rng=Random(3))
     assert starts(one) == starts(two) == [(1, 100)]
     assert one.table != two.table
     assert len(reopened(MemoryDisk(), 0).table) == 0

@@ -273,7 +273,8 @@ def _histories(draw: st.DrawFn) -> list[tuple[EpochTable, list[tuple[int, str, i
 def test_agreement_is_the_largest_common_prefix(
     nodes: list[tuple[EpochTable, list[tuple[int, str, int]]]], pair: tuple[int, int]
 ) -> None:
-    (our_table, ours), (their_table, theirs) = nodes[pair[0]], nodes[pair[1]]
+    our_table, ours = nodes[pair[0]]
+    their_table, theirs = nodes[pair[1]]
     prefix = 0
     while prefix < min(len(ours), len(theirs)) and ours[prefix] == theirs[prefix]:
         prefix += 1

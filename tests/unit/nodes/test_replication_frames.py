@@ -60,7 +60,9 @@ def test_a_frame_survives_the_wire(frame: Frame) -> None:
 @given(st.permutations(FRAMES), st.lists(st.integers(1, 40), min_size=1, max_size=200))
 def test_frames_arrive_in_any_pieces(frames: list[Frame], cuts: list[int]) -> None:
     stream = b"".join(map(encode, frames))
-    decoder, found, position = Decoder(), [], 0
+    decoder = Decoder()
+    found = []
+    position = 0
     for cut in [*cuts, len(stream)]:
         found += decoder.feed(stream[position : position + cut])
         position += cut

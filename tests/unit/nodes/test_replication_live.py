@@ -108,7 +108,8 @@ def run(story: Callable[[], Awaitable[None]]) -> None:
 
 def test_a_replica_copies_and_acknowledges() -> None:
     async def story() -> None:
-        master, slave = Site("master", 0), Site("slave", 1)
+        master = Site("master", 0)
+        slave = Site("slave", 1)
         master.tables.topics = {"t": 4}
         acks: list[int] = []
         async with serving(master) as (primary, address):
@@ -142,7 +143,8 @@ def test_a_replica_copies_and_acknowledges() -> None:
 
 def test_a_record_larger_than_a_batch_travels_whole() -> None:
     async def story() -> None:
-        master, slave = Site("master", 0, timing=Timing(batch_max=1024)), Site("slave", 1)
+        master = Site("master", 0, timing=Timing(batch_max=1024))
+        slave = Site("slave", 1)
         async with serving(master) as (primary, address):
             for size in (10, 5_000_000, 20, 1020, 1021, 30):
                 end = master.write(primary, b"x" * size)
@@ -157,7 +159,8 @@ def test_a_record_larger_than_a_batch_travels_whole() -> None:
 
 def test_a_new_topic_arrives_at_once_and_offsets_soon() -> None:
     async def story() -> None:
-        master, slave = Site("master", 0), Site("slave", 1)
+        master = Site("master", 0)
+        slave = Site("slave", 1)
         async with serving(master) as (primary, address):
             replica = slave.replica()
             replica.start(address)
@@ -182,7 +185,8 @@ def test_progress_on_the_replica_survives_the_return_of_the_primary() -> None:
     """RocketMQ issue 1094: consumers went on at the replica; the old master comes back with its old offsets."""
 
     async def story() -> None:
-        master, slave = Site("master", 0), Site("slave", 1)
+        master = Site("master", 0)
+        slave = Site("slave", 1)
         master.tables.offsets = {"t@g": {0: 10}}
         master.tables.queue_ends = {("t@g", 0): 40}
         replica = slave.replica()
@@ -213,7 +217,8 @@ def test_progress_on_the_replica_survives_the_return_of_the_primary() -> None:
 
 def test_a_replica_reconnects_to_a_restarted_primary_and_is_cut() -> None:
     async def story() -> None:
-        master, slave = Site("master", 0), Site("slave", 1)
+        master = Site("master", 0)
+        slave = Site("slave", 1)
         replica = slave.replica()
         cuts: list[int] = []
         replica.on_cut = cuts.append
@@ -279,7 +284,8 @@ HELLO = Hello("broker-a", "f" * 16, 9, 0, 0, 0, (0, ""), EpochTable())
 )
 def test_garbage_closes_only_its_own_connection(garbage: bytes) -> None:
     async def story() -> None:
-        master, slave = Site("master", 0), Site("slave", 1)
+        master = Site("master", 0)
+        slave = Site("slave", 1)
         async with serving(master) as (primary, address):
             replica = slave.replica()
             replica.start(address)
@@ -351,7 +357,8 @@ def test_a_silent_primary_is_given_up_and_found_again() -> None:
 def test_a_connection_that_says_nothing_does_not_keep_a_place_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
     async def story() -> None:
         monkeypatch.setattr("nodes.replication.master_slave.primary.HELLO_TIMEOUT_S", 0.2)
-        master, slave = Site("master", 0), Site("slave", 1)
+        master = Site("master", 0)
+        slave = Site("slave", 1)
         async with serving(master) as (primary, address):
             silent = [await talk(address) for _ in range(SESSIONS_MAX)]
             replica = slave.replica()
@@ -409,7 +416,8 @@ def test_two_connections_of_one_store_are_one_copy() -> None:
 
 def test_a_store_that_fails_acknowledges_nothing_and_goes_away() -> None:
     async def story() -> None:
-        master, slave = Site("master", 0), Site("slave", 1)
+        master = Site("master", 0)
+        slave = Site("slave", 1)
         async with serving(master) as (primary, address):
             replica = slave.replica()
             replica.start(address)
@@ -429,7 +437,9 @@ def test_a_store_that_fails_acknowledges_nothing_and_goes_away() -> None:
 
 def test_a_replica_that_is_moved_follows_the_new_primary() -> None:
     async def story() -> None:
-        one, two, slave = Site("one", 0), Site("two", 0), Site("slave", 1)
+        one = Site("one", 0)
+        two = Site("two", 0)
+        slave = Site("slave", 1)
         async with serving(one) as (first, first_address):
             replica = slave.replica()
             replica.start(first_address)
@@ -456,7 +466,8 @@ def test_a_replica_that_is_moved_follows_the_new_primary() -> None:
 def test_an_address_nobody_listens_on_is_tried_again() -> None:
     async def story() -> None:
         [port] = free_ports(1)
-        master, slave = Site("master", 0), Site("slave", 1)
+        master = Site("master", 0)
+        slave = Site("slave", 1)
         replica = slave.replica()
         replica.start(f"127.0.0.1:{port}")
         await asyncio.sleep(0)

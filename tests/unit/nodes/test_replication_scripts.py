@@ -32,7 +32,8 @@ class Stage:
         return [*(method(*words) or []), *self.notes()]
 
     def notes(self) -> list[str]:
-        new, self.noted = self.world.notes[self.noted :], len(self.world.notes)
+        new = self.world.notes[self.noted :]
+        self.noted = len(self.world.notes)
         return ["  " + _readable(re.sub(r" (store|peer)=\S+", "", note)) for note in new]
 
     def node(self, name: str) -> Node:

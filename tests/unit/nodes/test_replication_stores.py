@@ -120,7 +120,8 @@ async def acknowledged(primary: Primary, end: int) -> None:
 @pytest.mark.parametrize("segment", [4096, 1 << 20], ids=["many small files", "one file"])
 def test_the_files_of_two_stores_are_equal(tmp_path: Path, segment: int) -> None:
     async def story() -> None:
-        master, slave = Site(tmp_path, "master", segment=segment), Site(tmp_path, "slave", segment=segment)
+        master = Site(tmp_path, "master", segment=segment)
+        slave = Site(tmp_path, "slave", segment=segment)
         master.write(None, 50)
         primary = master.primary()
         port = await primary.start("127.0.0.1", 0)
@@ -146,8 +147,10 @@ def test_a_diverged_store_is_cut_and_copied(tmp_path: Path, segment: int) -> Non
     """The slave is promoted, the old master comes back with a tail of its own, roles change a few times."""
 
     async def story() -> None:
-        one, two = Site(tmp_path, "one", segment=segment), Site(tmp_path, "two", segment=segment)
-        leader, follower = one, two
+        one = Site(tmp_path, "one", segment=segment)
+        two = Site(tmp_path, "two", segment=segment)
+        leader = one
+        follower = two
         for _ in range(4):
             primary = leader.primary()
             port = await primary.start("127.0.0.1", 0)
@@ -176,7 +179,8 @@ def test_a_diverged_store_is_cut_and_copied(tmp_path: Path, segment: int) -> Non
 
 def test_a_replica_of_a_trimmed_primary_begins_with_its_first_file(tmp_path: Path) -> None:
     async def story() -> None:
-        master, slave = Site(tmp_path, "master", segment=4096), Site(tmp_path, "slave", segment=4096)
+        master = Site(tmp_path, "master", segment=4096)
+        slave = Site(tmp_path, "slave", segment=4096)
         # The slave has a history of its own, which agrees with nobody's.
         slave.epoch_history().begin_epoch(0, 0, slave.rng)
         slave.write(None, 60)
@@ -209,7 +213,8 @@ def test_stores_with_other_file_sizes_refuse_each_other(tmp_path: Path, sizes: t
     """Files would not be equal; the replica says so and acknowledges nothing."""
 
     async def story() -> None:
-        master, slave = Site(tmp_path, "master", segment=sizes[0]), Site(tmp_path, "slave", segment=sizes[1])
+        master = Site(tmp_path, "master", segment=sizes[0])
+        slave = Site(tmp_path, "slave", segment=sizes[1])
         primary = master.primary()
         port = await primary.start("127.0.0.1", 0)
         replica = slave.replica()
@@ -230,7 +235,8 @@ def test_stores_with_other_file_sizes_refuse_each_other(tmp_path: Path, sizes: t
 
 def test_a_failed_fsync_of_the_slave_ends_its_acknowledgements(tmp_path: Path) -> None:
     async def story() -> None:
-        master, slave = Site(tmp_path, "master"), Site(tmp_path, "slave")
+        master = Site(tmp_path, "master")
+        slave = Site(tmp_path, "slave")
         primary = master.primary()
         port = await primary.start("127.0.0.1", 0)
         replica = slave.replica()
@@ -264,7 +270,8 @@ def test_a_failed_fsync_of_the_slave_ends_its_acknowledgements(tmp_path: Path) -
 )
 def test_what_the_masters_disk_has_damaged_ends_the_master_and_not_its_slave(tmp_path: Path, byte: int) -> None:
     async def story() -> None:
-        master, slave = Site(tmp_path, "master"), Site(tmp_path, "slave")
+        master = Site(tmp_path, "master")
+        slave = Site(tmp_path, "slave")
         end = master.write(None, 400, size=1000)
         primary = master.primary()
         port = await primary.start("127.0.0.1", 0)
@@ -306,7 +313,8 @@ def test_a_slave_that_gets_no_further_asks_less_and_less_often(
     monkeypatch.setattr(replica_client, "FUTILE_MAX_S", 0.5, raising=False)
 
     async def story() -> None:
-        master, slave = Site(tmp_path, "master"), Site(tmp_path, "slave")
+        master = Site(tmp_path, "master")
+        slave = Site(tmp_path, "slave")
         master.write(None, 3)
         with (master.folder / "commitlog" / f"{0:020d}").open("r+b") as log:
             log.seek(byte)
@@ -332,7 +340,8 @@ def test_a_planted_splice_is_no_damage_of_the_masters_disk(tmp_path: Path) -> No
     """The slave goes on in the middle of a record of the master's, which is whole."""
 
     async def story() -> None:
-        master, slave = Site(tmp_path, "master"), Site(tmp_path, "slave")
+        master = Site(tmp_path, "master")
+        slave = Site(tmp_path, "slave")
         master.flaws = slave.flaws = frozenset({Flaw.SPLICE_DIVERGED})
         slave.write(None, 1, size=150)
         master.write(None, 40, size=100)

@@ -44,7 +44,8 @@ class Load:
 @pytest.mark.parametrize("role", [SYNC, ASYNC])
 @pytest.mark.parametrize("seed", SEEDS)
 def test_nothing_promised_is_lost_in_silence(seed: int, role: BrokerRole, tmp_path: Path) -> None:
-    rng, load = Random(seed), Load()
+    rng = Random(seed)
+    load = Load()
     old_file = f"brokerName=broker-a\nbrokerId=0\nbrokerRole={role.value}\n"
     (tmp_path / "b.conf").write_text("brokerName=broker-a\nbrokerId=1\nbrokerRole=SLAVE\n")
 
@@ -74,7 +75,8 @@ def test_nothing_promised_is_lost_in_silence(seed: int, role: BrokerRole, tmp_pa
         async with name_server(tmp_path) as (names, _):
             slave = settings(tmp_path, "b", broker_role=SLAVE, namesrv_addr=(names,))
             async with running(slave, config_path=str(tmp_path / "b.conf")) as b:
-                caught_up, slave_separated = asyncio.Event(), asyncio.Event()
+                caught_up = asyncio.Event()
+                slave_separated = asyncio.Event()
                 old_master = asyncio.ensure_future(run_old_master(caught_up, slave_separated, b, names))
                 await caught_up.wait()
                 if rng.random() < 0.5:

@@ -49,7 +49,8 @@ def on_kernel(work: Callable[[KernelSync], Any]) -> Any:
 def test_a_sync_ends_and_several_are_told_apart(written: RealFile) -> None:
     async def work(kernel: KernelSync) -> None:
         await kernel.fdatasync(written.fileno())
-        first, second = kernel.fdatasync(written.fileno()), kernel.fdatasync(written.fileno())
+        first = kernel.fdatasync(written.fileno())
+        second = kernel.fdatasync(written.fileno())
         await second
         await first
         assert first.result() is None
@@ -72,7 +73,8 @@ def test_a_failed_sync_is_an_error_of_its_waiter_alone(written: RealFile) -> Non
             return got
 
         kernel._syscall = altered  # type: ignore[assignment]
-        bad, good = kernel.fdatasync(written.fileno()), kernel.fdatasync(written.fileno())
+        bad = kernel.fdatasync(written.fileno())
+        good = kernel.fdatasync(written.fileno())
         with pytest.raises(OSError, match="Input/output error") as failed:
             await bad
         assert failed.value.errno == errno.EIO

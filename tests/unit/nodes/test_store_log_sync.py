@@ -30,7 +30,8 @@ def write(store):
 
 def test_a_sync_that_is_asked_for_while_one_runs_is_another_one():
     async def story():
-        disk, ends = HeldDisk(), asyncio.Queue()
+        disk = HeldDisk()
+        ends = asyncio.Queue()
         store = open_store(disk)
         first = write(store)
         store.begin_sync(lambda: ends.put_nowait(store.flushed_end))
@@ -50,7 +51,8 @@ def test_a_sync_that_is_asked_for_while_one_runs_is_another_one():
 
 def test_a_failed_sync_is_told_to_all_who_wait_and_moves_nothing():
     async def story():
-        disk, failures = HeldDisk(), asyncio.Queue()
+        disk = HeldDisk()
+        failures = asyncio.Queue()
         store = open_store(disk)
         for _ in range(2):
             write(store)

@@ -99,7 +99,8 @@ def test_a_whole_log_is_verified_round_and_round_while_it_grows() -> None:
     """If a verification pass followed the end of a growing log, it would never start again at the beginning."""
     store = open_store(ForgetfulDisk())
     fill(store, 20)
-    rounds, places = 0, [0]
+    rounds = 0
+    places = [0]
     for _ in range(20):
         fill(store, 1)
         store.verify_some()

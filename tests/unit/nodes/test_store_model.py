@@ -88,7 +88,8 @@ class StoreMachine(RuleBasedStateMachine):
     @rule(keep=st.sampled_from(list(Keep)), seed=st.integers(0, 1000))
     def lose_power(self, keep: Keep, seed: int) -> None:
         """Flushed messages stay, and of the later ones a prefix."""
-        flushed, written = self.store.flushed_end, self.store.written_end
+        flushed = self.store.flushed_end
+        written = self.store.written_end
         self.disk = self.disk.survivor(keep, seed)
         self.store = open_store(self.disk)
         self.end = self.store.written_end

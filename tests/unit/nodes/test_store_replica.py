@@ -28,8 +28,10 @@ def files(disk: ForgetfulDisk, folder: str = "/store/commitlog") -> dict[str, by
 
 @pytest.mark.parametrize("chunk", [1, 7, 100, 2048, 1 << 20])
 def test_replicas_are_equal_byte_for_byte(chunk: int) -> None:
-    disk, copy = ForgetfulDisk(), ForgetfulDisk()
-    primary, replica = open_store(disk), open_store(copy)
+    disk = ForgetfulDisk()
+    copy = ForgetfulDisk()
+    primary = open_store(disk)
+    replica = open_store(copy)
     fill(primary, 60, queues=3)
     flushed_ends: list[int] = []
     replica.on_dispatch = lambda topic, queue, offset, tags, at: flushed_ends.append(offset)
@@ -44,7 +46,8 @@ def test_replicas_are_equal_byte_for_byte(chunk: int) -> None:
 
 
 def test_only_whole_records_count_and_a_new_connection_starts_behind_them() -> None:
-    primary, replica = open_store(ForgetfulDisk()), open_store(ForgetfulDisk())
+    primary = open_store(ForgetfulDisk())
+    replica = open_store(ForgetfulDisk())
     fill(primary, 3)
     size = primary.written_end // 3
     replica.append_raw(0, primary.read_log(0, size + 10))
@@ -56,7 +59,8 @@ def test_only_whole_records_count_and_a_new_connection_starts_behind_them() -> N
 
 
 def test_bytes_that_do_not_continue_the_log_are_refused() -> None:
-    primary, replica = open_store(ForgetfulDisk()), open_store(ForgetfulDisk())
+    primary = open_store(ForgetfulDisk())
+    replica = open_store(ForgetfulDisk())
     offsets = fill(primary, 10)
     replica.append_raw(0, primary.read_log(0, offsets[5]))
     for offset in (0, offsets[4], offsets[6]):
@@ -68,7 +72,8 @@ def test_bytes_that_do_not_continue_the_log_are_refused() -> None:
 
 def test_a_diverged_log_cannot_be_spliced() -> None:
     """Records carry their log offset and queue offset, so that bytes of another history are detected."""
-    primary, replica = open_store(ForgetfulDisk()), open_store(ForgetfulDisk())
+    primary = open_store(ForgetfulDisk())
+    replica = open_store(ForgetfulDisk())
     offsets = fill(primary, 10)
     fill(replica, 3, size=21)
     end = replica.written_end
@@ -86,7 +91,8 @@ def test_a_diverged_log_cannot_be_spliced() -> None:
 
 @pytest.mark.parametrize("at", [0, 2, 4, 8, 20, 30, 85, 91, 97])
 def test_a_garbled_byte_is_refused_and_what_precedes_it_is_kept(at: int) -> None:
-    primary, replica = open_store(ForgetfulDisk()), open_store(ForgetfulDisk())
+    primary = open_store(ForgetfulDisk())
+    replica = open_store(ForgetfulDisk())
     offsets = fill(primary, 5)
     data = bytearray(primary.read_log(0, offsets[4]))
     data[offsets[2] + at] ^= 0x41
@@ -99,15 +105,18 @@ def test_a_garbled_byte_is_refused_and_what_precedes_it_is_kept(at: int) -> None
 
 
 def test_segments_of_another_size_are_refused() -> None:
-    primary, replica = open_store(ForgetfulDisk()), open_store(ForgetfulDisk(), segment_size=4096)
+    primary = open_store(ForgetfulDisk())
+    replica = open_store(ForgetfulDisk(), segment_size=4096)
     fill(primary, 60)
     with pytest.raises(StoreRefused, match="segments differ"):
         pump(primary, replica)
 
 
 def test_a_replica_may_begin_where_its_primary_begins() -> None:
-    disk, copy = ForgetfulDisk(), ForgetfulDisk()
-    primary, replica = open_store(disk), open_store(copy)
+    disk = ForgetfulDisk()
+    copy = ForgetfulDisk()
+    primary = open_store(disk)
+    replica = open_store(copy)
     fill(primary, 100, queues=2)
     begin = 4096
     assert primary.queue_offset_at(TOPIC, 0, begin) > 0
@@ -136,7 +145,8 @@ def test_an_empty_log_that_begins_elsewhere_remembers_it() -> None:
 
 
 def test_a_replica_becomes_primary_and_goes_on() -> None:
-    primary, replica = open_store(ForgetfulDisk()), open_store(ForgetfulDisk())
+    primary = open_store(ForgetfulDisk())
+    replica = open_store(ForgetfulDisk())
     fill(primary, 20)
     pump(primary, replica, 64)
     replica.append_raw(replica.raw_end, b"")
@@ -145,7 +155,8 @@ def test_a_replica_becomes_primary_and_goes_on() -> None:
 
 
 def test_a_partial_record_is_dropped_by_the_first_own_message() -> None:
-    primary, replica = open_store(ForgetfulDisk()), open_store(ForgetfulDisk())
+    primary = open_store(ForgetfulDisk())
+    replica = open_store(ForgetfulDisk())
     offsets = fill(primary, 3)
     replica.append_raw(0, primary.read_log(0, offsets[2] + 30))
     replica.truncate_to(replica.written_end)
@@ -156,7 +167,8 @@ def test_a_partial_record_is_dropped_by_the_first_own_message() -> None:
 
 def test_a_failed_write_is_final_for_a_replica_too() -> None:
     disk = ForgetfulDisk()
-    primary, replica = open_store(ForgetfulDisk()), open_store(disk)
+    primary = open_store(ForgetfulDisk())
+    replica = open_store(disk)
     fill(primary, 3)
     disk.fail_once("write", "commitlog")
     with pytest.raises(StoreFailed):
@@ -182,7 +194,8 @@ def test_offsets_given_twice_are_refused_unless_the_replica_has_the_flaw() -> No
 def test_random_chunks_crashes_and_restarts() -> None:
     rng = random.Random(5)
     for _ in range(10):
-        primary, disk = open_store(ForgetfulDisk()), ForgetfulDisk()
+        primary = open_store(ForgetfulDisk())
+        disk = ForgetfulDisk()
         fill(primary, 80, queues=3, size=rng.randrange(10, 300))
         replica = open_store(disk)
         while replica.raw_end < primary.written_end:

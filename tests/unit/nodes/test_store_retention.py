@@ -33,7 +33,8 @@ def aged(disk: ForgetfulDisk, clock: ManualClock, *, hour: int) -> MessageStore:
 
 
 def test_expired_files_go_at_the_configured_hour() -> None:
-    disk, clock = ForgetfulDisk(), ManualClock(START)
+    disk = ForgetfulDisk()
+    clock = ManualClock(START)
     now = START + 100 * HOUR
     store = aged(disk, clock, hour=(hour_of(now) + 1) % 24)
     before = disk.listdir("/store/commitlog")
@@ -46,7 +47,8 @@ def test_expired_files_go_at_the_configured_hour() -> None:
 
 
 def test_messages_younger_than_the_limit_stay_and_bounds_move() -> None:
-    disk, clock = ForgetfulDisk(), ManualClock(START)
+    disk = ForgetfulDisk()
+    clock = ManualClock(START)
     now = START + 100 * HOUR
     store = aged(disk, clock, hour=hour_of(now))
     deleted = asyncio.run(store.retain(now))
@@ -69,7 +71,8 @@ def test_messages_younger_than_the_limit_stay_and_bounds_move() -> None:
 
 
 def test_a_crowded_disk_deletes_expired_files_at_any_hour_but_no_others() -> None:
-    disk, clock = ForgetfulDisk(), ManualClock(START)
+    disk = ForgetfulDisk()
+    clock = ManualClock(START)
     now = START + 100 * HOUR
     store = aged(disk, clock, hour=(hour_of(now) + 5) % 24)
     disk.used = 0.74
@@ -84,7 +87,8 @@ def test_a_crowded_disk_deletes_expired_files_at_any_hour_but_no_others() -> Non
 
 
 def test_the_newest_file_always_stays() -> None:
-    disk, clock = ForgetfulDisk(), ManualClock(START)
+    disk = ForgetfulDisk()
+    clock = ManualClock(START)
     now = START + 10_000 * HOUR
     store = aged(disk, clock, hour=hour_of(now))
     asyncio.run(store.retain(now))
@@ -94,7 +98,8 @@ def test_the_newest_file_always_stays() -> None:
 
 
 def test_idle_queues_keep_their_offsets_when_all_their_messages_are_gone() -> None:
-    disk, clock = ForgetfulDisk(), ManualClock(START)
+    disk = ForgetfulDisk()
+    clock = ManualClock(START)
     store = open_store(disk, clock=clock, delete_when=tuple(range(24)))
     for _ in range(7):
         store.append([message("idle", topic="Idle")], HOST)
@@ -117,12 +122,14 @@ def test_idle_queues_keep_their_offsets_when_all_their_messages_are_gone() -> No
 
 def test_messages_are_stored_and_read_while_files_are_deleted() -> None:
     """No file is removed or synced on the thread of the event loop, where five files once stopped all sends for 3 s."""
-    disk, clock = ForgetfulDisk(), ManualClock(START)
+    disk = ForgetfulDisk()
+    clock = ManualClock(START)
     now = START + 100 * HOUR
     store = aged(disk, clock, hour=hour_of(now))
 
     async def story() -> int:
-        deleting, sent = asyncio.create_task(store.retain(now)), 0
+        deleting = asyncio.create_task(store.retain(now))
+        sent = 0
         while not deleting.done():
             store.append([message("meanwhile")], HOST)
             store.write_pending()
@@ -141,7 +148,8 @@ def test_messages_are_stored_and_read_while_files_are_deleted() -> None:
 
 @pytest.mark.parametrize("turns", range(10))
 def test_a_store_that_is_emptied_while_files_are_deleted_keeps_its_new_messages(turns: int) -> None:
-    disk, clock = ForgetfulDisk(), ManualClock(START)
+    disk = ForgetfulDisk()
+    clock = ManualClock(START)
     now = START + 100 * HOUR
     store = aged(disk, clock, hour=hour_of(now))
 
@@ -164,9 +172,11 @@ def test_a_store_that_is_emptied_while_files_are_deleted_keeps_its_new_messages(
 
 @pytest.mark.slow
 def test_a_crash_after_deletion_at_any_time() -> None:
-    crash_at, through = 0, False
+    crash_at = 0
+    through = False
     while not through:
-        disk, clock = ForgetfulDisk(), ManualClock(START)
+        disk = ForgetfulDisk()
+        clock = ManualClock(START)
         now = START + 100 * HOUR
         store = aged(disk, clock, hour=hour_of(now))
         disk.crash_at = disk.steps + crash_at

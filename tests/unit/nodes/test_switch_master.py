@@ -15,7 +15,8 @@ from tests.unit.nodes.broker_support import ASYNC, SLAVE, Node, name_server, run
 
 
 def test_the_best_slave_has_the_newest_epoch_and_then_the_longest_log() -> None:
-    behind, longest = Replica(1, "a", 2, 900, following=True), Replica(2, "b", 1, 1000, following=True)
+    behind = Replica(1, "a", 2, 900, following=True)
+    longest = Replica(2, "b", 1, 1000, following=True)
     assert most_up_to_date_replica([longest, behind]) == behind
     assert most_up_to_date_replica([behind, Replica(3, "c", 2, 900, following=True)]) == behind, "the smaller id"
 

@@ -63,14 +63,16 @@ def test_saved_changes_survive_a_power_loss_at_any_moment(keep, monkeypatch):
     for crash_at in crash_points(whole.steps, keep):
         disk = ForgetfulDisk(crash_at=crash_at)
         states = change_until_the_crash(disk)
-        survivor, log = disk.survivor(keep, crash_at), io.StringIO()
+        survivor = disk.survivor(keep, crash_at)
+        log = io.StringIO()
         assert opened(survivor, log).topics.all() in states, f"crash at {crash_at}"
         assert all("table-journal-torn" in line for line in log.getvalue().splitlines()), f"crash at {crash_at}"
         assert not survivor.exists(JOURNAL)
 
 
 def test_the_bytes_written_for_a_topic_do_not_grow_with_the_table(monkeypatch):
-    disk, written = ForgetfulDisk(), []
+    disk = ForgetfulDisk()
+    written = []
     replace = disk.replace_atomically
     monkeypatch.setattr(disk, "replace_atomically", lambda path, data: (written.append(len(data)), replace(path, data)))
     tables = with_topics(disk, 100)
@@ -117,7 +119,8 @@ def test_a_table_forgets_old_changes_and_those_before_it_was_replaced(monkeypatc
 
 
 def test_slaves_get_only_the_changes_of_large_tables(tmp_path, monkeypatch):
-    whole_tables, install = [], BrokerTables.install
+    whole_tables = []
+    install = BrokerTables.install
 
     def counted(self, kind, payload, progress):
         whole_tables.append((self, kind))
@@ -127,7 +130,8 @@ def test_slaves_get_only_the_changes_of_large_tables(tmp_path, monkeypatch):
 
     async def story():
         async with pair(tmp_path) as (master, slave):
-            tables, copy = master.broker.core.tables, slave.broker.core.tables
+            tables = master.broker.core.tables
+            copy = slave.broker.core.tables
 
             def is_equal(other):
                 return all(

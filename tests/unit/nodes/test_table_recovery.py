@@ -61,7 +61,8 @@ def contents(disk):
 
 def start(files):
     """Load tables from these files. Returns them, their log and the disk; a refusal must have changed no file."""
-    disk, text = ForgetfulDisk(), io.StringIO()
+    disk = ForgetfulDisk()
+    text = io.StringIO()
     disk.makedirs(FOLDER)
     files = {path: content for path, content in files.items() if content is not None}
     for path, content in files.items():
@@ -105,7 +106,9 @@ def line(text):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", [*TableFile, "topics.json.journal", "topics.json.mark"])
 def test_after_a_flipped_bit_a_broker_has_everything_or_refuses(files, name):
-    path, whole, refusals = f"{FOLDER}/{name}", everything(start(files)[0]), []
+    path = f"{FOLDER}/{name}"
+    whole = everything(start(files)[0])
+    refusals = []
     for case, content in flips(files[path]):
         try:
             assert everything(start(files | {path: content})[0]) == whole, case
@@ -117,7 +120,8 @@ def test_after_a_flipped_bit_a_broker_has_everything_or_refuses(files, name):
 
 @pytest.mark.slow
 def test_the_same_holds_for_the_journal_of_a_release(files):
-    files, whole = as_released(files), OLD + NEW
+    files = as_released(files)
+    whole = OLD + NEW
     for case, content in flips(files[JOURNAL]):
         try:
             names = start(files | {JOURNAL: content})[0].topics.names()
@@ -255,7 +259,8 @@ def test_a_member_of_a_group_does_not_start_without_a_table_that_it_has_saved(na
 
 
 def test_a_name_server_has_all_its_settings_or_refuses():
-    disk, path = ForgetfulDisk(), "/kv/kvConfig.json"
+    disk = ForgetfulDisk()
+    path = "/kv/kvConfig.json"
     asyncio.run(KvConfig(disk, path).put("space", "key", "value"))
     for case, content in flips(disk.read_bytes(path)):
         disk.replace_atomically(path, content)

@@ -73,7 +73,8 @@ def test_errors_and_cancellation_end_one_computation_alone() -> None:
         done: list[str] = []
         slicer = TimeSlicer()
         other = slicer.run(busy(10, done, "other"))
-        broken, unwanted = slicer.run(failing()), slicer.run(busy(10, done, "unwanted"))
+        broken = slicer.run(failing())
+        unwanted = slicer.run(busy(10, done, "unwanted"))
         unwanted.cancel()
         with pytest.raises(OSError, match="unreadable"):
             await broken

@@ -45,7 +45,8 @@ class AskingBroker:
 
     def read_by(self, client_id):
         """Let a client read its check-backs, and return their offsets."""
-        session, offsets = self.proxy.sessions[client_id], []
+        session = self.proxy.sessions[client_id]
+        offsets = []
         while not session.commands.empty():
             session.written(command := session.commands.get_nowait())
             offsets.append(int(command.recover_orphaned_transaction_command.transaction_id.split("@")[1]))
@@ -93,7 +94,8 @@ async def test_an_answer_without_a_decision_makes_room_for_the_next_check_back(f
 @with_two_proxies(group={"retryMaxTimes": 0})
 async def test_a_message_that_is_taken_for_a_consumer_that_has_left_keeps_its_attempts(first, second):
     receiving = first.proxy.receiving
-    pop, is_taken = receiving._pop, asyncio.Event()
+    pop = receiving._pop
+    is_taken = asyncio.Event()
 
     async def pop_while_the_client_leaves(*arguments):
         popped = await pop(*arguments)
@@ -141,7 +143,8 @@ async def test_a_consumer_is_told_of_the_limit_that_keeps_its_messages_back(firs
 
 def test_the_limit_of_renewed_deliveries_is_logged_once(monkeypatch):
     monkeypatch.setattr("nodes.proxy.deliveries._RENEWED_MAX", 1)
-    text, brokers = io.StringIO(), SimpleNamespace(now_s=lambda: 0.0)
+    text = io.StringIO()
+    brokers = SimpleNamespace(now_s=lambda: 0.0)
     deliveries = Deliveries(ProxyConfig(name_servers=("127.0.0.1:1",)), brokers, (), EventLog("proxy", text=text))
     for receipt in range(3):
         deliveries.keep_invisible(Delivery("billing", "orders", receipt), "client")

@@ -23,9 +23,12 @@ from nodes.remoting.transactions import HalfMessage
 from tests.unit.nodes.client_own_nodes import Cluster
 from tests.unit.nodes.fake_cluster import until_async
 
-TOPIC, GROUP = {"name": "orders"}, {"name": "billing"}
+TOPIC = {"name": "orders"}
+GROUP = {"name": "billing"}
 ENDPOINTS = {"scheme": 1, "addresses": [{"host": "127.0.0.1", "port": 1}, {"host": "127.0.0.1", "port": 2}]}
-COMMIT, ROLLBACK, SQL = 1, 2, 2
+COMMIT = 1
+ROLLBACK = 2
+SQL = 2
 
 
 class Client:
@@ -96,7 +99,8 @@ def with_two_proxies(message_type="NORMAL", group=None, broker="", **settings):
                 stack.push_async_callback(cluster.stop)
                 await cluster.start()
                 await cluster.broker("a0", 0, BrokerRole.ASYNC_MASTER)
-                client, address = await cluster.client(), cluster.broker_address("a0")
+                client = await cluster.client()
+                address = cluster.broker_address("a0")
                 admin = AdminClient(client)
                 await admin.create_topic(address, "orders", attributes=f"+message.type={message_type}")
                 body = json.dumps({"groupName": "billing", **(group or {})}).encode()

@@ -40,7 +40,8 @@ def mounted_texts(service: Service) -> Iterator[tuple[str, str]]:
             yield volume.target, volume.content
         if volume.kind != "bind":
             continue
-        source, names = Path(volume.source), [""]
+        source = Path(volume.source)
+        names = [""]
         try:
             if source.is_dir():
                 with os.scandir(source) as entries:

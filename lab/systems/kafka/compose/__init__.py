@@ -48,7 +48,8 @@ class KafkaDriver(Driver):
             return ""
         if DECLARED[key].feature:
             return sentence([f"change the cluster's feature with `kafka-features.sh`, to `--feature {key}={value}`"])
-        files, groups = [], dict[str, list[Service]]()
+        files = []
+        groups = dict[str, list[Service]]()
         for service in (services[name] for name, member in survey.members.items() if member.role != "zookeeper"):
             prefixes = [found[1] for name in service.environment if (found := OWN_VARIABLE.fullmatch(name))]
             mounted = [path for path, text in mounted_texts(service) if re.search(r"(?m)^\s*[\w.]*listeners\s*=", text)]

@@ -18,7 +18,8 @@ VARIABLES: Final = (  # of Bitnami's image; the last two hold lists
 
 def logins(service: Service) -> list[Login]:
     """Return what a client might log in with. The brokers' own users come first, since they have all rights."""
-    environment, found = service.environment, given_logins(service)
+    environment = service.environment
+    found = given_logins(service)
     texts = [" ".join(service.argv), *environment.values(), *(text for _, text in mounted_texts(service))]
     for pattern in (JAAS_LOGIN, JAAS_USER, SCRAM_USER):
         found += [Login(*pair) for text in texts for pair in pattern.findall(text)]

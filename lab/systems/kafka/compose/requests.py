@@ -10,7 +10,9 @@ from confluent_kafka import KafkaError, KafkaException
 from lab.systems.kafka.protocol import SERVER_RESOURCE, ask, configs
 from lab.systems.system_files.api import Node
 
-PRODUCE, METADATA, CREATE_TOPICS = 0, 3, 19
+PRODUCE = 0
+METADATA = 3
+CREATE_TOPICS = 19
 CREATE_MS: Final = 1500  # less than `ask` waits; the broker goes on afterwards
 
 
@@ -25,13 +27,19 @@ class ClusterMetadata(NamedTuple):
 def cluster(node: Node) -> ClusterMetadata:
     """Return the brokers and all topics (Metadata, version 4)."""
     answer = ask(node, METADATA, 4, struct.pack(">i?", -1, False))
-    brokers, replicas = {}, {}
+    brokers = {}
+    replicas = {}
     for _ in range(answer.numbers("ii")[1]):
-        (number,), host, (port,), _rack = answer.numbers("i"), answer.string(), answer.numbers("i"), answer.string()
+        (number,) = answer.numbers("i")
+        host = answer.string()
+        (port,) = answer.numbers("i")
+        _rack = answer.string()
         brokers[number] = host.decode(), port
     cluster_id = answer.string().decode()
     for _ in range(answer.numbers("ii")[1]):
-        _error, name, (is_internal, partitions) = answer.numbers("h"), answer.string().decode(), answer.numbers("?i")
+        _error = answer.numbers("h")
+        name = answer.string().decode()
+        is_internal, partitions = answer.numbers("?i")
         counts = [len((answer.numbers("hii"), answer.array(), answer.array())[1]) for _ in range(partitions)]
         if counts and not is_internal and not name.startswith("_"):
             replicas[name] = min(counts)
@@ -58,7 +66,10 @@ def create_topic(node: Node, topic: str, placement: Sequence[Sequence[int]], con
         body += struct.pack(f">ii{len(brokers)}i", partition, len(brokers), *brokers)
     body += struct.pack(">i", len(config)) + b"".join(_string(key) + _string(value) for key, value in config.items())
     answer = ask(node, CREATE_TOPICS, 2, body + struct.pack(">i?", CREATE_MS, False))
-    _, _, (error,), message = answer.numbers("ii"), answer.string(), answer.numbers("h"), answer.string()
+    _ = answer.numbers("ii")
+    _ = answer.string()
+    (error,) = answer.numbers("h")
+    message = answer.string()
     if error not in (0, KafkaError.TOPIC_ALREADY_EXISTS, KafkaError.NOT_CONTROLLER):
         raise KafkaException(KafkaError(error, message.decode(errors="replace")))
     return bool(error != KafkaError.NOT_CONTROLLER)

@@ -13,7 +13,8 @@ from lab.systems.kafka.protocol import request
 
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 ANSWER_BYTES_MAX: Final = 65_536
-SASL_HANDSHAKE, SASL_AUTHENTICATE = 17, 36
+SASL_HANDSHAKE = 17
+SASL_AUTHENTICATE = 36
 
 
 def log_in(mechanism: str, login: Login, link: socket.socket) -> None:
@@ -27,7 +28,8 @@ def log_in(mechanism: str, login: Login, link: socket.socket) -> None:
     challenge = _authenticate(link, f"n,,{first}")
     fields = {part[0]: part[2:] for part in challenge.split(",")}
     salted = hashlib.pbkdf2_hmac(digest, login.password.encode(), base64.b64decode(fields["s"]), int(fields["i"]))
-    key, final = hmac.digest(salted, b"Client Key", digest), f"c=biws,r={fields['r']}"
+    key = hmac.digest(salted, b"Client Key", digest)
+    final = f"c=biws,r={fields['r']}"
     signature = hmac.digest(hashlib.new(digest, key).digest(), f"{first},{challenge},{final}".encode(), digest)
     proof = bytes(left ^ right for left, right in zip(key, signature, strict=True))
     _authenticate(link, f"{final},p={base64.b64encode(proof).decode()}")

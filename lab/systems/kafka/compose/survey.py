@@ -81,7 +81,9 @@ def survey(recognized: Mapping[str, Sequence[int]], running: Mapping[str, Runnin
     """See `Driver.survey`. Of several clusters, the one with the most brokers is tested."""
     require_twins(recognized, running)
     left_out = proxies(recognized, running, PROGRAM)
-    forwarders, brokers, controller_ports = tuple(left_out), {}, {}
+    forwarders = tuple(left_out)
+    brokers = {}
+    controller_ports = {}
     try:
         for name in (name for name in running if name in recognized and name not in left_out):
             broker, port = _broker_or_controller(running[name], recognized[name])
@@ -96,7 +98,8 @@ def survey(recognized: Mapping[str, Sequence[int]], running: Mapping[str, Runnin
     largest = Counter(one.admin.cluster.id for one in brokers.values()).most_common(1)[0][0]
     left_out |= {name: "it is in another cluster" for name, one in brokers.items() if one.admin.cluster.id != largest}
     brokers = {name: one for name, one in brokers.items() if name not in left_out}
-    ids, first = {one.id for one in brokers.values()}, next(iter(brokers.values()))
+    ids = {one.id for one in brokers.values()}
+    first = next(iter(brokers.values()))
     for name, one in brokers.items():
         if set(one.admin.cluster.brokers) != ids:
             raise NotReadyError(f"{name} knows the brokers {sorted(one.admin.cluster.brokers)}; {sorted(ids)} answer")
@@ -168,7 +171,8 @@ def _zookeepers(broker: _Broker, running: Mapping[str, RunningService]) -> dict[
         if (name := service_at(host, running)) is None:
             raise NotReadyError(f"the brokers use the ZooKeeper at {host}, which is not a running service of the file")
         named[name] = int(port or ZOOKEEPER_PORT)
-    images, members = {running[name].service.image for name in named}, {}
+    images = {running[name].service.image for name in named}
+    members = {}
     for name, one in running.items():
         if one.service.image not in images or any("kafka.Kafka" in command for command in one.commands):
             continue
@@ -272,7 +276,8 @@ def _of_controllers(
 ) -> list[dict[str, str]]:
     """Return the settings of those separate controllers that tell them, as they do from 3.7 on when asked with their
     id. In a dynamic quorum, only the id of the active one is known."""
-    voters, found = re.findall(r"(\d+)@", broker.settings.get("controller.quorum.voters", "")), []
+    voters = re.findall(r"(\d+)@", broker.settings.get("controller.quorum.voters", ""))
+    found = []
     for name, member in members.items():
         if member.role != CONTROLLER or "login" not in member.facts:
             continue

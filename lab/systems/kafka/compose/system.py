@@ -28,7 +28,8 @@ class KafkaInContainers(shipped.System):
 
     def __init__(self, survey: Survey, services: Mapping[str, Service]) -> None:
         self.settings = survey.settings
-        self._members, self._version = survey.members, survey.product.partition(" ")[2]
+        self._members = survey.members
+        self._version = survey.product.partition(" ")[2]
         self._brokers = {int(one.facts["id"]): name for name, one in survey.members.items() if one.role == "broker"}
         self._has_zookeeper = any(member.role == "zookeeper" for member in survey.members.values())
         other = "zookeeper" if self._has_zookeeper else "controller"
@@ -40,7 +41,8 @@ class KafkaInContainers(shipped.System):
         self.access_by_node = {name: self._access(member, services[name]) for name, member in survey.members.items()}
 
     def _access(self, member: Member, service: Service) -> dict[str, Any]:
-        facts, known = member.facts, access(service, member.port, member.facts.get("login", ""))
+        facts = member.facts
+        known = access(service, member.port, member.facts.get("login", ""))
         if member.role != "broker":
             return known
         host = "127.0.0.1" if facts["is_published"] == "True" else service.name
@@ -62,13 +64,16 @@ class KafkaInContainers(shipped.System):
     def _surveyed(self, settings: Settings, node_count: int) -> Settings:
         """Return the settings with the servers' version. ZooKeeper's session takes the place of the controller's."""
         values = settings.resolved(DECLARED)
-        assignments, roles = list(values.assignments), {BROKER: node_count, CONTROLLER: 0}
+        assignments = list(values.assignments)
+        roles = {BROKER: node_count, CONTROLLER: 0}
         if self._has_zookeeper:
             assignments.append(Assignment("broker.session.timeout.ms", values[ZOOKEEPER_SESSION]))
         context = replace(values.context, version=version_numbers(self._version), roles=roles, configures_servers=False)
         surveyed = Settings.of(settings, Resolved(DECLARED, assignments, context))
-        surveyed.roles, surveyed.group = roles, settings.group
-        surveyed.library, surveyed.workload = settings.library, settings.workload
+        surveyed.roles = roles
+        surveyed.group = settings.group
+        surveyed.library = settings.library
+        surveyed.workload = settings.workload
         return surveyed
 
     def _needed_voters(self) -> dict[str, int]:

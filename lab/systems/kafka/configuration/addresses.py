@@ -87,9 +87,11 @@ def _listeners_on_loopback(brokers: Sequence[Part]) -> Iterator[SetupMistake]:
     """Yield a mistake for the brokers that listen on the loopback and advertise another host, and for those whose
     listeners for clients all advertise the loopback. Containers may publish a port each on one machine."""
     users = Counter(address for broker in brokers for address in {*_advertised(broker).values()})
-    closed, local = list[Entry](), list[Entry]()
+    closed = list[Entry]()
+    local = list[Entry]()
     for broker in brokers:
-        advertised, bound = _advertised(broker), _listeners(broker.value("listeners"))
+        advertised = _advertised(broker)
+        bound = _listeners(broker.value("listeners"))
         if any(
             address.is_loopback and name in advertised and not advertised[name].is_loopback
             for name, address in bound.items()
@@ -122,7 +124,8 @@ def _coordinators_on_loopback(reading: Reading, brokers: Sequence[Part]) -> Iter
     """Yield a mistake for the brokers that look for ZooKeeper or the controllers only on their own loopback. That works
     if each host has a member of one ensemble, which a file of ZooKeeper then lists."""
     has_ensemble = any(re.search(r"(?m)^server\.\d+ *=", file.text) for file in reading.files if not file.origin)
-    entries, numbers = [], []
+    entries = []
+    numbers = []
     for broker in brokers:
         keys = (CONNECT,) if uses_zookeeper(broker) else QUORUM_KEYS
         key = next(filter(broker.value, keys), "")
@@ -134,7 +137,8 @@ def _coordinators_on_loopback(reading: Reading, brokers: Sequence[Part]) -> Iter
         numbers.append(int(is_lost))
     if len(entries) > (not any(broker.file.has_own_loopback for broker in brokers)):  # one may share their host
         problem = f"the brokers share no host, and {entries[0].key} of {len(entries)} of them names only the loopback"
-        damage, places = damage_of_missing(len(entries), len(brokers)), tuple(dict.fromkeys(map(place_of, entries)))
+        damage = damage_of_missing(len(entries), len(brokers))
+        places = tuple(dict.fromkeys(map(place_of, entries)))
         is_built = all(roles_of(broker) == {BROKER} for broker in brokers)  # the controllers are then separate
         node_values = {CONTROLLERS_ON_LOOPBACK: tuple(numbers)} if is_built else {}
         change = "name the same hosts in all files"
@@ -159,7 +163,8 @@ def _unreachable_voters(reading: Reading, servers: Sequence[Part]) -> Iterator[S
     if lists and reading.replicas != 1:
         problem = f"{many(len(lists), 'container looks', 'containers look')} for another voter on the loopback"
         damage = damage_of_missing(min(len(lists), len(missed)), size)
-        places, change = tuple(dict.fromkeys(map(place_of, lists))), f"name each voter's container in {VOTERS}"
+        places = tuple(dict.fromkeys(map(place_of, lists)))
+        change = f"name each voter's container in {VOTERS}"
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, change)
 
 

@@ -94,7 +94,8 @@ def _apply_clients(spring_files: Collection[TextFile], reading: Reading, chosen:
             "The results hold only if your consumers use the Java client, which your files do not show. With "
             "librdkafka's defaults, a consumer that is killed loses the messages that it holds."
         )
-    acks, commits = reading.value("acks"), is_on(reading.settings, "enable.auto.commit")
+    acks = reading.value("acks")
+    commits = is_on(reading.settings, "enable.auto.commit")
     if acks == "0":
         reading.cannot_build(
             reading.where("client.acks"), "with acks=0 nothing is acknowledged, so no loss can be judged"
@@ -118,7 +119,8 @@ def _rules(side: str) -> Rules:
 
 
 def _apply(reading: Reading, side: str, parts: Sequence[Part]) -> None:
-    rules, (other,) = _rules(side), (pattern for name, pattern in OWN_KEYS.items() if name != side)
+    rules = _rules(side)
+    (other,) = (pattern for name, pattern in OWN_KEYS.items() if name != side)
     renamed = []
     for part in parts:
         entries = {name: entry for name, entry in part.entries.items() if not other.fullmatch(name)}

@@ -74,7 +74,8 @@ def _ensemble_files(reading: Reading) -> list[TextFile]:
 
 def _take_runnable_version(reading: Reading) -> None:
     """Replace a version in the files that is too old for the lab's requests, or for KRaft."""
-    oldest, cluster = SIGNS.releases[0], reading.tables["cluster"]
+    oldest = SIGNS.releases[0]
+    cluster = reading.tables["cluster"]
     is_too_old = "version" in cluster and version_numbers(reading.version)[:2] < version_numbers(oldest)[:2]
     if is_too_old and (reading.builds or reading.mode == KRAFT):
         reading.conditions.append(

@@ -46,7 +46,8 @@ def repeated_node_ids(reading: Reading, servers: Sequence[Part]) -> Iterator[Set
     votes = [CONTROLLER in roles_of(node) and not uses_zookeeper(node) for node in nodes]
     of_voters = {entry.value for entry, is_voter in zip(ids, votes, strict=True) if entry and is_voter}
     of_brokers = id_numbers([entry for entry, is_voter in zip(ids, votes, strict=True) if not is_voter])
-    cluster, repeated = reading.tables["cluster"], [*repeated_ids(ids)]
+    cluster = reading.tables["cluster"]
+    repeated = [*repeated_ids(ids)]
     has_only_plain_brokers = bool(cluster.get("roles")) and not any(
         is_voter and BROKER in roles_of(node) for node, is_voter in zip(nodes, votes, strict=True)
     )
@@ -67,7 +68,8 @@ def controllers_without_vote(reading: Reading, servers: Sequence[Part]) -> Itera
     """Yield a mistake for the controllers whose id is not in their own list of voters. They refuse to start."""
     controllers = [server for server in servers if CONTROLLER in roles_of(server) and not uses_zookeeper(server)]
     ids = ids_of(controllers, files_used_unchanged(reading, servers, f"{OPTIONS}|quorum[._]voters"), *KEYS)
-    unlisted, size = [], 0
+    unlisted = []
+    size = 0
     for controller, entry in zip(controllers, ids, strict=True):
         voters = controller.value(VOTERS)
         listed = {int(number) for number in re.findall(r"(?<!\d)(\d{1,10})@", voters)} if is_literal(voters) else set()
@@ -76,7 +78,8 @@ def controllers_without_vote(reading: Reading, servers: Sequence[Part]) -> Itera
             size = len(listed)
     if unlisted and len(servers) > 1:  # the id in a single file is a sample
         problem = f"{many(len(unlisted), 'controller has', 'controllers have')} an id that {VOTERS} lacks"
-        damage, places = damage_of_missing(len(unlisted), size), tuple(map(place_of, unlisted))
+        damage = damage_of_missing(len(unlisted), size)
+        places = tuple(map(place_of, unlisted))
         yield SetupMistake(MistakeKind.NOT_ADMITTED, damage, problem, places, "list each controller under its node.id")
 
 

@@ -128,14 +128,16 @@ def read_servers(reading: Reading, files: Sequence[TextFile], brokers_of_topic: 
 
 def _rules(reading: Reading, *, is_migrated: bool) -> Rules:
     """Return the rules for the version and the mode. ``is_migrated`` says that files with ZooKeeper run with KRaft."""
-    replaced, left_out = dict(RULES.replaced), dict(RULES.left_out)
+    replaced = dict(RULES.replaced)
+    left_out = dict(RULES.left_out)
     if reading.mode == ZOOKEEPER:
         replaced[ADDRESSES] += r"|zookeeper\.connect"
         replaced[SECURITY] += r"|zookeeper\.(ssl\..*|set\.acl|clientCnxnSocket)"
         left_out["the lab does not migrate a running cluster"] = r"zookeeper\.metadata\.migration\..*"
     else:
         left_out["it has no effect with KRaft"] = NOT_IN_KRAFT if is_migrated else r"zookeeper\..*"
-    is_known, unknown = known_by(reading.version, "broker"), f"Kafka {reading.version} has no such setting"
+    is_known = known_by(reading.version, "broker")
+    unknown = f"Kafka {reading.version} has no such setting"
     return replace(RULES, replaced=replaced, left_out=left_out, is_known=is_known, unknown=unknown)
 
 
@@ -189,7 +191,8 @@ def _locate(reading: Reading, files: Mapping[str, Sequence[Part]]) -> None:
 
 def _note_nodes(reading: Reading, servers: Sequence[Part]) -> None:
     """Note the stores, racks and addresses of the servers for the audit."""
-    inventory, brokers = reading.inventory, [server for server in servers if BROKER in roles_of(server)]
+    inventory = reading.inventory
+    brokers = [server for server in servers if BROKER in roles_of(server)]
     with_logs = [server for server in servers if server in brokers or not server.value("metadata.log.dir")]
     folders = node_values(with_logs, "log.dirs", "log.dir", default=DEFAULT_STORE)
     inventory.stores += _items([*folders, *node_values(servers, "metadata.log.dir")])
@@ -268,7 +271,8 @@ def _without_examples(reading: Reading, servers: Sequence[Part]) -> Sequence[Par
 
 
 def _check_offsets_topic(reading: Reading) -> None:
-    name, brokers = "offsets.topic.replication.factor", reading.tables["cluster"]["replicas"]
+    name = "offsets.topic.replication.factor"
+    brokers = reading.tables["cluster"]["replicas"]
     factor = reading.value(name)
     needs_more = factor.isdecimal() and int(factor) > brokers
     if needs_more and not judge_with_fewer_replicas(reading, name, also_in_compose=True):

@@ -121,7 +121,8 @@ def _settings(reading: Reading, entries: dict[str, Entry], side: str) -> dict[st
         for key, entry in entries.items():
             if not key.startswith(prefix):
                 continue
-            name, value = key.removeprefix(prefix), plain_value(filled_value(entry, entries))
+            name = key.removeprefix(prefix)
+            value = plain_value(filled_value(entry, entries))
             if prefix.endswith(".properties.") or name.startswith(("ssl.", "security.")):
                 settings[name] = entry._replace(value=value)
             elif name in JAVA_NAMES and value:
@@ -148,7 +149,8 @@ def _note_others(reading: Reading, entries: dict[str, Entry]) -> None:
     unread = [entry for key, entry in entries.items() if _OTHER_BINDERS.match(key)]
     if unread:
         streams = (f"{key}={entry.value}" for key, entry in entries.items() if key.startswith("spring.cloud.stream."))
-        place, digest = unread[0].file.place(unread[0].line), digest_of(*sorted(streams))
+        place = unread[0].file.place(unread[0].line)
+        digest = digest_of(*sorted(streams))
         what = "the Kafka Streams, transactions and environments of Spring Cloud Stream's binders are not read"
         step = "give their settings as Java properties"
         reading.cannot_judge(Omission(Omitted.FILE, place, what, Weight.DECIDING, step, digest=digest))

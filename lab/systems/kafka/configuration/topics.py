@@ -125,7 +125,8 @@ def apply_topic(reading: Reading, topic: Topic | None) -> None:
         )
     if reading.value("topic.remote.storage.enable") == "true":
         reading.cannot_build(reading.where("topic.remote.storage.enable"), "the lab cannot build tiered storage")
-    brokers, partitions = reading.tables["cluster"]["replicas"], _number(reading, PARTITIONS)
+    brokers = reading.tables["cluster"]["replicas"]
+    partitions = _number(reading, PARTITIONS)
     reading.tables.setdefault("load", {})["queues"] = min(partitions, brokers)
     if partitions > brokers:
         reading.assumed.append(f"Of the topic's {partitions} partitions the lab builds {brokers}, one for each broker.")
@@ -149,7 +150,8 @@ def _apply_own_settings(reading: Reading, part: Part) -> None:
 
 def _check_replicas(reading: Reading) -> None:
     """Refuse a topic that the lab cannot build or that takes no message, and warn of a capped min.insync.replicas."""
-    brokers, replicas = reading.tables["cluster"]["replicas"], _number(reading, REPLICAS)
+    brokers = reading.tables["cluster"]["replicas"]
+    replicas = _number(reading, REPLICAS)
     if replicas > brokers and judge_with_fewer_replicas(reading, REPLICAS):
         replicas = brokers
         if _number(reading, MIN_IN_SYNC) > brokers:

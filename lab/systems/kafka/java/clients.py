@@ -43,7 +43,8 @@ class JavaMember:
         group: str,
         name: str,
     ) -> None:
-        self._java, self._name = shared_process(command, servers), name
+        self._java = shared_process(command, servers)
+        self._name = name
         settings = {**settings_of(client, "consumer"), "client.id": name, "group.id": group}
         self._java.ask("join", name, topic, *_fields(settings, servers), timeout_s=START_S)
 
@@ -68,7 +69,8 @@ class JavaTransactor:
     def __init__(
         self, command: Sequence[str], servers: Sequence[str], client: Mapping[str, str], name: str, timeout_s: float
     ) -> None:
-        self._java, self._handle = shared_process(command, servers), f"{name}/{next(_HANDLES)}"
+        self._java = shared_process(command, servers)
+        self._handle = f"{name}/{next(_HANDLES)}"
         timeout = {"request.timeout.ms": str(round(timeout_s * 1000))}
         self._consumer_fields = _fields({**timeout, **settings_of(client, "consumer"), "group.id": name}, servers)
         self._ask("open", *_fields({**timeout, **settings_of(client, "producer"), "transactional.id": name}, servers))

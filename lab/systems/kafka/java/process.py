@@ -76,7 +76,8 @@ class JavaProcess:
     def ask(self, verb: str, *fields: object, timeout_s: float | None = None) -> list[bytes]:
         """Return the fields of the answer. Raises JavaClientError, TimeoutError, and OSError if the JVM has ended."""
         assert self._process.stdin is not None
-        number, answer = b"%d" % next(self._numbers), Future[list[bytes]]()
+        number = b"%d" % next(self._numbers)
+        answer = Future[list[bytes]]()
         encoded = (base64.b64encode(field if isinstance(field, bytes) else str(field).encode()) for field in fields)
         self._open[number] = answer
         try:
@@ -100,7 +101,8 @@ class JavaProcess:
             number, *rest = line.rstrip(b"\n").split(b"\t")
             if not line.endswith(b"\n") or (answer := self._open.pop(number, None)) is None:
                 continue  # a line of the JVM itself, or the answer to a request that has timed out
-            outcome, fields = rest[0], [base64.b64decode(field) for field in rest[1:]]
+            outcome = rest[0]
+            fields = [base64.b64decode(field) for field in rest[1:]]
             if outcome == b"ok":
                 answer.set_result(fields)
             else:

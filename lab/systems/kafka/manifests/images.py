@@ -44,12 +44,14 @@ SEPARATORS: Final = {"_": ".", "__": "_", "___": "-"}
 
 
 def _read(server: Server) -> None:
-    start, container = server.start, server.start.container
+    start = server.start
+    container = server.start.container
     if "strimzi" in container.image and not start.calls(IMAGES.program):
         server.roles = ()
         return
     lines = _of_command(server) if start.calls(IMAGES.program) else _of_image(server)
-    roles, voters = property_of(lines, "process.roles"), max(property_of(lines, key) for key in QUORUM_KEYS)
+    roles = property_of(lines, "process.roles")
+    voters = max(property_of(lines, key) for key in QUORUM_KEYS)
     if "$" in roles:
         raise FormatError(str(server.place), "process.roles is filled in at the start; assess a dump of the cluster")
     server.roles = tuple(role for role in (BROKER, CONTROLLER) if role in roles or not roles)

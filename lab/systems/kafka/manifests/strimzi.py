@@ -64,7 +64,8 @@ def strimzi_clusters(resources: Resources) -> Iterator[Unwrapped]:
 
 
 def _cluster(resource: Resource, pools: Sequence[Resource], topics: Sequence[Resource]) -> Unwrapped:
-    kafka, config = resource.spec.table("kafka"), resource.spec.table("kafka").table("config")
+    kafka = resource.spec.table("kafka")
+    config = resource.spec.table("kafka").table("config")
     ignored = [key for key in config if FORBIDDEN.match(key) and not TIMERS.fullmatch(key)]
     settings = [_setting(config, key) for key in config if key not in ignored and config[key] is not None]
     if "tieredStorage" in kafka:
@@ -76,7 +77,9 @@ def _cluster(resource: Resource, pools: Sequence[Resource], topics: Sequence[Res
     image = kafka.text("image")
     tag = image.placed.with_text(image.rpartition("-kafka-")[2])
     version = version_in(kafka.text("version").placed, MAJORS) or version_in(tag, MAJORS)
-    pods, nodes, servers = Pods(resource, version, has_zookeeper), [], []
+    pods = Pods(resource, version, has_zookeeper)
+    nodes = []
+    servers = []
     for owner, pool in [(one, one.spec) for one in pools] or [(resource, kafka)]:
         if count_at(pool, "replicas").value:
             nodes.append(pods.of_pool(owner, pool))
@@ -125,7 +128,8 @@ def _topic_files(topics: Sequence[Resource]) -> list[TextFile]:
 
 
 def _topic(topic: Resource) -> Iterator[Placed]:
-    spec, config = topic.spec, topic.spec.table("config")
+    spec = topic.spec
+    config = topic.spec.table("config")
     yield (spec.text("topicName") or topic.body.text("metadata", "name")).placed.behind("name=")
     for field, key in (("partitions", "partitions"), ("replicas", "replication.factor")):
         if spec.text(field):

@@ -37,7 +37,8 @@ class Pods:
     def of_pool(self, owner: Resource, pool: Table) -> NodeSet:
         """Return the nodes of a KafkaNodePool, or those of a Kafka without pools. Raises FormatError."""
         kafka = self.cluster.spec.table("kafka")
-        rack, pool_name = kafka.text("rack", "topologyKey"), "kafka" if owner is self.cluster else owner.name
+        rack = kafka.text("rack", "topologyKey")
+        pool_name = "kafka" if owner is self.cluster else owner.name
         roles = tuple(role for role in (BROKER, CONTROLLER) if role in pool.texts("roles")) or (BROKER,)
         nodes = replace(
             _nodes(owner.name, roles, pool),
@@ -90,7 +91,8 @@ class Pods:
 
 
 def _nodes(name: str, roles: tuple[str, ...], spec: Table) -> NodeSet:
-    storage, is_stable = _storage(spec.table("storage")), Fact(True, spec.place, STRIMZI)
+    storage = _storage(spec.table("storage"))
+    is_stable = Fact(True, spec.place, STRIMZI)
     return NodeSet(name, roles, count_at(spec, "replicas"), storage, has_stable_names=is_stable, operator_terms=TERMS)
 
 

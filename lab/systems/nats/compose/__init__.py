@@ -85,12 +85,14 @@ class NatsDriver(Driver):
             return ""
         name = DECLARED.name_of(key).removeprefix("jetstream.")
         lacking = [one for one, member in survey.members.items() if member.facts.get(name) != value] or survey.members
-        is_jetstream, line = name in JETSTREAM_SETTINGS or key.startswith("jetstream."), f"{name}: {value}"
+        is_jetstream = name in JETSTREAM_SETTINGS or key.startswith("jetstream.")
+        line = f"{name}: {value}"
         whole = f"jetstream {{ {line} }}" if is_jetstream else line
         files: dict[str, list[str]] = {}  # by what is to be done in them
         without_file = []
         for one in lacking:
-            service, path = services[one], survey.members[one].facts["configuration"]
+            service = services[one]
+            path = survey.members[one].facts["configuration"]
             if not path:
                 without_file.append(service)
                 continue

@@ -96,7 +96,9 @@ def status_from(info: Mapping[str, Any], server: str, servers: list[str]) -> Sta
     """Return the status of one server from a stream's STREAM.INFO, which tells no term. A leader that is cut off goes
     on answering for some time, so it counts only while it hears from a majority. Raises NoSuchTopic for a server that
     has no replica."""
-    cluster, last, count = info.get("cluster") or {}, info["state"]["last_seq"], info["config"]["num_replicas"]
+    cluster = info.get("cluster") or {}
+    last = info["state"]["last_seq"]
+    count = info["config"]["num_replicas"]
     leader = cluster.get("leader") if len(servers) > 1 else server
     followers = {one["name"]: one for one in cluster.get("replicas") or ()}
     members = [name for name in servers if name == leader or name in followers]

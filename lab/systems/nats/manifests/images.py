@@ -32,7 +32,8 @@ def _read(server: Server) -> None:
         if not _describe_cluster_node(options):
             server.roles = ()
             return
-    path, files = _path(server, options), dict[str, list[Placed]]()
+    path = _path(server, options)
+    files = dict[str, list[Placed]]()
 
     def text_at(included: str) -> str:
         lines = files[posixpath.normpath(included)] = _filled_in(server, server.required_file(included))
@@ -127,7 +128,8 @@ def _link(server: Server, options: Sequence[Placed], block: object) -> None:
     if not cluster and not option_of(options, "cluster", "cluster_listen"):
         server.run_alone("they have no block cluster")
         return
-    name, routes = option_of(options, "cluster_name"), _routes(options) or cluster.get("routes")
+    name = option_of(options, "cluster_name")
+    routes = _routes(options) or cluster.get("routes")
     server.link = f"cluster {name.text if name else cluster.get('name', '')}"
     server.peers = len(routes) if isinstance(routes, list) else 0
     if server.count and 1 < server.peers == server.count.value:  # its routes lead to its own replicas

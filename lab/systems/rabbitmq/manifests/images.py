@@ -67,7 +67,8 @@ def _read(server: Server) -> None:
 
 def erlang_options(texts: Sequence[Placed]) -> tuple[list[Placed], list[Placed]]:
     """Return options such as `-kernel net_ticktime 20` as lines of rabbitmq.conf, and the others as Erlang terms."""
-    settings, terms = [], []
+    settings = []
+    terms = []
     for text in texts:
         for application, key, value in ERLANG_OPTION.findall(text.text):
             if key in SAME_KEYS:
@@ -233,7 +234,8 @@ def _note_missing_cookie(cluster: Sequence[Server]) -> None:
 
 def _may_have_cookie(server: Server) -> bool:
     """Return whether something names a cookie, or may bring one that the lab cannot see."""
-    start, container = server.start, server.start.container
+    start = server.start
+    container = server.start.container
     if not (server.is_exact and server.has_vendors_image) or container.missing_variables or container.hooks:
         return True
     home = container.mount_of(COOKIE_FILE)

@@ -67,7 +67,8 @@ def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
 
 
 def _cluster(resource: Resource, objects: Sequence[Resource], resources: Resources) -> Unwrapped:
-    spec, rabbitmq = resource.spec, resource.spec.table("rabbitmq")
+    spec = resource.spec
+    rabbitmq = resource.spec.table("rabbitmq")
     override = spec.table("override", "statefulSet", "spec")
     pod = override.table("template", "spec")
     container = next((one for one in pod.tables("containers") if one.text("name") == "rabbitmq"), pod.with_members({}))

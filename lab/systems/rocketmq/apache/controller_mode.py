@@ -187,7 +187,8 @@ class RocketMQWithControllers(RocketMQSystem):
 
     async def hand_over(self, leader: str, node: str) -> str:
         """Send CONTROLLER_ELECT_MASTER for this node, which must be in sync; only the leading controller accepts it."""
-        group, epochs = self._topology.group_of(node), await self._epochs(node)
+        group = self._topology.group_of(node)
+        epochs = await self._epochs(node)
         if group is None or epochs is None or epochs.broker_id <= 0:
             raise LeverError(f"{node} does not answer as a slave, so {leader} cannot hand over to it")
         await self._in_sync(group.name)

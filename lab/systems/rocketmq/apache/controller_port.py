@@ -118,7 +118,9 @@ def ask_epochs() -> Command:
 def read_epochs(answer: Command | None) -> Epochs | None:
     """Return the table of epochs in an answer, None if there is none."""
     body = _body(answer)
-    rows, end, number = body.get("epochList"), body.get("maxOffset"), body.get("brokerId")
+    rows = body.get("epochList")
+    end = body.get("maxOffset")
+    number = body.get("brokerId")
     if not isinstance(rows, list) or not isinstance(end, int) or not isinstance(number, int):
         return None
     table = ((_number(row.get("epoch")), _number(row.get("startOffset"))) for row in rows if isinstance(row, Mapping))

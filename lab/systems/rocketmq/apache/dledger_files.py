@@ -175,7 +175,8 @@ class LedgerFiles:
         data = read_piece(self._root / "data", offset, end, _size)
         if data is None:
             return None
-        length, following = 0, offset
+        length = 0
+        following = offset
         with suppress(RecordError):
             for entry in ledger_entries(data, offset):
                 length = entry.start + (_FRONT.size if entry.filler else entry.size)
@@ -184,7 +185,9 @@ class LedgerFiles:
 
     def _rows(self, progress: _Progress) -> Iterator[_Row]:
         """Yield the index entries after this point, as long as each follows the one before."""
-        number, expected_offset, last_term = progress.number, progress.offset, progress.term
+        number = progress.number
+        expected_offset = progress.offset
+        last_term = progress.term
         while True:
             block = self._index(number)
             for magic, offset, size, index_number, term in INDEX.iter_unpack(block):
@@ -193,7 +196,9 @@ class LedgerFiles:
                 if offset != expected_offset and (offset < expected_offset or not self._begins_file(offset)):
                     return
                 yield _Row(number, offset, size, term)
-                number, expected_offset, last_term = number + 1, offset + size, term
+                number = number + 1
+                expected_offset = offset + size
+                last_term = term
             if len(block) < _BATCH * INDEX.size:
                 return
 

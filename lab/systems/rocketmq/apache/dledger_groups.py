@@ -156,7 +156,8 @@ class RocketMQWithDLedger(RocketMQSystem):
 
     async def hand_over(self, leader: str, node: str) -> str:
         """Send LEADERSHIP_TRANSFER with the present term."""
-        group, term = self._group(leader), await self._term(leader)
+        group = self._group(leader)
+        term = await self._term(leader)
         if term is None:
             raise LeverError(f"{leader} does not answer on its Raft port")
         transfer = raft_port.ask_transfer(group.name, member_id(leader), member_id(node), term)
@@ -178,7 +179,8 @@ class RocketMQWithDLedger(RocketMQSystem):
         ends = await self._ends(node)
         if ends is None:
             return None
-        files, committed = self._files(node), ends[1]
+        files = self._files(node)
+        committed = ends[1]
         return await self._unless_gone(lambda: files.read_log(offset, files.end(committed)))
 
     def entries(self, data: bytes, offset: int) -> Iterator[LogEntry]:

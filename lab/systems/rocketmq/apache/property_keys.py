@@ -75,7 +75,8 @@ def constants(data: bytes) -> Iterator[bytes]:
     if data[:4] != b"\xca\xfe\xba\xbe":
         raise ValueError("not a class file")
     (count,) = struct.unpack_from(">H", data, 8)
-    position, index = 10, 1
+    position = 10
+    index = 1
     while index < count:
         tag = data[position]
         if tag == 1:

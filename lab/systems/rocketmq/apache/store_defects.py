@@ -65,10 +65,12 @@ def faulted_mapped_write(trace: LossTrace) -> Sequence[LogEntry] | None:
     """A node's writes to mapped files faulted while its disk failed. Either it lacks messages that it acknowledged
     meanwhile, for no other reason, or the error ended one of its requests, and its group never served again."""
     if trace.outcome == UNREACHABLE:
-        nodes, pattern = list(trace.nodes), _FAULTED_REQUEST
+        nodes = list(trace.nodes)
+        pattern = _FAULTED_REQUEST
     elif trace.outcome == LOST and trace.cause == UNKNOWN:
         lacking = sorted(trace.acknowledgers - trace.copies.keys())
-        nodes, pattern = [node for node in lacking if not _has_lost_store(trace, node)], _FAULTED_WRITE
+        nodes = [node for node in lacking if not _has_lost_store(trace, node)]
+        pattern = _FAULTED_WRITE
     else:
         return None
     for node in nodes:
@@ -99,7 +101,8 @@ def indexed_uncommitted(trace: LossTrace) -> Sequence[LogEntry] | None:
         truncations = list(trace.logged(node, _TRUNCATED))
         for recovery in _recoveries(trace, node):
             for time, match, truncation in truncations:
-                kept, former_end = int(match["kept"]), int(match["end"])
+                kept = int(match["kept"])
+                former_end = int(match["end"])
                 is_of_recovered_log = time >= recovery.time and former_end <= recovery.log_end
                 is_followed = any(copy.sent > recovery.stopped and copy.log_offset >= kept for copy in copies)
                 if is_of_recovered_log and kept < recovery.queues_end and is_followed:

@@ -81,7 +81,8 @@ class StoreFiles:
         does not erase the entries, so old ones may follow."""
         if end <= begin or self._is_valid(topic, queue_id, end - 1):
             return end
-        low, high = begin, end - 1
+        low = begin
+        high = end - 1
         while low < high:
             middle = (low + high) // 2
             low, high = (middle + 1, high) if self._is_valid(topic, queue_id, middle) else (low, middle)
@@ -164,7 +165,8 @@ def complete_records(data: bytes, offset: int) -> tuple[int, int]:
 def _end(path: Path, start: int) -> int:
     """Return the queue offset after the last entry in a file. Entries are written in order, and zeros follow them."""
     with path.open("rb") as file:
-        low, high = 0, path.stat().st_size // ENTRY.size
+        low = 0
+        high = path.stat().st_size // ENTRY.size
         while low < high:
             middle = (low + high) // 2
             file.seek(middle * ENTRY.size)

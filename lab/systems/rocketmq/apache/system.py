@@ -142,7 +142,9 @@ class RocketMQSystem(RocketMQNodes):
         """Write the node's property file with its present role; the store is not changed."""
         folder = self._folder.node(node).resolve()
         folder.mkdir(parents=True, exist_ok=True)
-        kind, release, settings = self._kind(node), self.release_on(node), self._settings(node)
+        kind = self._kind(node)
+        release = self.release_on(node)
+        settings = self._settings(node)
         (folder / f"{kind}.conf").write_text(write_properties(settings), encoding="utf-8")
         options = (*compiler_options(release.line, kind, settings), *ClassArchive(java(), release.lib).options())
         program = java_program(release, kind, folder, options)
@@ -329,7 +331,8 @@ class RocketMQSystem(RocketMQNodes):
             reasons += [OPEN_TRANSACTIONS.format(count=f"up to {unread}", node=node)] if unread > 0 else []
         if self.release_on(node).line == 4:
             return reasons
-        runtime, answer = await self._runtime(node), await self._call(node, request(RequestCode.GET_TIMER_METRICS))
+        runtime = await self._runtime(node)
+        answer = await self._call(node, request(RequestCode.GET_TIMER_METRICS))
         if runtime is None or answer is None:
             return [*reasons, f"{node} does not report its timers"]
         if waiting := timers_in_wheel(runtime) if self._plan.load.sets_timers else waiting_timers(runtime, answer):
@@ -380,8 +383,12 @@ class RocketMQSystem(RocketMQNodes):
         entries are lost.
         """
         clock = asyncio.get_running_loop().time
-        node, goal, started = status.node, self._indexed_goal(status), clock()
-        last_progress, progress_at, reached_end = None, started, False
+        node = status.node
+        goal = self._indexed_goal(status)
+        started = clock()
+        last_progress = None
+        progress_at = started
+        reached_end = False
         while True:
             runtime = await self._runtime(node)
             if runtime is None:
@@ -393,7 +400,8 @@ class RocketMQSystem(RocketMQNodes):
                 if reached_end and behind <= 0:
                     break
                 if last_progress != (behind, end):
-                    last_progress, progress_at = (behind, end), clock()
+                    last_progress = (behind, end)
+                    progress_at = clock()
                 elif clock() - progress_at >= self.dispatch_s:
                     break
             if clock() - started >= DISPATCH_MOST * self.dispatch_s:

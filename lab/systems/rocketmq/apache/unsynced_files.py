@@ -86,7 +86,8 @@ def _has_skipped_older_files(trace: LossTrace, node: str, first: _Recovery, seco
 
 def _queue_files(trace: LossTrace, node: str, pattern: re.Pattern[str], recovery: _Recovery) -> set[tuple[str, int]]:
     """Return the queue and the file's number of each matching line that a node has logged during a start."""
-    begin, end = recovery.crash.begin, recovery.time
+    begin = recovery.crash.begin
+    end = recovery.time
     lines = trace.logged(node, pattern)
     return {(match["queue"], int(match["file"])) for time, match, _ in lines if begin <= time <= end}
 

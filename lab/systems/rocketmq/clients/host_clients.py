@@ -125,7 +125,8 @@ class JavaHostClients(OwnClients):
     async def start(self) -> None:
         """Start the Java program, with a client ready for each thread of the load."""
         await super().start()
-        context, host = self.context, self._host
+        context = self.context
+        host = self._host
         argv = self._worker.argv(context.plan, context.name_servers, context.address, host.folder)
         self._java = await JavaConnection.start(
             argv, host.folder, lambda reason: host.report_crash(f"the Java client program: {reason}")
@@ -172,7 +173,8 @@ class PopClients(OwnClients):
 
     async def _produce(self, clocks: Clocks) -> None:
         """Send until the load ends. Check-backs are answered during the drain, too."""
-        plan, seed = self.context.plan, self.context.seed
+        plan = self.context.plan
+        seed = self.context.seed
         senders = [thread for thread in self.threads if thread.kind is Kind.SEND]
         producing = self._producing(senders[0])
         await producing.start()

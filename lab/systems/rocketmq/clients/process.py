@@ -81,7 +81,8 @@ class RocketMQContext(WorkerContext):
         snapshot: dict[str, Any] = client.routes.snapshot()
         at_s = client.queries.last_answer_s
         if snapshot and at_s is not None and (self.routes_at_s is None or at_s > self.routes_at_s):
-            self.routes, self.routes_at_s = snapshot, at_s
+            self.routes = snapshot
+            self.routes_at_s = at_s
 
     def config(self) -> ClientConfig:
         """Return the settings for the next client; every client has an instance name of its own."""
@@ -299,7 +300,8 @@ class RocketMQProcess(ClientProcess):
         Answers of name servers that are still on their way are kept, too. A client that was refused asks for a new
         route; if that answer were lost with it, the same broker would refuse every successor again.
         """
-        old, self._client = self._client, None
+        old = self._client
+        self._client = None
         self._producer = self._puller = None
         if old is None:
             return

@@ -64,7 +64,8 @@ class LocalTransactions:
     def decision_about(self, body: bytes) -> str:
         """Record and return the answer to a check-back: commit, rollback, or unknown while the local transaction has
         not ended. Any thread may call this."""
-        value, answer = value_in(body) or "", "unknown"
+        value = value_in(body) or ""
+        answer = "unknown"
         if self._state.has(Mark.PROMISED, value):
             answer = "commit"
         elif self._state.has(Mark.ROLLED_BACK, value):

@@ -83,7 +83,8 @@ class Client:
     async def stored(self, topic: str) -> list[Stored]:
         """Return the messages of all queues that a topic has, however it was created. A name server drops a group from
         the route while its master is down, so each group's master is asked for its queues."""
-        admin, messages = NodeAdmin(self._library.call_ok), list[Stored]()
+        admin = NodeAdmin(self._library.call_ok)
+        messages = list[Stored]()
         await self._library.queries.refresh(topic)
         masters = await admin.cluster_info_at(self._library.names.current)
         deletion = ""

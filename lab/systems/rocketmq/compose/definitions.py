@@ -59,7 +59,8 @@ def advice_text(survey: Survey, services: Mapping[str, Service], key: str, value
         if ("controller_port" in member.facts if is_for_controllers else member.role == BROKER)
     }
     differing = {name: member for name, member in members.items() if member.facts.get(key) != value}
-    places, without_file = [], []
+    places = []
+    without_file = []
     for name, member in (differing or members).items():
         if not (path := member.facts.get("configuration")):
             without_file.append(services[name])
@@ -76,7 +77,8 @@ def _account_files(service: Service) -> list[Path]:
     """Return the mounted files that RocketMQ reads accounts from, wherever the image has its home."""
     files = []
     for volume in (volume for volume in service.volumes if volume.kind == "bind"):
-        source, target = Path(volume.source), Path(volume.target)
+        source = Path(volume.source)
+        target = Path(volume.target)
         if target.name == "plain_acl.yml" or target.parent.name == "acl":
             files.append(source)
         elif target.name == "acl":

@@ -94,7 +94,8 @@ async def _identify(calls: Calls, running: RunningService, ports: Sequence[int])
         elif role == NAME_SERVER:
             found.name_server_port = port
         elif role == CONTROLLER:
-            found.controller_port, found.controller = port, settings
+            found.controller_port = port
+            found.controller = settings
     return found
 
 
@@ -134,7 +135,8 @@ async def _cluster_of(calls: Calls, found: Mapping[str, Found], running: Mapping
     brokers = {name: one for name, one in servers.items() if one.broker}
     if not brokers:
         raise NotReadyError("no broker of RocketMQ answers")
-    mode, groups = _mode(brokers), _groups(brokers)
+    mode = _mode(brokers)
+    groups = _groups(brokers)
     for group, members in groups.items():
         _check_group(mode, group, members)
     unused = await _unused_name_servers(calls, servers, brokers)
@@ -193,7 +195,8 @@ def _check_group(mode: str, group: str, members: Mapping[str, Found]) -> None:
 
 async def _unused_name_servers(calls: Calls, servers: Mapping[str, Found], brokers: Mapping[str, Found]) -> list[str]:
     """Return the name servers with which no broker registers. Raises NotReadyError while a broker is in no route."""
-    unused, registered = [], set()
+    unused = []
+    registered = set()
     for name, one in servers.items():
         if not one.name_server_port:
             continue

@@ -77,7 +77,8 @@ class System:
 
     async def status(self, node: Node, topic: str) -> list[Status]:
         """Return what a broker says about the queues of its own group; of the others it knows nothing."""
-        group, address = self._members[node.name].facts["group"], self._address(node, node.name)
+        group = self._members[node.name].facts["group"]
+        address = self._address(node, node.name)
         async with calls_with(self._access_key) as calls:
             leader, term = await self._leader_and_term(calls, node)
             if leader == node.name and not await calls.has_topic(address, topic):
@@ -94,7 +95,8 @@ class System:
 
     async def replica(self, node: Node, topic: str, partition: int) -> list[tuple[int, bytes]]:
         """Read a queue's index from this broker, and then each message, because a slave of 5.x refuses pulls."""
-        queue, address = queue_of(topic, list(self._groups), partition), self._address(node, node.name)
+        queue = queue_of(topic, list(self._groups), partition)
+        address = self._address(node, node.name)
         entries: list[tuple[int, bytes]] = []
         async with calls_with(self._access_key, ADMIN_S) as calls:
             offset = await calls.offset(address, RequestCode.GET_MIN_OFFSET, queue)
@@ -191,7 +193,9 @@ class System:
         over that role."""
         facts = self._members[node.name].facts
         names = {self._members[name].facts["raft_id"]: name for name in members}
-        group, own_id, address = facts["raft_group"], facts["raft_id"], f"{node.address}:{facts['raft_port']}"
+        group = facts["raft_group"]
+        own_id = facts["raft_id"]
+        address = f"{node.address}:{facts['raft_port']}"
         other_id = next((member for member in names if member != own_id), own_id)
         before = raft_port.read_term(await calls.answer(address, raft_port.ask_term(group, own_id, other_id)))
         peers = raft_port.read_peers(await calls.answer(address, raft_port.ask_peers(group, own_id)))
@@ -207,7 +211,8 @@ class System:
     async def _appointed_master(self, calls: Calls, node: Node, members: Sequence[str]) -> tuple[str | None, int]:
         """Ask for the broker's table of epochs twice, since its id and that table do not change together. A slave
         follows the broker from which it copies."""
-        address, master = self._address(node, node.name), None
+        address = self._address(node, node.name)
+        master = None
         before, after = [
             controller_port.read_epochs(await calls.answer(address, controller_port.ask_epochs())) for _ in range(2)
         ]

@@ -140,7 +140,8 @@ def _is_harmless(misspelt: Property, release: tuple[int, ...]) -> bool:
 
 def _meant_key(key: str) -> str:
     """Return the key of which an unknown one is a misspelling; empty if there is none."""
-    by_lower, written = {known_key.lower(): known_key for known_key in ROCKETMQ_TYPES}, key.lower()
+    by_lower = {known_key.lower(): known_key for known_key in ROCKETMQ_TYPES}
+    written = key.lower()
     alike = [known_key for known_key in by_lower if known_key[0] == written[:1]]
     similar = difflib.get_close_matches(written, by_lower, 1, SIMILARITY_WITH_OTHER_START)
     similar = similar or difflib.get_close_matches(written, alike, 1, SIMILARITY)

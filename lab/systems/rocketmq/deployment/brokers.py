@@ -46,7 +46,8 @@ def broker_fields(
     doubts: list[Remark] = []
     members = dledger_members(settings)
     own_member = members.get(settings.get("dLegerSelfId", ""))
-    role, number = with_defaults(settings, release)["brokerRole"], int(settings.get("brokerId", "0"))
+    role = with_defaults(settings, release)["brokerRole"]
+    number = int(settings.get("brokerId", "0"))
     elects = is_on(settings, ELECTS)
     if elects:
         number = [*members].index(settings["dLegerSelfId"]) if own_member is not None else number

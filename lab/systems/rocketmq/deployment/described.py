@@ -27,7 +27,8 @@ def unwrapped_cluster(cluster: DeployedCluster, source: Path | None, version: st
         for broker, file in zip(cluster.broker, files, strict=True)
         if broker.release
     )
-    deployment, names = Deployment(next(versions, None)), [source.name] if source else []
+    deployment = Deployment(next(versions, None))
+    names = [source.name] if source else []
     return Unwrapped(Form.DUMP, "", names, files, deployment=deployment, conditions=[ONLY_SOME_SETTINGS], nodes=cluster)
 
 

@@ -66,7 +66,8 @@ def note_other_groups(reading: Reading, cluster: DeployedCluster, built: LabClus
 def note_no_forecast(reading: Reading, broker: Broker, what: str, weight: Weight) -> None:
     """Note that the group of a broker has no forecast."""
     place = Place(broker.file or broker.address, reading.inventory.paths.get(broker.file, Path()))
-    next_step, cost = "--topic GROUP forecasts one group", "its nodes are judged, and it has no forecast"
+    next_step = "--topic GROUP forecasts one group"
+    cost = "its nodes are judged, and it has no forecast"
     omission = Omission(Omitted.TOPIC_OR_CLUSTER, place, what, weight, next_step, digest=digest_of(what), cost=cost)
     reading.inventory.omissions.append(omission)
 

@@ -35,7 +35,8 @@ def unbuildable_groups(cluster: DeployedCluster, system: str = "") -> dict[str, 
     controllers."""
     reasons = {}
     for name, members in cluster.groups.items():
-        first, masters = members[0], sum(broker.master for broker in members)
+        first = members[0]
+        masters = sum(broker.master for broker in members)
         if first.members and first.members not in DLEDGER_SIZES:
             reasons[name] = f"the lab has DLedger groups of {', '.join(map(str, DLEDGER_SIZES))}"
         elif first.appointed and system != ROCKETMQ:

@@ -71,8 +71,10 @@ def _changed(broker: Broker, values: Mapping[str, str], option: str, **fields: A
 
 def _reshaped(members: Sequence[Broker], mode: str, replicas: int | None, controllers: int) -> Iterator[Broker]:
     """Yield the brokers of a group in its new shape. A further broker has the settings of the last, on another host."""
-    first, present = members[0], members[0].members or len(members)
-    is_moved, mode = mode not in ("", first.mode), mode or first.mode
+    first = members[0]
+    present = members[0].members or len(members)
+    is_moved = mode not in ("", first.mode)
+    mode = mode or first.mode
     size = replicas or (brokers_after_move(mode, present) if is_moved else present)
     if not is_moved and size == present:
         yield from members

@@ -29,7 +29,8 @@ def started_broker(file: TextFile, container: Container | None, release: tuple[i
     The file may have been made of a manifest, and the broker then has the lines of that. Raises PlanError for a file
     with which RocketMQ does not start.
     """
-    read, name = settings_in(file, release), file.place().name
+    read = settings_in(file, release)
+    name = file.place().name
     default_name = container.name if container else posixpath.join(name, file.path.name) if file.origin else name
     fields, doubts = broker_fields(read.settings, default_name, release)
     doubts = [doubt._replace(where=name) for doubt in doubts]
@@ -73,7 +74,8 @@ def settings_in(file: TextFile, release: tuple[int, ...]) -> BrokerFile:
 def _repetitions(file: TextFile, read: BrokerFile) -> Iterator[Remark]:
     """Yield the keys that one text sets twice. An option or a script that adds a line means to overrule."""
     for earlier, later in read.repeated:
-        first, second = file.place(earlier.line), file.place(later.line)
+        first = file.place(earlier.line)
+        second = file.place(later.line)
         if first.name == second.name and second.line - first.line == later.line - earlier.line:
             yield Remark(str(second), f"{later.key} is set again; line {first.line} is overruled")
 

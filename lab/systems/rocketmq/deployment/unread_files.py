@@ -40,14 +40,16 @@ def unread_file(file: TextFile, *, is_started: bool, is_alone: bool) -> Unread |
 
     ``is_started`` says that a container starts with it, and ``is_alone`` that the cluster has no other such file.
     """
-    where, name = file.where(), posixpath.basename(file.name).lower()
+    where = file.where()
+    name = posixpath.basename(file.name).lower()
     if any(map(_TEMPLATE_MARK.search, _lines(file.text))):
         advice = "render it first (helm template, or Ansible's template module), and audit a folder with the output"
         return Unread(where=where, what="a template is not read", advice=advice)
     if not name.endswith(_PROPERTIES) and _SCRIPT_LINE.search(file.text):
         what = "the settings of a broker in a script or an environment are not read"
         return Unread(where=where, what=what, advice="audit the file that is made of them")
-    read, keys = settings_in(file, ()), keys_in(file.text)
+    read = settings_in(file, ())
+    keys = keys_in(file.text)
     has_fixed_role = not is_on(read.settings, ELECTS) and not is_on(read.settings, CONTROLLED)
     if "brokerName" in read.placeholders or ("brokerRole" in read.placeholders and has_fixed_role):
         what = "a file in which a placeholder stands for the broker's name or role is not read"

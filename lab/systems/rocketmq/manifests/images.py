@@ -34,7 +34,8 @@ def _read(server: Server) -> None:
     start = server.start
     container = _container(start)
     role = _role(start, container)
-    server.roles, server.link = (role,) if role else (), "rocketmq"
+    server.roles = (role,) if role else ()
+    server.link = "rocketmq"
     server.take_version(MAJORS)
     if role == BROKER and start.workload.is_inferred and not _broker_files(start):
         server.roles = ()  # the file is that of another program
@@ -80,7 +81,8 @@ def _option(start: Start, role: str, *names: str) -> Placed | None:
 
 
 def _read_name_server(server: Server, role: str) -> None:
-    start, key = server.start, "enableControllerInNamesrv"
+    start = server.start
+    key = "enableControllerInNamesrv"
     path = _option(start, role, "c", "configFile")
     if path is None or (role == NAMESRV and start.value(CHART_ROLE) and start.value(key) != "true"):
         return
@@ -91,13 +93,15 @@ def _read_name_server(server: Server, role: str) -> None:
 
 
 def _read_brokers(server: Server) -> None:
-    first, count = server.start, min(server.count.value if server.count else 1, REPLICAS_MAX)
+    first = server.start
+    count = min(server.count.value if server.count else 1, REPLICAS_MAX)
     starts = [first, *(Start(first.workload, first.container, ordinal) for ordinal in range(1, count))]
     doubts: list[str] = []
     files = [_file(server, start, doubts) for start in starts]
     has_script = bool(first.doubts(IMAGES.program)) or not first.calls(PROGRAMS[BROKER])
     if (has_script or not server.has_vendors_image) and files[1:] and text_of(files[0]) == text_of(files[1]):
-        files, has_script = [*_members(server, files[0], count)], False
+        files = [*_members(server, files[0], count)]
+        has_script = False
     encodings = {file.name: file.encoding for file in server.user_files}
     for ordinal, (start, lines) in enumerate(zip(starts, files, strict=True)):
         server.add_file(f"broker-{ordinal}.conf", lines)
@@ -105,7 +109,8 @@ def _read_brokers(server: Server) -> None:
         server.started_by[file.name] = replace(
             _container(start), doubts=tuple(dict.fromkeys(doubts)), may_edit_file=has_script
         )
-    lines, container = files[0], _container(first)
+    lines = files[0]
+    container = _container(first)
     server.is_follower = property_of(lines, "brokerRole") == "SLAVE"
     server.peers = len(property_of(lines, "dLegerPeers").split(";"))
     homes = [f"{home}/store" for home in container.homes]
@@ -135,7 +140,8 @@ def _members(server: Server, lines: list[Placed], count: int) -> Iterator[list[P
 
 def _file(server: Server, start: Start, doubts: list[str]) -> list[Placed]:
     """Return the lines with which one replica starts. What it is given and does not read is added to ``doubts``."""
-    lines, container = _given_file(server, start, doubts), _container(start)
+    lines = _given_file(server, start, doubts)
+    container = _container(start)
     name = start.workload.host_name(start.ordinal)
     if start.value(CHART_ROLE) and (start.script_words or not container.has_apache_image):
         own = {key: value for key, value in start.variables.items() if key.startswith(CHART_PREFIX)}

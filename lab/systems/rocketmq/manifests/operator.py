@@ -44,10 +44,12 @@ def operated_clusters(resources: Resources) -> Iterator[Unwrapped]:
 
 def _cluster(resources: Resources, broker: Resource) -> Unwrapped:
     spec = broker.spec
-    groups, size = count_at(spec, "size"), 1 + count_at(spec, "replicaPerGroup", 0).value
+    groups = count_at(spec, "size")
+    size = 1 + count_at(spec, "replicaPerGroup", 0).value
     if not 0 < groups.value * size <= BROKERS_MAX:
         raise FormatError(str(groups.place), f"the lab reads clusters of 1 to {BROKERS_MAX:,} brokers")
-    common, is_controlled = _common_lines(resources, broker), spec.text("clusterMode") == "CONTROLLER"
+    common = _common_lines(resources, broker)
+    is_controlled = spec.text("clusterMode") == "CONTROLLER"
     if size > 1 and not is_controlled and not re.search(r"(?m)^\s*brokerRole=", text_of(common)):
         raise FormatError(
             str(common[0].place),
@@ -125,12 +127,15 @@ def _store_outside_volume(common: Sequence[Placed], version: Fact[str] | None) -
 
 
 def _nodes(nodes: NodeSet, resource: Resource, resources: Resources) -> NodeSet:
-    spec, app = resource.spec, APP_LABELS[resource.kind]
-    mode, labels = spec.text("storageMode"), {"app": app, f"{app}_cr": resource.name}
+    spec = resource.spec
+    app = APP_LABELS[resource.kind]
+    mode = spec.text("storageMode")
+    labels = {"app": app, f"{app}_cr": resource.name}
     terms = OperatorTerms("storageMode: StorageClass, with volumeClaimTemplates", "spec")
     nodes = with_budget(replace(nodes, operator_terms=terms), resources, resource, labels)
     storage = Fact(STORAGE.get(mode, host_storage(spec)), mode.placed.place, "" if mode else OPERATOR)
-    is_stable, readiness = Fact(True, spec.place, OPERATOR), Fact("", spec.place, OPERATOR)
+    is_stable = Fact(True, spec.place, OPERATOR)
+    readiness = Fact("", spec.place, OPERATOR)
     return with_pod_facts(
         replace(nodes, storage=storage, has_stable_names=is_stable, readiness=readiness), spec, [labels]
     )

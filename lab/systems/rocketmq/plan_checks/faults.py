@@ -72,7 +72,8 @@ def refuse_fault(spec: FaultSpec, plan: Plan, fault_words: Sequence[str]) -> Non
 
 def _offered_call(plan: Plan) -> None:
     """Raise PlanError unless the plan's brokers have the call by which it promotes a running slave."""
-    is_release, reconfigures = plan.cluster.system == ROCKETMQ, plan.cluster.promote_by == RECONFIGURE
+    is_release = plan.cluster.system == ROCKETMQ
+    reconfigures = plan.cluster.promote_by == RECONFIGURE
     if is_release and not reconfigures:
         raise PlanError(
             f'cluster.promote_by = "{plan.cluster.promote_by}" is for our own nodes. Apache\'s brokers change their '

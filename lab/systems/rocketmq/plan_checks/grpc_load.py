@@ -57,7 +57,8 @@ def grpc_load_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 
 def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
-    load, is_grpc = plan.load, plan.load.client == GRPC
+    load = plan.load
+    is_grpc = plan.load.client == GRPC
     client, place = (f"client {GRPC}", CLIENT) if is_grpc else (f'consume = "{POP}"', ("load", "consume"))
     if load.handling_s > load.invisible_for.s / 2:
         mistake = f"load.handling = {load.handling}: at most {load.invisible_for.s / 2:g}s with {client}"
@@ -77,7 +78,8 @@ def _mistakes_with_pop(plan: Plan) -> Iterator[Mistake]:
 def with_grpc_needs(plan: Plan) -> Plan:
     """Return the plan with the proxy and the topic that its POP load needs. Other plans
     are returned as they are."""
-    load, cluster = plan.load, plan.cluster
+    load = plan.load
+    cluster = plan.cluster
     if not load.pops:
         return plan
     ordered_groups = (*cluster.ordered_groups, *([load.group] if load.traits.is_ordered else []))

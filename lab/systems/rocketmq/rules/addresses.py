@@ -104,7 +104,8 @@ def _copies_from_elsewhere(slave: Broker, master: Broker) -> bool:
 
 def _announced(cluster: DeployedCluster) -> Iterator[_Announced]:
     for broker in cluster.broker if cluster.tells_addresses else ():
-        for_clients, for_slaves = broker.settings.get(_FOR_CLIENTS), broker.settings.get(_FOR_SLAVES)
+        for_clients = broker.settings.get(_FOR_CLIENTS)
+        for_slaves = broker.settings.get(_FOR_SLAVES)
         if for_clients is not None:
             yield _Announced(broker, _FOR_CLIENTS, for_clients)
         if for_slaves not in (None, for_clients):

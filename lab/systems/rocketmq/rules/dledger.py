@@ -103,7 +103,8 @@ def peers_differ(cluster: DeployedCluster) -> Iterator[Match]:
 def no_member(cluster: DeployedCluster) -> Iterator[Match]:
     for name, members in _members_with_ids(cluster):
         for broker in members:
-            own_id, peers = broker.settings.get(_OWN_ID, ""), dledger_members(broker.settings)
+            own_id = broker.settings.get(_OWN_ID, "")
+            peers = dledger_members(broker.settings)
             if not peers:
                 problem = f"a member of {name} does not start: it has no dLegerPeers"
                 yield _with_service(Match(problem, broker.place(_PEERS)), cluster.groups[name])

@@ -47,7 +47,8 @@ class ValkeyDriver(Driver):
         files: list[str] = []
         groups: dict[str, list[Service]] = {}
         for one in [one for one, facts in servers.items() if facts.get(name) != value] or servers:
-            service, path = services[one], servers[one].get("configuration")
+            service = services[one]
+            path = servers[one].get("configuration")
             flags = "VALKEY_EXTRA_FLAGS" if "valkey" in survey.product.lower() else "REDIS_EXTRA_FLAGS"
             if re.search(rf"--{re.escape(key)}\b", " ".join(service.argv)):
                 step = f"change `--{key}` to `--{key} {value}` in the command"

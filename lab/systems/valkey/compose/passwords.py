@@ -13,7 +13,8 @@ ACL_USER: Final = re.compile(r"(?m)(?:^|--)user[ \t]+(\S+)[ \t][^>\n]*>(\S+)")
 
 def logins(service: Service) -> list[Login]:
     """Return what a client might log in with, the likeliest first."""
-    argv, texts = service.argv, dict(mounted_texts(service))
+    argv = service.argv
+    texts = dict(mounted_texts(service))
     passwords = [argv[at + 1] for at, word in enumerate(argv[:-1]) if word == "--requirepass"]
     scripts = [*argv, *service.environment.values(), *texts.values()]
     passwords += ["".join(found) for text in scripts for found in PASSWORD.findall(text)]

@@ -40,7 +40,8 @@ class ValkeyInContainers(shipped.System):
         self.access_by_node: dict[str, dict[str, Any]] = {}
         self._sentinels: dict[str, tuple[int, dict[str, str], str]] = {}  # port, login, and its name for the master
         for name, member in survey.members.items():
-            facts, known = member.facts, logins(services[name])
+            facts = member.facts
+            known = logins(services[name])
             if member.role == "broker":
                 self.access_by_node[name] = {"port": member.port, "login": login_arguments(known[int(facts["login"])])}
             if "sentinel_port" in facts:
@@ -109,7 +110,8 @@ class ValkeyInContainers(shipped.System):
 
     def client(self, nodes: Sequence[Node]) -> shipped.Client | ListClient:
         """Connect to the master that the first Sentinel names which answers; without Sentinels, to the only master."""
-        node, masters = nodes[0], [one.name for one in nodes]
+        node = nodes[0]
+        masters = [one.name for one in nodes]
         if self._sentinels:
             if (view := next(self._views(node), None)) is None:
                 raise ConnectionError("no Sentinel answers")
@@ -140,7 +142,8 @@ class ValkeyInContainers(shipped.System):
 
     def _views(self, node: Node) -> Iterator[Any]:
         """Yield what each Sentinel that answers knows about the master. Each server begins with another Sentinel."""
-        names, deadline = list(self._sentinels), time.monotonic() + SENTINELS_S
+        names = list(self._sentinels)
+        deadline = time.monotonic() + SENTINELS_S
         first = list(node.peers).index(node.name) % max(1, len(names))
         for name in (*names[first:], *names[:first]):
             if time.monotonic() > deadline:

@@ -34,7 +34,8 @@ ACL_FILE: Final = re.compile(r"""\s*aclfile\s+["']?([^\s"']+)["']?\s*""", re.IGN
 
 def _read(server: Server) -> None:
     start = server.start
-    calls, arguments = start.calls(IMAGES.program), IMAGES.arguments(start)
+    calls = start.calls(IMAGES.program)
+    arguments = IMAGES.arguments(start)
     program = calls[-1][0].text if calls else start.container.image_name
     is_sentinel = program.endswith(SENTINEL) or any(word.text == "--sentinel" for word in arguments)
     is_bitnami = not calls and ("bitnami" in start.container.image or bool(variable(server, "REPLICATION_MODE").text))
@@ -120,7 +121,8 @@ def _note_unknown_master(cluster: Sequence[Server]) -> None:
     hosts = {node.link.lower() for node in sentinels}
     if len(hosts) != 1 or not all(node.is_exact and node.is_alone_on_loopback for node in sentinels):
         return
-    host, text = hosts.pop(), sentinels[0].workload_text.lower()
+    host = hosts.pop()
+    text = sentinels[0].workload_text.lower()
     if not HOST_NAME.fullmatch(host) or "." in host or re.search(r"\b(external|dns\w*|include|extends)\W*:", text):
         return
     names = {name.lower() for node in cluster for name in node.start.workload.names}
@@ -129,7 +131,8 @@ def _note_unknown_master(cluster: Sequence[Server]) -> None:
     if host in names or is_container_name or re.search(rf"(?<![\w-]){re.escape(host)}(?![\w-])", definitions):
         return
     problem = "the Sentinels monitor a host name that no service of the compose file has"
-    places, change = tuple(node.place for node in sentinels), "monitor the name of the master's service"
+    places = tuple(node.place for node in sentinels)
+    change = "monitor the name of the master's service"
     sentinels[0].mistakes.append(
         SetupMistake(MistakeKind.NOT_ADMITTED, Damage.NO_FAILOVER, problem, places, change, SENTINEL)
     )

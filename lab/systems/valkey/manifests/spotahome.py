@@ -32,14 +32,16 @@ def failover_clusters(resources: Resources) -> Iterator[Unwrapped]:
 
 
 def _cluster(resource: Resource) -> Unwrapped:
-    redis, sentinel = resource.spec.table("redis"), resource.spec.table("sentinel")
+    redis = resource.spec.table("redis")
+    sentinel = resource.spec.table("sentinel")
     of_server, conditions = _server_lines(redis)
     quorum = count_at(sentinel, "replicas", REPLICAS).value // 2 + 1
     options = defaults(OPERATOR, sentinel.place, f"monitor master 6379 {quorum}", *SENTINEL_FILE)
     own = [one.placed for one in sentinel.texts("customConfig")]
     options += own or defaults(OPERATOR, sentinel.place, *SENTINEL_SETTINGS)
     of_sentinel = [one.with_text(one.text.replace(" ", " mymaster ", 1)).behind("sentinel ") for one in options]
-    storage, image = redis.table("storage"), redis.text("image")
+    storage = redis.table("storage")
+    image = redis.text("image")
     kind = Storage.PERSISTENT if "persistentVolumeClaim" in storage else Storage.POD
     of_servers = Fact(kind, storage.place, "" if storage else OPERATOR)
     nodes = (_nodes(resource, BROKER, of_servers), _nodes(resource, SENTINEL))
@@ -61,7 +63,8 @@ def _server_lines(redis: Table) -> tuple[list[Placed], list[str]]:
     its append-only file. Unlike a line of a file, such a command replaces all rules for snapshots.
     """
     lines = [*defaults(OPERATOR, redis.place, *SERVER_FILE), *_renames(redis), *(_options(redis) or ())]
-    starts_with_aof, conditions = any(TURNS_AOF_ON.match(line.text) for line in lines), []
+    starts_with_aof = any(TURNS_AOF_ON.match(line.text) for line in lines)
+    conditions = []
     for line in (text.placed for text in redis.texts("customConfig")):
         if TURNS_AOF_ON.match(line.text) and not starts_with_aof:
             conditions.append(

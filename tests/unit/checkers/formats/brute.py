@@ -95,7 +95,8 @@ def _keys(state: State, op: Operation) -> Iterator[State]:
 
 
 def _texts(state: State, op: Operation) -> Iterator[State]:
-    values, (key, text) = dict(state), op.argument
+    values = dict(state)
+    key, text = op.argument
     if op.f == "get":
         if op.outcome != "info" and values.get(key, "") != op.result[1]:
             return
@@ -217,7 +218,8 @@ def legal(model: str, chance: random.Random, count: int, unknown: float = 0.25) 
         f, argument = _ask(model, chance, number, state)
         lost = chance.random() < unknown
         at = number * 10 + 5
-        begin, end = at - chance.randrange(1, 25), at + chance.randrange(1, 25)
+        begin = at - chance.randrange(1, 25)
+        end = at + chance.randrange(1, 25)
         result = None
         if not lost or chance.random() < 0.5:
             result, state = _answer(model, f, argument, state)
@@ -244,7 +246,8 @@ def bent(model: str, chance: random.Random, operations: list[Operation]) -> list
     same = [place for place, op in enumerate(out) if op.f == kind and op.outcome == "ok"]
     if len(same) >= 2:
         first, second = chance.sample(same, 2)
-        first_op, second_op = out[first], out[second]
+        first_op = out[first]
+        second_op = out[second]
         if first_op.argument == second_op.argument or first_op.argument is None:
             out[first], out[second] = _with(first_op, result=second_op.result), _with(second_op, result=first_op.result)
         else:

@@ -19,7 +19,8 @@ def drawn(chance: random.Random) -> list[tuple[str, list[int], int, int]]:
     queue: list[int] = []
     fresh = 0
     for at in range(0, 10 * chance.randrange(2, 6), 10):
-        begin, end = at - chance.randrange(12), at + 1 + chance.randrange(12)
+        begin = at - chance.randrange(12)
+        end = at + 1 + chance.randrange(12)
         if chance.random() < 0.5 or not queue:
             values = list(range(fresh, fresh + chance.randrange(1, 4)))
             fresh += len(values)
@@ -31,8 +32,10 @@ def drawn(chance: random.Random) -> list[tuple[str, list[int], int, int]]:
             queue = queue[count:]
     takes = [values for f, values, _, _ in calls if f == "dequeue"]
     if takes and chance.random() < 0.6:
-        first_take, second_take = chance.choice(takes), chance.choice(takes)
-        a, b = chance.randrange(len(first_take)), chance.randrange(len(second_take))
+        first_take = chance.choice(takes)
+        second_take = chance.choice(takes)
+        a = chance.randrange(len(first_take))
+        b = chance.randrange(len(second_take))
         first_take[a], second_take[b] = second_take[b], first_take[a]
     return calls
 

@@ -99,7 +99,8 @@ def test_wrapping_does_not_matter(wrap: Any, end: str, tmp_path: Path) -> None:
     """Told by the first bytes, not by the name; a last line without an end counts, and two frames are one file."""
     path = tmp_path / "anything"
     half = QUEUE.index("\n", len(QUEUE) // 2) - 5
-    first, second = QUEUE[:half].encode(), (QUEUE[half:].rstrip("\n") + end).encode()
+    first = QUEUE[:half].encode()
+    second = (QUEUE[half:].rstrip("\n") + end).encode()
     path.write_bytes(wrap(first) + wrap(second))
     wanted = list(map(facts, imported(QUEUE, "fifo-queue").operations))
     assert list(map(facts, read_operations(path, "fifo-queue").operations)) == wanted
@@ -407,7 +408,8 @@ def test_a_lab_history_of_another_version_is_refused() -> None:
 @pytest.mark.parametrize("model", ["append-log", "fifo-queue"])
 def test_what_is_no_offset_of_the_lab_is_refused(offset: int, model: str) -> None:
     """A negative one would be a hole, and with it a log that is not linearizable."""
-    sent, polled = lab_events(), lab_events()
+    sent = lab_events()
+    polled = lab_events()
     sent[2].offset = offset
     polled[6].value = {"t/a/0": [[offset, "r/0/0"]]}
     for events, number in ((sent, 3), (polled, 7)):

@@ -19,7 +19,9 @@ def poll(*messages, end="<", process=1):
     return done("poll", "[[:poll]]", f"[[:poll {{5 [{pairs}]}}]]", process=process, end=end)
 
 
-A, B, C = (0, 10), (1, 11), (2, 12)
+A = (0, 10)
+B = (1, 11)
+C = (2, 12)
 SENT = [send(*A), send(*B), send(*C)]
 SEEN_BY_ANOTHER = poll(A, B, C, process=2)
 SUBSCRIBE = done("subscribe", "[5]", process=1)
@@ -88,7 +90,8 @@ def polled(shown):
 
 LATER = done("txn", "[[:send 5 3] [:send 6 4]]", "[[:send 5 [20 3]] [:send 6 [30 4]]]")
 PLACED = "[[:send 5 [10 1]] [:send 6 [15 2]]]"
-BOTH, NEITHER = polled("{5 [[10 1] [20 3]] 6 [[15 2] [30 4]]}"), polled("{5 [[20 3]] 6 [[30 4]]}")
+BOTH = polled("{5 [[10 1] [20 3]] 6 [[15 2] [30 4]]}")
+NEITHER = polled("{5 [[20 3]] 6 [[30 4]]}")
 HALF = polled("{5 [[10 1] [20 3]] 6 [[30 4]]}")
 TRANSACTIONS = {
     "unknown and whole": ([transaction("?"), LATER, BOTH], {}),
@@ -109,7 +112,8 @@ def test_a_transaction_shows_wholly_or_not_at_all(tmp_path, events, counts):
 
 @pytest.mark.parametrize(("unseen", "verdict"), [(None, "unknown"), ("lost", "invalid"), ("unread", "valid")])
 def test_half_a_transaction_at_the_end_of_the_polls_may_be_unread(tmp_path, unseen, verdict):
-    events, read = [transaction("?"), polled("{5 [[10 1]]}")], {"assume": {"unseen": unseen}} if unseen else None
+    events = [transaction("?"), polled("{5 [[10 1]]}")]
+    read = {"assume": {"unseen": unseen}} if unseen else None
     assert decided(tmp_path, "append-log", events, kind="edn", read=read).verdict == verdict
 
 

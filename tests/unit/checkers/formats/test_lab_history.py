@@ -69,7 +69,8 @@ def test_tales(name: str, reader: CompiledReader | None, tmp_path: Path) -> None
 def scene(*, untrimmed: bool) -> list[Event]:
     """Two queues; weak, failed and unknown sends; an answered length; a handler; a drain that skipped something."""
     story = Story(topics={"t": {"a": 2}})
-    value, other = "t/a/0", "t/a/1"
+    value = "t/a/0"
+    other = "t/a/1"
 
     def call(process: int, f: str, asked: Any, answer: Any, kind: Any = "ok", **more: Any) -> None:
         story.now += 1000

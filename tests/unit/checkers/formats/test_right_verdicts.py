@@ -40,7 +40,8 @@ def events_of(text):
         head = {"process": int(process), "f": None if f == "-" else f} | ({"time": int(time)} if time else {})
         if kind == "!" and f == "txn":
             steps = json.loads(argument)
-            result, argument = argument, json.dumps([[n, k, None if n in ("r", "read") else v] for n, k, v in steps])
+            result = argument
+            argument = json.dumps([[n, k, None if n in ("r", "read") else v] for n, k, v in steps])
         yield head | {"type": KINDS.get(kind, "invoke"), "value": json.loads(argument)}
         if kind == "!":
             yield head | {"type": "ok", "value": json.loads(result or argument)}
@@ -84,7 +85,8 @@ OLD_SNAPSHOT = '0 ! read null -> [5,5]; 0 ! transfer {"from":0,"to":1,"amount":2
 ADDS_UNDER_WAY = "0 > add 1; 1 ! read null -> 1; 1 ! read null -> "
 PUT_IN_AGAIN = "0 ! enqueue 1; 1 > drain null; 0 ! enqueue 2; 1 < drain [1]; 0 ! enqueue 1; 1 ! drain null -> "
 G1C = '3 < txn [["append","x",7],["r","y",[9]]]; 4 < txn [["append","x",8],["append","y",9]]; 5 < txn [["r","x",%s]]'
-LISTS, REGISTERS = "list-append --level ", "rw-register --level "
+LISTS = "list-append --level "
+REGISTERS = "rw-register --level "
 SNAPSHOTS = "snapshot-isolation"
 
 # what, formats, model and options, events, verdict, texts of the output
@@ -290,7 +292,8 @@ def revoked(lease):
     return {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": lease}}, {"LeaseRevoke": {}}
 
 
-A1, B2 = txn(put("a", "1")), txn(put("b", "2"))
+A1 = txn(put("a", "1"))
+B2 = txn(put("b", "2"))
 ELSE_3 = {"otherwise": [put("a", "3")], "revision": 9}
 ETCD = [
     ("the other branch wrote", [A1, txn(put("a", "2"), **ELSE_3, failure=True), listed("a", a="3")], "valid"),

@@ -193,11 +193,13 @@ def test_damage_is_judged_as_without_the_scanner(seed: int) -> None:
                 data[at : at + 1] = chance.choice(BITS)
             else:
                 del data[at : at + chance.randrange(1, 4)]
-        unknown, piece = chance.random() < 0.5, chance.choice([60, 1 << 18])
+        unknown = chance.random() < 0.5
+        piece = chance.choice([60, 1 << 18])
         ours = read(bytes(data), scan=True, piece=piece, unknown_fields=unknown)
         assert ours == read(bytes(data), scan=False, piece=piece, unknown_fields=unknown), bytes(data)
         assert SCAN is not None
-        taken, left = taken + (SCAN(bytes(data), 0, unknown) is not None), left + isinstance(ours, str)
+        taken = taken + (SCAN(bytes(data), 0, unknown) is not None)
+        left = left + isinstance(ours, str)
     assert taken > 20
     assert left > 20
 

@@ -32,7 +32,8 @@ def test_what_goes_in_comes_out(seed: int) -> None:
     """Of any kinds, in blocks of any sizes, one by one and as a list."""
     chance = random.Random(SEED + seed)
     kinds = chance.sample(list(KINDS), chance.choice([1, 1, 2, 3]))
-    values, put = Values(), []
+    values = Values()
+    put = []
     for _ in range(chance.randrange(1, 6)):
         kind = KINDS[chance.choice(kinds)]
         block = [chance.choice(kind) for _ in range(chance.randrange(0, 5))]

@@ -51,7 +51,8 @@ def assert_legal(spec: oracle.Spec, init: Any, operations: list[Operation], own:
 @pytest.mark.slow_after_first
 @pytest.mark.parametrize("name", KINDS)
 def test_orders_are_legal_and_end_where_the_history_stops_being_legal(name: str, seeds: Iterator[int]) -> None:
-    kind, verdicts = KINDS[name], set()
+    kind = KINDS[name]
+    verdicts = set()
     options = {"init": list(histories.BALANCES)} if name == "bank" else {}
     for seed in seeds:
         rng = random.Random(seed)
@@ -68,7 +69,8 @@ def test_orders_are_legal_and_end_where_the_history_stops_being_legal(name: str,
                 assert key["complete"]
                 assert {place for place in own if operations[place].outcome == "ok"} <= set(orders_of(key)[0])
             if key["verdict"] == "invalid":
-                end, part = operations[key["failing"]].returned, [operations[place] for place in own]
+                end = operations[key["failing"]].returned
+                part = [operations[place] for place in own]
                 assert not key["complete"]
                 assert not oracle.brute_force(kind.spec, kind.init, [op for op in part if op.invoked <= end])
                 assert oracle.brute_force(kind.spec, kind.init, prefix_until(part, end - 1))

@@ -108,7 +108,8 @@ def first_screen(path: Path) -> tuple[str, str]:
 def test_page_and_terminal_say_the_same_sentence(
     tmp_path: Path, model: str, events: list[Event], name: str, sentence: str
 ) -> None:
-    history, report = stored(tmp_path / "h.jsonl", events), tmp_path / "h.html"
+    history = stored(tmp_path / "h.jsonl", events)
+    report = tmp_path / "h.html"
     code, text = check_model(history, CheckOptions(model=model, report=report), as_json=False)
     assert code == 1
     assert first_screen(report) == (name, sentence)
@@ -118,7 +119,8 @@ def test_page_and_terminal_say_the_same_sentence(
 
 
 def test_values_with_many_words_do_not_make_the_sentence_longer(tmp_path: Path) -> None:
-    first, second = "a b c d e f g h i j k", "l m n o p q r s t u v"
+    first = "a b c d e f g h i j k"
+    second = "l m n o p q r s t u v"
     history = stored(tmp_path / "h.jsonl", in_turn(enqueue(first), enqueue(second), dequeue(second), dequeue(first)))
     write_report(history, "fifo-queue", tmp_path / "h.html")
     name, sentence = first_screen(tmp_path / "h.html")
@@ -171,7 +173,8 @@ def test_a_page_of_a_long_history_says_what_it_left_out(
     operations = [operation for value in range(1000) for operation in (write(value), read(value - (value == 700)))]
     write_report(stored(tmp_path / "h.jsonl", in_turn(*operations)), "register", tmp_path / "h.html")
     data = data_of(tmp_path / "h.html")
-    labels, [key] = data["operations"]["label"], data["keys"]
+    labels = data["operations"]["label"]
+    [key] = data["keys"]
     assert 50 < len(labels) < 1000
     assert f"It leaves out {2000 - len(labels):,};" in (tmp_path / "h.html").read_text()
     assert labels[key["failing"]] == "read() → 699"

@@ -238,7 +238,8 @@ def _multi_act(rng: random.Random, state: Any, number: int) -> Any:
     steps = [(rng.choice(("read", "write")), rng.choice("xy"), rng.randrange(2)) for _ in range(rng.choice((1, 2)))]
 
     def run(s: dict[str, int]) -> tuple[Any, Any]:
-        now, shown = dict(s), []
+        now = dict(s)
+        shown = []
         for name, key, value in steps:
             if name == "write":
                 now[key] = value
@@ -257,7 +258,9 @@ def _multi_wrong(rng: random.Random, op: Operation) -> Operation:
 def _bank_act(rng: random.Random, state: Any, number: int) -> Any:
     if rng.random() < 0.45:
         return "read", None, lambda s: (s, dict(enumerate(s)))
-    source, target, amount = rng.randrange(3), rng.randrange(3), rng.choice((1, 1, 2, -1))
+    source = rng.randrange(3)
+    target = rng.randrange(3)
+    amount = rng.choice((1, 1, 2, -1))
 
     def transfer(s: tuple[int, ...]) -> tuple[Any, Any]:
         # An overdraft is made as if the bank had not looked; such histories are illegal by themselves.

@@ -43,7 +43,8 @@ def replay(spec: Spec, init: Any, operations: Sequence[Operation], order: Sequen
     known = {i for i, op in enumerate(operations) if op.outcome == "ok" and op.returned is not None}
     if len(set(order)) != len(order) or known - set(order):
         return False
-    latest, states = None, {init}
+    latest = None
+    states = {init}
     for i in order:
         op = operations[i]
         if op.outcome == "fail" or (

@@ -19,9 +19,11 @@ def replayed(ops: Operations, order: tuple[int, ...]) -> bool:
     """Tell whether an order is one of a register, of every operation that returned, and in accord with real time."""
     assert ops.a is not None
     assert ops.b is not None
-    state, latest = NULL, -1
+    state = NULL
+    latest = -1
     for row in order:
-        f, a = ops.f[row], int(ops.a[row])
+        f = ops.f[row]
+        a = int(ops.a[row])
         legal = {Code.WRITE: True, Code.CAS_FAILED: state != a}.get(Code(int(f)), state == a)
         latest = max(latest, int(ops.call[row]))
         if not legal or ops.ret[row] < latest:

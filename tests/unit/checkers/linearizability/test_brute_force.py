@@ -112,7 +112,8 @@ def assert_classes(classes: set[str], hits: Counter[str]) -> None:
 @pytest.mark.random
 @pytest.mark.parametrize("name", KINDS)
 def test_the_engine_agrees_with_brute_force(name: str) -> None:
-    kind, hits = KINDS[name], Counter[str]()
+    kind = KINDS[name]
+    hits = Counter[str]()
     rng = random.Random(f"{SEED}/{name}")
     verdicts = Counter[bool]()
     for number in range(HISTORIES):
@@ -138,7 +139,8 @@ def test_the_engine_agrees_with_brute_force(name: str) -> None:
 def test_transactions_at_every_level(model: str, level: str, values: int | None) -> None:
     """No verdict is unknown, but where the writers of repeated values can be chosen in too many ways."""
     rng = random.Random(f"{SEED}/{model}/{level}/{values}")
-    verdicts, hits = Counter[str](), Counter[str]()
+    verdicts = Counter[str]()
+    hits = Counter[str]()
     for number in range(HISTORIES):
         init = transaction_histories.initial_state(rng, model)
         ops = transaction_histories.transactions(rng, model, init, values)
@@ -173,7 +175,8 @@ ALLOWED = {
 def test_banks(stated: bool) -> None:
     """Without the first balances, a history is legal if it is with any that have the total of its reads."""
     rng = random.Random(f"{SEED}/bank/{stated}")
-    verdicts, hits = Counter[bool](), Counter[str]()
+    verdicts = Counter[bool]()
+    hits = Counter[str]()
     for number in range(HISTORIES):
         ops = history(BANK, rng, *shape(rng))
         total = next((sum(op.result.values()) for op in ops if op.result is not None), None)
@@ -217,8 +220,10 @@ REPEATED = [("bag-repeated", delivery) for delivery in ("exactly-once", "at-most
 @pytest.mark.parametrize(("name", "delivery"), QUEUES + REPEATED)
 def test_queues_under_every_delivery_contract(name: str, delivery: str) -> None:
     """Unordered queues are also drained. Unknown is only what the manual says may be."""
-    model, rng = KINDS[name].model, random.Random(f"{SEED}/{name}/{delivery}")
-    verdicts, hits = Counter[str](), Counter[str]()
+    model = KINDS[name].model
+    rng = random.Random(f"{SEED}/{name}/{delivery}")
+    verdicts = Counter[str]()
+    hits = Counter[str]()
     for number in range(HISTORIES):
         ops = deliveries(rng, name, delivery)
         decision = decide(model, ops, delivery=delivery)

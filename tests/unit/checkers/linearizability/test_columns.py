@@ -54,7 +54,8 @@ def test_what_may_be_changed_without_changing_the_verdict(name: str) -> None:
 
     Counts may differ: which of two dequeues of a value is the second depends on the order of rows.
     """
-    kind, rng = KINDS[name], random.Random(name)
+    kind = KINDS[name]
+    rng = random.Random(name)
     shuffle = np.random.default_rng(1)
     for _ in range(examples(100, 500)):
         ops = ENCODERS[kind.model](history(kind, rng, rng.randint(3, 30), 4, rng.choice((0.0, 0.3)), 0.7), None)
@@ -91,7 +92,8 @@ def test_metamorphic(name: str) -> None:
 
     It stays good without its reads, and with one of them made twice. What processes are called does not matter.
     """
-    kind, rng = KINDS[name], random.Random(name + "m")
+    kind = KINDS[name]
+    rng = random.Random(name + "m")
     good = bad = 0
     for _ in range(examples(100, 400)):
         ops = history(kind, rng, 7, 3, 0.15, 0.6)
@@ -140,7 +142,8 @@ def test_ranks_of_both_implementations() -> None:
             longest = max(open_at_once * span // max(n, 1), 2)
         ret = np.where(rng.random(n) < 0.1, NEVER, call + rng.integers(0, longest, size=n) // 4 * 4)
         events = np.frombuffer(core.order(call, ret), np.uint32)
-        rows, is_return = events >> 1, events & 1
+        rows = events >> 1
+        is_return = events & 1
         times = np.where(is_return == 1, ret[rows], call[rows])
         assert sorted(events.tolist()) == sorted(
             [2 * i for i in range(n)] + [2 * i + 1 for i in range(n) if ret[i] != NEVER]
@@ -175,7 +178,8 @@ def test_both_implementations_on_long_histories() -> None:
                     numbers = core.queue(one.call, one.ret, one.f, one.a, True)
                     classes: Any = queues.CLASSES
                 else:
-                    numbers, classes = core.log(one.call, one.ret, one.f, one.a, one.b), logs.CLASSES
+                    numbers = core.log(one.call, one.ret, one.f, one.a, one.b)
+                    classes = logs.CLASSES
                 swept = sweep(one)
                 assert (numbers is None) == swept.ambiguous
                 if numbers is not None:

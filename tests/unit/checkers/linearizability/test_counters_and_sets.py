@@ -29,7 +29,9 @@ def bank(state, op, unknown):
 
 def drawn(draw, ask, spec, state):
     """Operations that overlap, each with the answer of some moment near it."""
-    ops, past, clock = [], [state], 0
+    ops = []
+    past = [state]
+    clock = 0
     for process in range(draw.randrange(2, 8)):
         f, argument = ask(draw)
         outcome = draw.choice(["ok"] * 8 + ["info", "fail"])
@@ -68,7 +70,8 @@ FIRST = {"a": 5, "b": 5, "c": 0}
     ],
 )
 def test_verdicts_are_those_of_a_plain_search(model, spec, start, init, ask):
-    draw, verdict_counts = random.Random(SEED), {"valid": 0, "invalid": 0}
+    draw = random.Random(SEED)
+    verdict_counts = {"valid": 0, "invalid": 0}
     for number in range(examples(400, 2000)):
         ops = drawn(draw, ask, spec, start)
         if not any(op.outcome == "ok" for op in ops):
@@ -112,7 +115,8 @@ def test_a_counter_shows_the_one_read_that_is_wrong():
 def plainly(ops):
     """What a set kept, by its definition, member by member."""
     reads = [op for op in ops if op.f == "read" and op.outcome == "ok"]
-    lost, stays = 0, 0
+    lost = 0
+    stays = 0
     for add in (op for op in ops if op.f == "add" and op.outcome != "fail"):
         seen = [one for one in reads if add.argument in one.result]
         known = min([one.returned for one in seen] + ([add.returned] if add.outcome == "ok" else []), default=None)
@@ -124,9 +128,12 @@ def plainly(ops):
 
 
 def test_a_set_that_takes_its_time_is_judged_by_its_definition():
-    draw, verdict_counts = random.Random(SEED), {}
+    draw = random.Random(SEED)
+    verdict_counts = {}
     for number in range(examples(400, 2000)):
-        ops, clock, there = [], 0, []
+        ops = []
+        clock = 0
+        there = []
         for process in range(draw.randrange(2, 9)):
             clock += 2
             if draw.random() < 0.5:

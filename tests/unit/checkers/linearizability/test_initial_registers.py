@@ -31,7 +31,8 @@ def all_states(operations):
 
 def reads_only_after_a_failed_write(operations):
     """Whether a value that only failed transactions wrote is read from a register, and never before the first."""
-    writers, readers = defaultdict(list), defaultdict(list)
+    writers = defaultdict(list)
+    readers = defaultdict(list)
     for op in operations:
         own_keys = set()
         for name, key, value in op.result or op.argument:
@@ -137,7 +138,8 @@ def test_the_value_of_a_failed_write_is_initial_only_if_it_was_read_before(tmp_p
             {"process": process, "type": ending, "f": "txn", "value": [step]},
         ]
 
-    failed_write, read = transaction(0, "fail", ["w", "x", 1]), transaction(1, "ok", ["r", "x", 1])
+    failed_write = transaction(0, "fail", ["w", "x", 1])
+    read = transaction(1, "ok", ["r", "x", 1])
     path = tmp_path / "history.jsonl"
     for events, verdict in ((failed_write + read, "invalid"), (read + failed_write + read, "unknown")):
         path.write_text("".join(json.dumps(event) + "\n" for event in events))

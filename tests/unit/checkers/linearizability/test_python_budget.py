@@ -46,7 +46,8 @@ HISTORY = [
     ],
 )
 def test_a_budget_ends_the_search(engine, model, budget, spent):
-    before, began = resident_memory(), monotonic()
+    before = resident_memory()
+    began = monotonic()
     decision = check(HISTORY, model, budget=budget, engine=engine)
     assert decision.verdict == "unknown"
     assert f"the budget of {spent} was used up" in decision.reasons[0]

@@ -20,7 +20,9 @@ from tests.unit.checkers.linearizability.histories import KINDS, history
 from tests.unit.checkers.linearizability.oracle import brute_force, replay
 from tests.unit.checkers.linearizability.test_brute_force import shown, sources
 
-READ, WRITE, CAS = 0, 1, 2
+READ = 0
+WRITE = 1
+CAS = 2
 
 
 def run(ops: Operations, first_word: int, nodes: int = 0) -> tuple[int, list[int] | None]:
@@ -35,7 +37,8 @@ def run(ops: Operations, first_word: int, nodes: int = 0) -> tuple[int, list[int
 @pytest.mark.random
 def test_every_turn_says_the_same() -> None:
     """Greedy, endless and exact attempts in every order, on histories full of unknown outcomes."""
-    kind, rng = KINDS["cas-register"], random.Random(77)
+    kind = KINDS["cas-register"]
+    rng = random.Random(77)
     verdict_counts = [0, 0]
     for number in range(examples(600, 4000)):
         ops = history(kind, rng, rng.randint(4, 9), rng.randint(2, 7), rng.choice((0.2, 0.5)), 0.8)
@@ -53,7 +56,8 @@ def test_every_turn_says_the_same() -> None:
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["register", "cas-register"])
 def test_longer_histories_agree_with_the_search_in_python(name: str) -> None:
-    kind, rng = KINDS[name], random.Random(5)
+    kind = KINDS[name]
+    rng = random.Random(5)
     verdict_counts = {"valid": 0, "invalid": 0, "unknown": 0}
     for _ in range(60):
         ops = history(kind, rng, 25, 6, rng.choice((0.0, 0.1, 0.4)), 0.6)
@@ -151,7 +155,8 @@ def without_names(ops: Operations) -> Operations:
 
 
 def test_a_batch_says_what_single_calls_say() -> None:
-    kind, rng = KINDS["cas-register"], random.Random(3)
+    kind = KINDS["cas-register"]
+    rng = random.Random(3)
     parts = [history(kind, rng, 8, 3, 0.2, 0.7) for _ in range(200)]
     encoded = [ENCODERS["cas-register"](ops, None) for ops in parts]
     raw = [without_names(ops) for ops in encoded]
@@ -261,7 +266,8 @@ def test_users_model_against_the_built_in_one() -> None:
             following = list(oracle.register(state, op, op.outcome == "info"))
             return bool(following), following[0] if following else state
 
-    kind, rng = KINDS["cas-register"], random.Random(11)
+    kind = KINDS["cas-register"]
+    rng = random.Random(11)
     for _ in range(examples(80, 400)):
         ops = history(kind, rng, 7, 3, 0.2, 0.7)
         assert decide(Register(), ops).verdict == decide("cas-register", ops).verdict, shown(ops)

@@ -92,7 +92,9 @@ def still_inside(ops: Sequence[Operation]) -> bool:
 @pytest.mark.slow
 @pytest.mark.random
 def test_all_three_verdicts_of_a_total_queue_with_drains() -> None:
-    rng, verdicts, hits = random.Random("drains"), Counter[str](), Counter[str]()
+    rng = random.Random("drains")
+    verdicts = Counter[str]()
+    hits = Counter[str]()
     for number in range(4 * HISTORIES):
         ops = history(DRAINED, rng, *shape(rng))
         legal = brute_force(drained, ((), frozenset()), apart(ops))
@@ -135,7 +137,9 @@ def started(kind: Kind, init: Any, state: Any) -> Kind:
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "init", "state"), INITIAL, ids=[one[0] for one in INITIAL])
 def test_an_initial_state_is_where_every_order_begins(name: str, init: Any, state: Any) -> None:
-    kind, rng, verdicts = started(KINDS[name], init, state), random.Random(f"init {name}"), Counter[bool]()
+    kind = started(KINDS[name], init, state)
+    rng = random.Random(f"init {name}")
+    verdicts = Counter[bool]()
     for number in range(HISTORIES // 2):
         ops = history(kind, rng, *shape(rng))
         legal = brute_force(kind.spec, kind.init, ops)
@@ -165,7 +169,9 @@ def blind(spec: Spec) -> Spec:
 @pytest.mark.random
 @pytest.mark.parametrize("name", ["register", "register-unique", "cas-register", "kv", "kv-unique", "multi-register"])
 def test_a_read_of_null_may_have_seen_nothing(name: str) -> None:
-    kind, rng, verdicts = KINDS[name], random.Random(f"null {name}"), Counter[bool]()
+    kind = KINDS[name]
+    rng = random.Random(f"null {name}")
+    verdicts = Counter[bool]()
     for number in range(HISTORIES // 2):
         ops = history(kind, rng, *shape(rng))
         legal = brute_force(blind(kind.spec), kind.init, ops)
@@ -212,7 +218,9 @@ OWN: list[tuple[str, type[Own]]] = [
 @pytest.mark.random
 @pytest.mark.parametrize(("name", "own"), OWN, ids=[f"{one[0]}-{one[1].__name__}" for one in OWN])
 def test_a_model_of_ones_own_says_what_the_specification_says(name: str, own: type[Own]) -> None:
-    kind, rng, verdicts = KINDS[name], random.Random(f"own {name}"), Counter[bool]()
+    kind = KINDS[name]
+    rng = random.Random(f"own {name}")
+    verdicts = Counter[bool]()
     for number in range(HISTORIES // 3):
         ops = history(kind, rng, *shape(rng))
         legal = brute_force(kind.spec, kind.init, ops)
@@ -235,7 +243,9 @@ FAST: list[tuple[str, type[Own]]] = [
 @pytest.mark.parametrize(("name", "own"), FAST, ids=[one[0] for one in FAST])
 def test_what_is_counted_says_what_a_search_says(name: str, own: type[Own]) -> None:
     """On histories too long for every order; the search may give up, and may not say anything else."""
-    kind, rng, verdicts = KINDS[name], random.Random(f"searched {name}"), Counter[tuple[str, str]]()
+    kind = KINDS[name]
+    rng = random.Random(f"searched {name}")
+    verdicts = Counter[tuple[str, str]]()
     for number in range(HISTORIES // 4):
         ops = history(kind, rng, rng.randint(12, 40), rng.randint(2, 5), rng.choice((0.0, 0.05, 0.2)), 0.6)
         counted = decide_with_both(ops, kind.model, number)
@@ -259,7 +269,9 @@ def seen_all_the_same(spec: Spec) -> Spec:
 @pytest.mark.parametrize("name", ["fifo", "bag", "log"])
 def test_a_result_that_came_with_an_unknown_outcome_was_seen(name: str) -> None:
     """It is one that returned after everything else."""
-    kind, rng, verdicts = KINDS[name], random.Random(f"seen {name}"), Counter[bool]()
+    kind = KINDS[name]
+    rng = random.Random(f"seen {name}")
+    verdicts = Counter[bool]()
     for number in range(HISTORIES):
         ops = history(kind, rng, *shape(rng))
         carry = [op.outcome == "ok" and op.result is not None and rng.random() < 0.4 for op in ops]

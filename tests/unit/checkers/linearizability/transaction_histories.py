@@ -28,7 +28,8 @@ def _applied(state, op, earlier=None):
 
     `earlier` are the versions of each key that a read may show too, unless the transaction wrote the key before.
     """
-    now, written = list(state), set()
+    now = list(state)
+    written = set()
     for name, key, value in op.result or op.argument:
         place = KEYS.index(key)
         if name != "r":
@@ -100,14 +101,17 @@ def transactions(rng: random.Random, model, init=None, values=None):
     """
     lists = model == "list-append"
     state = {key: [] for key in KEYS} | {key: value if lists else [value] for key, value in (init or {}).items()}
-    past, ops, number = [state], [], 1
+    past = [state]
+    ops = []
+    number = 1
 
     def shown(versions):
         return list(versions) if lists else versions[-1] if versions else None
 
     for place in range(rng.randint(2, 5)):
         snapshot = dict(rng.choice(past) if rng.random() < 0.7 else state)
-        state, answered = dict(state), []
+        state = dict(state)
+        answered = []
         for _ in range(rng.randint(1, 3)):
             key = rng.choice(KEYS)
             if rng.random() < 0.5:

@@ -77,7 +77,8 @@ def test_the_first_estimate_has_the_rows_and_the_time_of_the_advice(runs):
         return seen[0], seen[-1]
 
     runs.outcome_of = in_sync_system
-    (first, last), (without_advice, _) = progress_of(True), progress_of(False)
+    first, last = progress_of(True)
+    without_advice, _ = progress_of(False)
     assert (len(first.rows), first.is_measured, without_advice.expected_rows) == (3, False, 0)
     assert (len(first.rows) + first.expected_rows, last.expected_rows) == (len(last.rows), 0)
     assert first.left_s > 2 * without_advice.left_s
@@ -105,7 +106,9 @@ def test_runs_that_did_not_take_turns_show_only_a_clear_cost(users, second, find
 
 @pytest.mark.slow
 def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
-    slow, submit, seen = Future(), runs.submit, []
+    slow = Future()
+    submit = runs.submit
+    seen = []
 
     def with_slow_first(plan, name):
         done = submit(plan, name)
@@ -113,7 +116,8 @@ def test_the_longest_row_starts_first_and_the_advice_does_not_wait_for_it(runs):
             slow.set_result(SURVIVED)
         return slow if len(runs.plans) == 1 else done
 
-    runs.slots, runs.submit = 2, with_slow_first
+    runs.slots = 2
+    runs.submit = with_slow_first
     request = Request(only=("power-all", "lag-then-lose-leader"), execution=Execution(2))
     carry_out_assessment(read_candidates([Path("now.toml")], None, None, [], None), request, Silent(), seen.append)
     assert [plan.name for plan in runs.plans] == ["lag-then-lose-leader", "power-all", "power-all"]

@@ -30,7 +30,8 @@ def fault_row(fault_id="leader", is_steady=True, reaction=SERVED, gap=None, stat
 
 def trial_with(*findings, faults=(), redelivered=None, **figures):
     """Return a run in which the producer has waited for up to 3 s."""
-    rows, figures = faults or [fault_row()], {"acknowledged": 18, "producer_stall_s": 3.0, **figures}
+    rows = faults or [fault_row()]
+    figures = {"acknowledged": 18, "producer_stall_s": 3.0, **figures}
     record = {"checker": "C26", "anomalies": [], "counts": {}, "details": {"flows": [figures]}}
     verdict = {
         "verdict": "valid",

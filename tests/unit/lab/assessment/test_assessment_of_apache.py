@@ -114,7 +114,8 @@ def first_advice(name, users):
 
 
 def test_with_controllers_only_waiting_for_every_replica_promises_to_outlast_a_lag(candidate):
-    users, lag = candidate(mode="controller", broker=ALL_IN_SYNC).baseline, event_named("lag-then-lose-leader")
+    users = candidate(mode="controller", broker=ALL_IN_SYNC).baseline
+    lag = event_named("lag-then-lose-leader")
     assert not lag.is_promised(users.claims)
     assert event_named("destroy-leader").is_promised(users.claims)
     every_replica = {"allAckInSyncStateSet": "false", "inSyncReplicas": str(users.claims.replicas)}

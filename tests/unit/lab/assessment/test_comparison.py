@@ -15,7 +15,8 @@ from tests.assessments import ACKS, LOSING, LUCKY, UNDECIDED, UNSYNCED, assessme
 KEPT = (cured(LOSING), cured(UNSYNCED))
 NOW = candidate(LOSING, UNSYNCED, name="now", changes=(ACKS,), advised_rows=(replace(KEPT[0], stalls=True), KEPT[1]))
 NEW = candidate(KEPT[0], UNSYNCED, name="new")
-STAYING, MOVING = "“now” with the advice", "compared with"
+STAYING = "“now” with the advice"
+MOVING = "compared with"
 FULL_DISK = exposure("rocketmq", "rocketmq/full-disk")
 
 

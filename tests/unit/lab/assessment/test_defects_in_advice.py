@@ -74,7 +74,8 @@ def test_the_hint_at_another_mode_names_its_defects(assessed):
 
 @pytest.mark.slow
 def test_a_comparison_names_what_a_move_adds_and_not_what_both_have(assessed):
-    pair, controllers = assessed("master-slave"), assessed("controller")
+    pair = assessed("master-slave")
+    controllers = assessed("controller")
     assert {loss.mode for loss in defects_added_by_move(controllers, pair)} == {"controller"}
     of_pairs = ["returning-slave-ahead", "emptied-slave-lacks-files"]
     assert [loss.id for loss in defects_added_by_move(pair, controllers)] == of_pairs

@@ -86,7 +86,8 @@ def test_the_row_of_a_whole_run_has_its_handover_and_needs_its_evidence(handover
 
     if handover is Handover.FAILED:
         monkeypatch.setattr(NodeRestarts, "hand_over", refuse)
-    cluster, event = Variant({**SMALL, "simulated": True}), EVENT["restart"]
+    cluster = Variant({**SMALL, "simulated": True})
+    event = EVENT["restart"]
     folder = simulate(cluster.event_plan(event), tmp_path).folder
     outcome = replace(read_outcome(folder.verdict), folder=str(folder.path))
     row = build_row(event, cluster.claims, Examination({"restart": event.evidence}, {})(outcome), "", None)

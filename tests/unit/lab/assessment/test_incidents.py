@@ -129,7 +129,8 @@ class FullDisk:
     """A clock, and a disk that has refused the lab's test file and then meets so many requests a second."""
 
     def __init__(self, each_second):
-        self.seconds, self._each_second = 0.0, each_second
+        self.seconds = 0.0
+        self._each_second = each_second
 
     def now(self):
         return int(self.seconds * 1e9)
@@ -147,7 +148,8 @@ class FullDisk:
     [(DiskUse(), 15, False), (DiskUse(writes=1), 90, False), (DiskUse(writes=1, no_space=1), 32, True)],
 )
 def test_a_full_disk_that_clients_do_not_notice_lasts_until_each_queue_has_needed_room(each_second, lasts_s, is_proven):
-    disk, system = FullDisk(each_second), SimpleNamespace(abilities=SimpleNamespace(checkpoint=None))
+    disk = FullDisk(each_second)
+    system = SimpleNamespace(abilities=SimpleNamespace(checkpoint=None))
     plan = Variant({"load": LIGHT_LOAD}).event_plan(EVENT["disk-full"])
     cluster = SimpleNamespace(plan=plan, system=system, infrastructure=SimpleNamespace(failing_disks=disk))
     watch = DiskWatch(cluster, ["a"], lambda: Counter(fast=50 * disk.seconds, slow=8 * disk.seconds))

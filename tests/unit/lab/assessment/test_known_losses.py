@@ -17,7 +17,8 @@ from lab.systems.registry import product_named
 from lab.systems.rocketmq.apache.release import Release
 
 UNCLEAN = "unclean.leader.election.enable"
-STOCK, LONE = "rocketmq/sync-master-stock", "rocketmq/controller-lone-master"
+STOCK = "rocketmq/sync-master-stock"
+LONE = "rocketmq/controller-lone-master"
 
 
 @pytest.fixture(autouse=True)

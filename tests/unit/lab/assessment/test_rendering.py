@@ -95,7 +95,8 @@ def test_only_a_valid_row_that_the_settings_promise_is_green():
 
 
 def test_the_verdict_names_the_candidates_that_lost_and_the_downtime_that_was_kept():
-    now, planned = candidate(LOSING, name="now"), candidate(SAFE, name="planned")
+    now = candidate(LOSING, name="now")
+    planned = candidate(SAFE, name="planned")
     where = "in 1 event (when the leader is cut off from the other nodes)"
     assert verdict_text(assessment(now)) == f"invalid: messages were lost {where}"
     assert verdict_text(assessment(planned, now)).endswith(f"lost by “now” {where}; “planned” lost none")

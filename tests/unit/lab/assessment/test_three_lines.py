@@ -156,7 +156,9 @@ def test_only_rows_with_nothing_to_read_are_folded():
 
 def test_each_form_has_the_three_lines_and_the_advice_before_the_table():
     result = assessment(advised())
-    page, markdown, screen = render_html(result).decode(), render_markdown(result), render_text(result, verbose=False)
+    page = render_html(result).decode()
+    markdown = render_markdown(result)
+    screen = render_text(result, verbose=False)
     assert page.index("<dt>Cost") < page.index("<h2>What to change") < page.index('<table class="cards events')
     assert markdown.index("**Cost:**") < markdown.index("## What to change") < markdown.index("| event |")
     assert screen.index("What to change") < screen.index("producers down") < screen.index("Risk:")
@@ -194,7 +196,8 @@ def test_each_group_is_drawn_with_messages(groups, copies):
 
 
 LOSES = ProgramRow(ProgramResult.LOSS, acknowledged=90, lost=3)
-STALLS, HANGS = ProgramRow(ProgramResult.STALL), ProgramRow(ProgramResult.STUCK, stuck=("shop-1",))
+STALLS = ProgramRow(ProgramResult.STALL)
+HANGS = ProgramRow(ProgramResult.STUCK, stuck=("shop-1",))
 
 
 @pytest.mark.parametrize(

@@ -69,7 +69,8 @@ def audit_of_running(cluster: DeployedCluster) -> Audit:
 
 def added_by(new: Path, old: Path) -> set[tuple[str, str]]:
     """Return the ids and levels that only the first of two folders has. It must promise less, and the other no less."""
-    worse, sound = audit_of_folder(new), audit_of_folder(old)
+    worse = audit_of_folder(new)
+    sound = audit_of_folder(old)
     assert regressions(worse, sound)
     assert not regressions(sound, worse)
     now, before = ({(finding.kind, finding.level) for finding in audit.findings} for audit in (worse, sound))

@@ -113,7 +113,8 @@ HARMLESS_EDITS = {
 
 def with_program(program: Program, form: str, value: str) -> Project:
     """Return the recommended cluster with a program that gets its deciding value in one of the `FORMS`."""
-    constant, other = program.constant % value, {}
+    constant = program.constant % value
+    other = {}
     parts = {
         "literal": ("", "", value),
         "constant": (constant, "", "PROFILE"),

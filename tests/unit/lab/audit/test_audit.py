@@ -158,7 +158,8 @@ def test_each_thing_is_taken_away_by_a_plan_that_runs(name: str) -> None:
     cluster = read_cluster(AUDITED / f"{name}.toml")
     (lab_cluster,), notes = lab_clusters(cluster)
     assert not notes
-    plans, kinds_seen = {}, set()
+    plans = {}
+    kinds_seen = set()
     for domain in failure_domains(cluster, lab_cluster):
         kinds_seen.add(domain.kind)
         plan = build_plan(failure_plan_tables(domain, power=True), domain.title)

@@ -53,7 +53,8 @@ def profile(name, acks):
 
 @pytest.mark.slow
 def test_only_a_changed_omission_is_not_compared(answer):
-    old, new = profile("prod", "all"), profile("prod", 0)
+    old = profile("prod", "all")
+    new = profile("prod", 0)
     assert answer(old, new) == answer(KAFKA, new) == answer(old, KAFKA) == ("not-compared", {"not-read"})
     assert answer(old, moved(old), kind="revision") == ("no-less", set())
     assert answer(old, new, "--accept", "not-read")[0] == "no-less"
@@ -163,14 +164,17 @@ def test_each_group_of_rocketmq_is_compared_with_itself(sound, weak, answer):
         files = example("rocketmq").files.items()
         return Project({name: text.replace(sound, weak) if name[:8] in groups else text for name, text in files})
 
-    first, second, both = weakened("broker-a"), weakened("broker-b"), weakened("broker-a", "broker-b")
+    first = weakened("broker-a")
+    second = weakened("broker-b")
+    both = weakened("broker-a", "broker-b")
     assert [answer(first, new)[0] for new in (both, moved(second), moved(first))] == ["less", "less", "no-less"]
     assert answer(first, weakened())[0] == "no-less"
 
 
 @pytest.mark.slow
 def test_a_new_cluster_counts_beside_one_that_decides_the_audit(answer):
-    rocketmq, in_tmp = example("rocketmq"), replaced("*nats.conf", "/var/lib", "/tmp")(NATS)
+    rocketmq = example("rocketmq")
+    in_tmp = replaced("*nats.conf", "/var/lib", "/tmp")(NATS)
     answers = [answer(below(mq=rocketmq), below(mq=rocketmq, events=nats))[0] for nats in (NATS, in_tmp)]
     assert answers == ["no-less", "less"]
 
@@ -235,7 +239,8 @@ def test_a_baseline_without_the_cluster_is_not_compared(kind, answer):
 def test_the_change_may_add_what_the_options_name(answer):
     new = added("b.json", {"name": "B", "num_replicas": 3})(NATS)
     assert answer(NATS, new, "--topic", "B") == ("no-less", set())
-    old, new = below(prod=NATS), below(prod=NATS, staging=NO_FSYNC(NATS))
+    old = below(prod=NATS)
+    new = below(prod=NATS, staging=NO_FSYNC(NATS))
     assert answer(old, new, "--cluster", "staging") == ("not-compared", {"not-compared"})
     assert answer(old, below(live=NO_FSYNC(NATS)), "--cluster", "live")[0] == "less"
 

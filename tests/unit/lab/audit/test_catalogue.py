@@ -190,7 +190,8 @@ OF_EXAMPLES = {case[1]: case for case in WEAKER if case[1]}
 
 def audit_that_triggers(rule: str, folder: Path):
     if rule in OF_TOPOLOGY:
-        cluster, (of_brokers, of_servers) = read_cluster(AUDITED / "three-rooms.toml"), OF_TOPOLOGY[rule]
+        cluster = read_cluster(AUDITED / "three-rooms.toml")
+        of_brokers, of_servers = OF_TOPOLOGY[rule]
         brokers = tuple(replace(broker, **of_brokers) for broker in cluster.broker)
         servers = tuple(replace(server, **of_servers) for server in cluster.name_server)
         return audit_of_running(replace(cluster, broker=brokers, name_server=servers))

@@ -45,7 +45,8 @@ def test_all_topics_are_grouped_and_the_worst_come_first(tmp_path):
 
 @pytest.mark.slow
 def test_a_topic_that_joins_a_weak_group_is_named_with_its_own_line(tmp_path):
-    old, new = edited(tmp_path / "old", "kafka", topics(7)), edited(tmp_path / "new", "kafka", topics(7, 120))
+    old = edited(tmp_path / "old", "kafka", topics(7))
+    new = edited(tmp_path / "new", "kafka", topics(7, 120))
     (regression,) = audited(new, "--baseline", old)[1]["regressions"]
     assert (regression["topics"], regression["line"]) == (["t120"], 122)
     assert audited(old, "--baseline", EXAMPLES / "kafka")[0] == 1

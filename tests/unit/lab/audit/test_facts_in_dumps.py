@@ -9,7 +9,9 @@ from lab.assessment.patching import write_audit_patch
 from tests.unit.lab.audit.clusters import added_by, audit_of_folder, consumer, edited, forecast_in, stream
 from tests.unit.lab.audit.test_false_passes import kinds_in, written
 
-E, W, N = "error", "warning", "note"
+E = "error"
+W = "warning"
+N = "note"
 DUMPS = Path(__file__).resolve().parents[3] / "inputs" / "dumps"
 
 
@@ -158,7 +160,8 @@ def test_the_zones_of_a_streams_servers_count(tmp_path):
             files[f"varz-{n}.json"] = json.dumps(varz | own)
         return written(folder, files)
 
-    new, old = cluster(tmp_path / "new", (1, 2)), cluster(tmp_path / "old", (2, 4))
+    new = cluster(tmp_path / "new", (1, 2))
+    old = cluster(tmp_path / "old", (2, 4))
     assert added_by(new, old) == {("shared-zone", E)}
     assert forecast_in(old, "lose-zone") == ("none", "continues")
 
@@ -226,8 +229,10 @@ def test_narrower_filters_do_not_pass_a_comparison(tmp_path, new, old):
 
 @pytest.mark.slow
 def test_a_consumer_inherits_the_idle_limit_of_its_stream(tmp_path):
-    interest, limit = ("ord*", "limits", "interest"), stream('"consumer_limits": {"inactive_threshold": 30000000000}')
-    new, old = edited(tmp_path / "new", "nats", interest, limit), edited(tmp_path / "old", "nats", interest)
+    interest = ("ord*", "limits", "interest")
+    limit = stream('"consumer_limits": {"inactive_threshold": 30000000000}')
+    new = edited(tmp_path / "new", "nats", interest, limit)
+    old = edited(tmp_path / "old", "nats", interest)
     assert added_by(new, old) == {("idle-limit", E)}
 
 
@@ -262,7 +267,8 @@ def definitions(folder, members, exchanges=(), bindings=(), *, as_policy=False):
     return written(edited(folder / "conf", "rabbitmq"), {"definitions.json": json.dumps(content, indent=1)})
 
 
-DLX, KEYED = {"exchange": "dlx"}, {"exchange": "dlx", "routing-key": "a.b"}
+DLX = {"exchange": "dlx"}
+KEYED = {"exchange": "dlx", "routing-key": "a.b"}
 SOUND = (DLX, ["dlx fanout"], ["dlx - queue dead"])
 
 

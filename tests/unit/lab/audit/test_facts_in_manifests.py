@@ -10,9 +10,12 @@ from tests.unit.lab.audit.clusters import added_by, audit_of_folder, edited, for
 from tests.unit.lab.audit.test_false_passes import kinds_in, written
 from tests.unit.lab.discovery.test_manifests import KRAFT, apart, container, operated, resource, strimzi, workload
 
-E, W = "error", "warning"
-ZONE, HOST = "topology.kubernetes.io/zone", "kubernetes.io/hostname"
-HOST_PATH, ONE_CLAIM = {"hostPath": {"path": "/mnt/bus"}}, {"persistentVolumeClaim": {"claimName": "one"}}
+E = "error"
+W = "warning"
+ZONE = "topology.kubernetes.io/zone"
+HOST = "kubernetes.io/hostname"
+HOST_PATH = {"hostPath": {"path": "/mnt/bus"}}
+ONE_CLAIM = {"persistentVolumeClaim": {"claimName": "one"}}
 
 
 def manifest(folder, *resources, name="all.yaml"):
@@ -41,7 +44,8 @@ PER_POD = [{"name": "conf", "mountPath": "/etc/nats"}, {"name": "data", "mountPa
     ],
 )
 def test_a_volume_must_be_the_pods_own_and_follow_it(tmp_path, system, options, finding):
-    new, old = stateful_set(tmp_path / "new", system, **options), stateful_set(tmp_path / "old", system)
+    new = stateful_set(tmp_path / "new", system, **options)
+    old = stateful_set(tmp_path / "old", system)
     assert added_by(new, old) == {finding}
 
 

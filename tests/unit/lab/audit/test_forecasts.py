@@ -28,6 +28,7 @@ def test_an_early_commit_by_the_client_loses_nothing_with_a_broker():
 
 
 def test_consumers_stay_with_an_isolated_leader_of_kafka():
-    kafka, nats = forecasts_of("kafka"), forecasts_of("nats")
+    kafka = forecasts_of("kafka")
+    nats = forecasts_of("nats")
     assert kafka["isolate-leader"].service is Service.DEGRADED
     assert kafka["kill-leader"].service is nats["isolate-leader"].service is Service.CONTINUES

@@ -13,7 +13,8 @@ from lab.systems.interface.known_losses import KnownLoss, Versions
 from lab.systems.registry import product_named
 from tests.unit.lab.audit.clusters import EXAMPLES, audit_of_folder, edited, regressions
 
-SHRINK, BIT_FLIP = "controller-unapproved-shrink", "known-defect-nats-bit-flip"
+SHRINK = "controller-unapproved-shrink"
+BIT_FLIP = "known-defect-nats-bit-flip"
 SYNC_FLUSH = ("*", "ASYNC_FLUSH", "SYNC_FLUSH")
 ONE_REPLICA = ("orders.json", ": 3", ": 1")
 CONTROLLERS = "enableControllerMode=true\ncontrollerAddr=c1:9878;c2:9878;c3:9878\n"
@@ -60,7 +61,8 @@ def test_the_return_of_a_master_is_one_warning_where_two_copies_are_promised(tmp
 
 
 def test_a_broken_promise_keeps_the_exit_code_and_withholds_the_all_clear():
-    unsound, sound = audit_of_folder(EXAMPLES / "nats"), audit_of_folder(EXAMPLES / "rabbitmq")
+    unsound = audit_of_folder(EXAMPLES / "nats")
+    sound = audit_of_folder(EXAMPLES / "rabbitmq")
     assert (unsound.exit_code, broken(unsound), broken(sound)) == (0, {"nats-bit-flip"}, set())
     assert ["no single point" in audit_text(audit) for audit in (unsound, sound)] == [False, True]
 
@@ -103,7 +105,8 @@ def test_the_advice_to_leave_a_deprecated_mode_names_the_defects_of_the_others(t
 
 
 def test_the_advice_of_a_version_names_the_defects_that_only_that_version_has(monkeypatch):
-    nats, kind = product_named("nats"), "known-defect-nats-catch-up"
+    nats = product_named("nats")
+    kind = "known-defect-nats-catch-up"
     assert finding_of(audit_of_folder(EXAMPLES / "nats", "2.15.3"), kind).change == "version 2.14.10"
     losses = (*nats.known_losses(), KnownLoss("everything", "planted", ("2.14.1",), Versions("2.14", "2.14")))
     monkeypatch.setattr(type(nats), "known_losses", lambda self: losses)

@@ -23,8 +23,13 @@ STARTER = "org.apache.rocketmq:rocketmq-spring-boot-starter:2.3.4"
 SARAMA = {"shop/go.mod": "module shop\nrequire github.com/IBM/sarama v1.62.0\n"}
 PROPERTIES = "shop/src/main/resources/application.properties"
 SERVERS = "spring.kafka.bootstrap-servers=a:9092\n"
-WEAK, SKIPS, DUPLICATES, DROPS = "failover-loses", "new-group-skips", "duplicates", "failed-message-dropped"
-NONE, EARLY, IGNORED = "no-acknowledgement", "early-acknowledgement", "ignored-send-result"
+WEAK = "failover-loses"
+SKIPS = "new-group-skips"
+DUPLICATES = "duplicates"
+DROPS = "failed-message-dropped"
+NONE = "no-acknowledgement"
+EARLY = "early-acknowledgement"
+IGNORED = "ignored-send-result"
 BINDINGS = "spring.cloud.stream.bindings.place-out-0.destination=o\nspring.cloud.stream.bindings.bill-in-0.group=b\n"
 RETRYING = "spring.rabbitmq.publisher-confirm-type=simple\nspring.rabbitmq.listener.simple.retry.enabled=true\n"
 NEW_CLIENT = "<properties><kafka.version>3.2.0</kafka.version></properties>"
@@ -289,7 +294,8 @@ def test_an_unclear_variable_is_named_and_hides_nothing(more, tmp_path):
 def test_rocketmq_springs_retries_reach_the_lab(tmp_path):
     text = "rocketmq:\n  producer:\n    retry-times-when-send-failed: 0\n    retry-next-server: true\n"
     folder = beside_cluster(tmp_path, "rocketmq", {"application.yml": text})
-    configuration, audit = read_configuration(folder), audit_of(folder)
+    configuration = read_configuration(folder)
+    audit = audit_of(folder)
     assert configuration.tables["load"]["retries"] == 0
     assert configuration.tables["client"] == {"retryAnotherBrokerWhenNotStoreOK": "true"}
     assert "application.yml" in {*configuration.files} & {*audit.files}

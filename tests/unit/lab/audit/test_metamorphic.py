@@ -20,7 +20,8 @@ MOMENTS = ("with", "after")
 
 def drawn(system: str, names, *others) -> list[tuple[str, ...]]:
     """Return each name with all combinations of the others, or in an ordinary run with one."""
-    combinations, chance = [*itertools.product(*others)], random.Random(system)
+    combinations = [*itertools.product(*others)]
+    chance = random.Random(system)
     return [
         (system, name, *rest)
         for name in names
@@ -43,8 +44,10 @@ def combined_cases(system: str):
 @pytest.mark.parametrize("case", [case for system in SYSTEMS for case in combined_cases(system)], ids=" ".join)
 def test_a_harmful_change_never_passes(case, tmp_path):
     system, harmful, harmless, moment, kind = case
-    start, disguise = example(system), unrelated(system)[harmless]
-    old, new = disguise(start) if moment == "after" else start, disguise(HARMFUL[system][harmful](start))
+    start = example(system)
+    disguise = unrelated(system)[harmless]
+    old = disguise(start) if moment == "after" else start
+    new = disguise(HARMFUL[system][harmful](start))
     code, result = compared(tmp_path, old, new, kind)
     assert code in (1, 3)
     assert code == 3 or not all(map(is_of_addition, result["regressions"]))
@@ -93,7 +96,8 @@ def program_cases(*choices):
 @pytest.mark.slow
 @pytest.mark.parametrize("case", program_cases(FORMS), ids=" ".join)
 def test_a_weakened_client_never_passes(case, tmp_path):
-    program, form = PROGRAMS[case[0]], case[1]
+    program = PROGRAMS[case[0]]
+    form = case[1]
     old, new = (with_program(program, form, value) for value in (program.safe, program.weak))
     code, _ = compared(tmp_path, old, new, random.Random(str(case)).choice(KINDS))
     assert code == (1 if program.has_rule and form == "literal" else 3)
@@ -102,7 +106,8 @@ def test_a_weakened_client_never_passes(case, tmp_path):
 @pytest.mark.slow
 @pytest.mark.parametrize("case", program_cases(HARMLESS_EDITS), ids=" ".join)
 def test_a_harmless_edit_of_a_program_passes(case, tmp_path):
-    program, chance = PROGRAMS[case[0]], random.Random(str(case))
+    program = PROGRAMS[case[0]]
+    chance = random.Random(str(case))
     old = with_program(program, chance.choice(FORMS), program.safe)
     new = replaced(f"shop/{program.name}", *HARMLESS_EDITS[case[1]])(old)
     assert compared(tmp_path, old, new, chance.choice(KINDS))[0] == 0

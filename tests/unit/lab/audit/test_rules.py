@@ -11,7 +11,9 @@ from lab.settings.deployment import Deployment, Fact, NodeSet, Spread, Storage
 from lab.settings.formats.text_files import Place
 from tests.unit.lab.audit.clusters import EXAMPLES, audited, consumer, edited, queue, regressions, stream
 
-E, W, N = "error", "warning", "note"
+E = "error"
+W = "warning"
+N = "note"
 WEAKER = [  # the system, the finding if there is one, its level, the line, the edits
     ("kafka", "failover-loses", E, "producer.properties:2", ("prod*", "=all", "=1")),
     ("kafka", "no-acknowledgement", E, "producer.properties:2", ("prod*", "=all", "=0")),
@@ -143,7 +145,8 @@ def recommended():
 @pytest.mark.parametrize("case", WEAKER, ids=lambda case: "-".join(case[:4]))
 def test_a_weaker_setting_is_found_with_its_line(case, recommended, tmp_path):
     system, kind, level, line, *edits = case
-    old, new = recommended[system], audit(edited(tmp_path / "new", system, *edits))
+    old = recommended[system]
+    new = audit(edited(tmp_path / "new", system, *edits))
     if kind:
         found = next(one for one in new.findings if (one.kind, one.level) == (kind, level))
         assert line in found.where
@@ -168,7 +171,8 @@ def test_a_stronger_or_equal_setting_passes(case, recommended, tmp_path):
 
 @pytest.mark.parametrize(("kind", "fact", "good", "bad"), DEPLOYED)
 def test_the_deployment_is_judged(kind, fact, good, bad, tmp_path):
-    configuration, place = read_configuration(EXAMPLES / "rabbitmq", with_server=False), Place("pods.yaml", tmp_path, 7)
+    configuration = read_configuration(EXAMPLES / "rabbitmq", with_server=False)
+    place = Place("pods.yaml", tmp_path, 7)
     sound, unsound = (
         audit_cluster(
             replace(configuration, deployment=Deployment(nodes=(NodeSet("mq", **{fact: Fact(value, place)}),)))

@@ -179,7 +179,8 @@ def test_an_assumed_error_keeps_its_assumption_and_the_option_that_excuses_it(tm
 )
 def test_a_cache_is_named_and_its_errors_still_count(tmp_path, name, options, is_cache):
     folder = written(tmp_path, {"compose.yml": REDIS.replace("NAME", name).replace("OPTIONS", options)})
-    audit, text = audit_of_folder(folder), flat(screen(folder))
+    audit = audit_of_folder(folder)
+    text = flat(screen(folder))
     assert (bool(cache_evidence(audit)), "unbounded loss" not in text, audit.exit_code) == (is_cache, is_cache, 1)
     assert all(finding.kind in text for finding in audit.findings if finding.is_error)
     assert "unbounded loss" in flat(screen(folder, "--set", "receive=brpop"))
@@ -195,7 +196,8 @@ def test_what_is_not_judged_is_never_folded(tmp_path):
 
 
 def test_the_forecast_counts_the_harmless_events():
-    text, everything = screen(EXAMPLES / "nats"), screen(EXAMPLES / "nats", "--all")
+    text = screen(EXAMPLES / "nats")
+    everything = screen(EXAMPLES / "nats", "--all")
     assert ["power-all" in text, "kill-leader" in text, "kill-leader" in everything] == [True, False, True]
 
 

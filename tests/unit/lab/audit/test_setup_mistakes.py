@@ -105,7 +105,8 @@ def bitnami(product, master, of_replicas="PASSWORD: hunter22", of_sentinels="PAS
         listed = ", ".join(f"{product.upper()}_{variable}" for variable in variables)
         return f"image: 'bitnami/{image}:8.0', environment: {{{listed}}}"
 
-    host, password = f"{master}_HOST: s0", "PASSWORD: hunter22"
+    host = f"{master}_HOST: s0"
+    password = "PASSWORD: hunter22"
     replica = service(product, "REPLICATION_MODE: replica", host, password, f"{master}_{of_replicas}")
     sentinel = service(f"{product}-sentinel", host, f"{master}_{of_sentinels}")
     return services(
@@ -294,7 +295,8 @@ def forecast_in(audit, event, group=0):
 @pytest.mark.parametrize("name", CASES)
 def test_a_mistake_is_found_and_its_neighbour_passes(name, tmp_path):
     rule, mistaken, sound, _ = CASES[name]
-    audit, other = audit_of_text(tmp_path / "a", mistaken), audit_of_text(tmp_path / "b", sound)
+    audit = audit_of_text(tmp_path / "a", mistaken)
+    other = audit_of_text(tmp_path / "b", sound)
     assert rule in mistakes_in(audit)
     assert "hunter22" not in str(audit.to_json())
     assert other.groups

@@ -19,15 +19,21 @@ FRAMES = {  # the snippet is in line 3
     "ts": "import * as q from '{}'\n\n{}\n",
     "js": "const q = require('{}')\n\n{}\n",
 }
-SARAMA, KAFKA_GO = ("go", "github.com/IBM/sarama"), ("go", "github.com/segmentio/kafka-go")
-AMQP_GO, NATS = ("go", "github.com/rabbitmq/amqp091-go"), ("go", "github.com/nats-io/nats.go")
-KAFKA, ROCKETMQ = ("java", "org.apache.kafka.clients.producer.*"), ("java", "org.apache.rocketmq.client.producer.*")
+SARAMA = ("go", "github.com/IBM/sarama")
+KAFKA_GO = ("go", "github.com/segmentio/kafka-go")
+AMQP_GO = ("go", "github.com/rabbitmq/amqp091-go")
+NATS = ("go", "github.com/nats-io/nats.go")
+KAFKA = ("java", "org.apache.kafka.clients.producer.*")
+ROCKETMQ = ("java", "org.apache.rocketmq.client.producer.*")
 FRANZ_GO = ("go", "github.com/twmb/franz-go/pkg/kgo")
 FRANZ_START = "kgo.ConsumeStartOffset(kgo.NewOffset().At%s())"
 FRANZ_RESET = "kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd())"
 PUSHED = "var c = new DefaultMQPushConsumer(g); "
 SENDER = "DefaultMQProducer p = make(); "
-NONE, WEAK, EARLY, IGNORED = "no-acknowledgement", "failover-loses", "early-acknowledgement", "ignored-send-result"
+NONE = "no-acknowledgement"
+WEAK = "failover-loses"
+EARLY = "early-acknowledgement"
+IGNORED = "ignored-send-result"
 CASES = {  # the system, the finding, the language with the import, the code, its unsafe and its safe filling
     "java-acks-0": ("kafka", NONE, KAFKA, "p.put(ProducerConfig.ACKS_CONFIG, %s);", '"0"', '"all"'),
     "java-acks-1": ("kafka", WEAK, KAFKA, 'p.setProperty("acks", %s); new KafkaProducer(p);', '"1"', '"-1"'),
@@ -183,7 +189,8 @@ def test_a_send_of_another_type_or_in_a_comment_is_no_finding(tmp_path):
     ],
 )
 def test_a_safe_call_does_not_excuse_an_unsafe_one(name, tmp_path):
-    (unsafe,), (safe,) = program(name).values(), program(name, is_safe=True).values()
+    (unsafe,) = program(name).values()
+    (safe,) = program(name, is_safe=True).values()
     files = {"shop/a/a.go": safe, "shop/b/b.go": unsafe + safe.splitlines()[2]}
     assert CASES[name][1] in of_clients(audit_of(written(tmp_path, files)))
 

@@ -105,7 +105,8 @@ CASES = {
 @pytest.mark.parametrize("name", CASES)
 def test_nodes_that_miss_each_other_are_an_error_and_their_neighbour_passes(name, tmp_path):
     mistaken, sound = CASES[name]
-    audit, other = audit_of_text(tmp_path / "a", mistaken), audit_of_text(tmp_path / "b", sound)
+    audit = audit_of_text(tmp_path / "a", mistaken)
+    other = audit_of_text(tmp_path / "b", sound)
     rule = "same-identity" if name == "nats script" else "not-admitted"
     assert any(finding.is_error for finding in audit.findings if finding.rule == rule)
     assert "hunter22" not in str(audit.to_json()) + str(other.to_json())

@@ -36,7 +36,9 @@ REFUSED = Outcome(why=("the server did not start",))
 
 def drawn_search(seed, first_bad, rate, jobs=1):
     """Return the conclusion and the number of runs, for eight releases. The oldest of the parallel runs ends first."""
-    draws, bisection, running = random.Random(seed), Bisection(), []
+    draws = random.Random(seed)
+    bisection = Bisection()
+    running = []
     tallies = [Tally(release) for release in RELEASES]
     while True:
         while len(running) < jobs and (release := bisection.next_release(tallies, running)):
@@ -44,7 +46,8 @@ def drawn_search(seed, first_bad, rate, jobs=1):
         if not running:
             return bisection.conclusion(tallies), sum(tally.decided for tally in tallies)
         index = RELEASES.index(running.pop(0))
-        fails, tally = index >= first_bad and draws.random() < rate, tallies[index]
+        fails = index >= first_bad and draws.random() < rate
+        tally = tallies[index]
         tallies[index] = replace(tally, fails=tally.fails + fails, passes=tally.passes + (not fails))
 
 
@@ -120,7 +123,10 @@ class Machine:
     """In place of the executor. Releases fail from 2.9.0 on, unless `outcomes` has another answer for them."""
 
     def __init__(self):
-        self.outcomes, self.plans, self.slots, self.interrupt_after = {}, [], 1, None
+        self.outcomes = {}
+        self.plans = []
+        self.slots = 1
+        self.interrupt_after = None
 
     def __call__(self, jobs, out, examine):
         self.slots = jobs
@@ -136,7 +142,8 @@ class Machine:
         if len(self.plans) == self.interrupt_after:
             raise KeyboardInterrupt
         self.plans.append(plan)
-        future, release = Future(), plan.cluster.version
+        future = Future()
+        release = plan.cluster.version
         future.set_result(self.outcomes.get(release, LOST if release in RELEASES[4:] else PASSED))
         return future
 
@@ -179,7 +186,9 @@ def test_the_command_finds_the_release_with_the_seed_of_the_run(machine, jobs):
 
 def test_an_interrupted_search_continues_and_repeats_no_run(machine):
     answer()
-    whole, machine.plans, machine.interrupt_after = machine.plans, [], 4
+    whole = machine.plans
+    machine.plans = []
+    machine.interrupt_after = 4
     assert answer("--fresh")[:2] == (ExitCode.UNKNOWN, "unsure")
     machine.interrupt_after = None
     assert answer("--within", "0s")[:2] == (ExitCode.UNKNOWN, "unsure")

@@ -86,7 +86,8 @@ def test_no_text_of_users_becomes_a_command_of_the_pipeline_or_breaks_its_files(
     read = (Path("one\x07.toml"), Plan(name="one"))
     forged = "no room\r\n::add-mask::x\n##[error]y"
     monkeypatch.setattr(repeated_runs, "run_once", lambda *_: ended(forged))
-    out, err = io.StringIO(), io.StringIO()
+    out = io.StringIO()
+    err = io.StringIO()
     code, text = run_ci([read], 2, tmp_path, tmp_path, Plain(err), out, {"GITHUB_ACTIONS": "true"})
     assert code is ExitCode.UNKNOWN
     assert out.getvalue().count("\n") == 1

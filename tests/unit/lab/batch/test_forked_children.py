@@ -22,7 +22,8 @@ def test_each_child_returns_its_result_or_says_how_it_ended():
 
 
 def test_an_interruption_directly_after_the_fork_leaves_no_child(monkeypatch):
-    started, start = [], multiprocessing.context.ForkProcess.start
+    started = []
+    start = multiprocessing.context.ForkProcess.start
 
     def start_and_interrupt(process):
         start(process)

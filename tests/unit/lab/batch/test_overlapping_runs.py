@@ -27,7 +27,8 @@ class PlayedRuns(LocalExecutor):
     def __init__(self, out):
         super().__init__(9, out)
         self.now_s = 0
-        self.began_s, self.futures = {}, {}
+        self.began_s = {}
+        self.futures = {}
 
     def submit(self, plan, name):
         self.began_s[name], self.futures[name] = self.now_s, Future()

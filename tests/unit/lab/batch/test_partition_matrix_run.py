@@ -29,7 +29,8 @@ def run_replication(tmp_path: Path, cell: str) -> Result:
 
 @pytest.mark.slow
 def test_a_cell_draws_its_cut_and_links_to_the_report_of_its_run(tmp_path: Path) -> None:
-    result, out = run_replication(tmp_path, '"valid"'), tmp_path / "runs"
+    result = run_replication(tmp_path, '"valid"')
+    out = tmp_path / "runs"
     assert result.exit_code == 0, result.output
     assert re.search(r"^shape of partition +ASYNC_MASTER\nreplication +✓ valid", result.stdout, re.MULTILINE)
     assert "1 of 1 cells are as expected (simulated)" in result.stdout

@@ -54,7 +54,8 @@ class Played:
     def __init__(self, tmp_path):
         self.rule = lambda plan: "valid"
         self.drawn = lambda seed: DRAWN
-        self.seeds, self.repeated = [], []
+        self.seeds = []
+        self.repeated = []
         self.now_s = 0.0
         self.log_lines = {}
         self.has_posix_state = lambda plan: False
@@ -145,7 +146,8 @@ def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
     assert plan in played.repeated
     assert ([step.kind for step in plan.fault], plan.nemesis.first_leader) == (["kill:all"], "broker-a-1")
     assert finding["unusual_log_lines"] == [HOSTILE]
-    markdown, page = Path(finding["markdown"]).read_text(), Path(result["page"]).read_text()
+    markdown = Path(finding["markdown"]).read_text()
+    page = Path(result["page"]).read_text()
     for text in (markdown, page):
         assert "failed in 4 of 4 runs" in text
         assert all(sentence in text for sentence in finding["assumptions"])
@@ -184,7 +186,8 @@ def test_a_bug_report_stands_alone_and_only_its_plan_has_the_password(played, se
     played.log_lines = {"refused": "a: WARN Tulip-4711 is refused by /srv/lab/bin/server"}
     called = search(f"--system {system} --set client.token=Tulip-4711 --no-shrink --repeats 0 --json")
     (finding,) = json.loads(called.stdout)["findings"]
-    plan, markdown = Path(finding["plan"]), Path(finding["markdown"]).read_text()
+    plan = Path(finding["plan"])
+    markdown = Path(finding["markdown"]).read_text()
     assert [path for path in plan.parent.glob("*.*") if "Tulip-4711" in path.read_text()] == [plan]
     assert ("Tulip-4711" in called.output, str(tmp_path) in markdown) == (False, False)
     assert "a: WARN *** is refused by server" in markdown
@@ -269,7 +272,8 @@ def test_a_loss_while_a_stall_is_repeated_is_a_finding_of_its_own(played, search
     played.rule = lambda plan: STALL if not played.seeds else LOSS if len(played.repeated) == 1 else "valid"
     called = search("--seeds 1 --no-shrink --json")
     result = json.loads(called.stdout)
-    (loss,), (stall,) = result["findings"], result["stalls"]
+    (loss,) = result["findings"]
+    (stall,) = result["stalls"]
     assert (called.exit_code, loss["category"], loss["failed"], loss["repeated"]) == (ExitCode.INVALID, "loss", 0, 4)
     assert "acknowledged messages are lost" in Path(loss["markdown"]).read_text()
     assert "does not serve in time" in Path(stall["markdown"]).read_text()
@@ -325,7 +329,8 @@ def test_clusters_that_do_not_start_end_the_search(played, search):
 
 
 def test_named_kinds_of_faults_narrow_the_search(played, search):
-    drawn, submit = set(), played.submit
+    drawn = set()
+    submit = played.submit
     played.submit = lambda plan, name: drawn.update(plan.nemesis.faults) or submit(plan, name)
     assert search("--seeds 4 --nemesis partition --nemesis kill").exit_code == ExitCode.VALID
     assert drawn == {"partition", "kill"}
@@ -337,7 +342,8 @@ def test_faults_that_the_machine_cannot_make_are_left_out_and_named(played, sear
             raise SetupError("no root")
 
     monkeypatch.setattr(real_search_run, "refuse_lacking", refuse_power)
-    drawn, submit = set(), played.submit
+    drawn = set()
+    submit = played.submit
     played.submit = lambda plan, name: drawn.update(plan.nemesis.faults) or submit(plan, name)
     assert "Power cuts are not tried: this machine" in search("--seeds 12").stdout
     assert ("kill" in drawn, "power" in drawn) == (True, False)

@@ -32,7 +32,9 @@ SIX = {
     "load": {"hosts": 2, "clients": 20},
     "nemesis": {"faults": ["pause:one", "kill:leader", "partition:halves"], "count": 6},
 }
-FAILS, PASSES, OTHERWISE = Ending.FAILS, Ending.PASSES, Ending.OTHERWISE
+FAILS = Ending.FAILS
+PASSES = Ending.PASSES
+OTHERWISE = Ending.OTHERWISE
 
 
 class Ruled:

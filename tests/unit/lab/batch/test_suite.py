@@ -111,7 +111,8 @@ def test_an_interrupted_suite_goes_on_and_a_finished_one_begins_anew(tmp_path):
 
 def test_results_of_an_earlier_release_are_refused_in_a_sentence(tmp_path):
     """Its table was to be complete in 42 minutes, and begins again: whoever waits for it must know why."""
-    suite, said = Suite(cells=(MUST_HOLD.key,)), []
+    suite = Suite(cells=(MUST_HOLD.key,))
+    said = []
     show = SimpleNamespace(line=said.append)
     (tmp_path / FILE).write_text('{"format":1,"cells":[["S7","sync"]]}\n{"scenario":"S7","verdict":"valid"}\n')
     with results_of(tmp_path, suite, show) as results:
@@ -149,7 +150,8 @@ def test_cells_are_chosen_by_scenario_and_configuration():
 
 
 def test_releases_have_cells_and_verdicts_of_their_own():
-    scenarios, release = read_scenarios(SHIPPED), RunOptions(system="rocketmq", version="5.3.3")
+    scenarios = read_scenarios(SHIPPED)
+    release = RunOptions(system="rocketmq", version="5.3.3")
     cells = {cell.key: cell.expected for cell in select_cells(scenarios, ("S3,S12", "sync-flush"), release)}
     assert cells == {("S3", "sync-flush"): "valid", ("S12", "sync-flush"): "invalid"}
     assert [cell.expected for cell in select_cells(scenarios, ("S3,S12", "sync-flush"))] == ["valid"]

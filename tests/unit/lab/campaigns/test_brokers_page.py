@@ -93,7 +93,8 @@ def test_a_repeated_event_replaces_its_cell_and_no_other(tmp_path, monkeypatch):
     assert CliRunner().invoke(program.main, arguments, catch_exceptions=False).exit_code == 0
     after = read_columns(tmp_path / "brokers.json")
     assert [name for name in before if after[name] != before[name]] == ["nats"]
-    old, new = before["nats"], after["nats"]
+    old = before["nats"]
+    new = after["nats"]
     changed = {
         event: new.as_shipped[event].lost for event, cell in old.as_shipped.items() if new.as_shipped[event] != cell
     }
@@ -119,7 +120,8 @@ def test_the_overview_names_every_event_that_was_not_survived():
 
 
 def test_a_cautious_forecast_is_not_counted_as_exactly_right():
-    safe, lossy = Forecast("", Loss.NONE, Service.CONTINUES), Forecast("", Loss.BOUNDED, Service.CONTINUES)
+    safe = Forecast("", Loss.NONE, Service.CONTINUES)
+    lossy = Forecast("", Loss.BOUNDED, Service.CONTINUES)
     cases = [
         (replace(SAFE, forecast=safe), Fit.EXACT),
         (replace(LOSING, forecast=lossy), Fit.EXACT),
@@ -184,7 +186,8 @@ def test_a_continued_assessment_has_no_wall_time():
 
 
 def test_an_older_column_stays_marked_when_it_is_stored_again(tmp_path):
-    path, empty = tmp_path / "columns.json", {key: {} for key in ("as_shipped", "with_advice", "worse", "unhelped")}
+    path = tmp_path / "columns.json"
+    empty = {key: {} for key in ("as_shipped", "with_advice", "worse", "unhelped")}
     path.write_text(json.dumps({"nats": {"version": "2.15.3", "conditions": "", "advice": [], **empty}}))
     write_columns(path, read_columns(path))
     assert "0.3.0, and not since:** NATS JetStream." in page(read_columns(path))

@@ -153,7 +153,8 @@ def test_what_cannot_run_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 def test_a_result_tells_its_fault() -> None:
     """RTO and RPO as in the verdict's table of faults."""
-    rto, rpo = {"state": "recovered"}, {"rpo_count": [1, 2]}
+    rto = {"state": "recovered"}
+    rpo = {"rpo_count": [1, 2]}
     found = with_verdict(
         result(rto=None, rpo=None), verdict(Validity.INVALID, {"rto": rto, "consumer rto": None, "rpo": rpo})
     )

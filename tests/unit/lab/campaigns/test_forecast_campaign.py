@@ -139,7 +139,8 @@ def test_an_edit_numbers_its_copies_and_fails_if_it_finds_nothing():
 @pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", systems())
 def test_each_option_can_be_drawn_and_fits_the_example(system):
-    choices, rng = choices_of(system), random.Random(1)
+    choices = choices_of(system)
+    rng = random.Random(1)
     drawn = {option for _ in range(300) for option in drawn_deployment(system, choices, rng).options}
     assert drawn == {f"{choice}={name}" for choice, options in choices.choice.items() for name in options}
     named = {name for options in choices.choice.values() for one in options.values() for name in one.only + one.unless}

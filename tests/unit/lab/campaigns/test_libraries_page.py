@@ -60,7 +60,8 @@ def test_what_was_measured_with_the_defaults_fits_the_audits_assumption(library)
     results = {(result.library, result.setting): result for result in read_results(PAGE.with_suffix(".json"))}
     if (result := results.get((library.name, Setting.DEFAULTS))) is None or result.counts is None:
         pytest.skip("the page has no figures for it")
-    counts, assumed = result.counts, assumed_by_audit(library)
+    counts = result.counts
+    assumed = assumed_by_audit(library)
     assert not counts.lost or assumed.sends not in ("replicas", None)
     assert not counts.skipped or assumed.starts == "newest"
     if library.plan == "kafka":  # where each weak default shows in every run

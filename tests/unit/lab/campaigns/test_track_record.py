@@ -24,7 +24,9 @@ from lab.finished_runs.outcome import RECOVERY, SURVIVAL, Check, Outcome
 from lab.systems.interface.known_losses import UNBOUNDED, KnownLoss
 from lab.systems.interface.reproductions import Control, ControlKind, Symptom
 
-FAILS, PASSES, NEITHER = Ending.FAILS, Ending.PASSES, Ending.OTHERWISE
+FAILS = Ending.FAILS
+PASSES = Ending.PASSES
+NEITHER = Ending.OTHERWISE
 PLAN = "rocketmq/dledger-kill"
 ON_FIXED = Control(ControlKind.RELEASE, "--version 5.5.1")
 DEFECT = KnownLoss("It loses.", PLAN, ("5.3.3",), UNBOUNDED, id="mine", symptom=Symptom(SURVIVAL), control=ON_FIXED)
@@ -46,7 +48,10 @@ def stalling(bounds):
     return outcome("valid", Check(RECOVERY, True, metrics={"RTO f1 s": bounds} if bounds else {}))
 
 
-VALID, LOST, UNKNOWN, NOT_RUN = outcome("valid"), losing("unknown"), outcome("unknown"), Outcome(why=("no root",))
+VALID = outcome("valid")
+LOST = losing("unknown")
+UNKNOWN = outcome("unknown")
+NOT_RUN = Outcome(why=("no root",))
 REPEATING = Check("delivery", False, counts={"redelivered-exceeded": 1})
 STALL = Symptom(RECOVERY, figure="RTO f1 s", above=10, fails_check=False)
 CRASHED = Check(CheckCode.PROCESSES_HEALTHY, False)
@@ -134,7 +139,10 @@ class Campaign:
     """Calls the command for a table of defects. Runs end as `outcomes` says for their version."""
 
     def __init__(self, monkeypatch, out):
-        self.table, self.outcomes, self.started, self._out = [DEFECT], {}, [], out
+        self.table = [DEFECT]
+        self.outcomes = {}
+        self.started = []
+        self._out = out
         monkeypatch.setattr(defects, "defects_by_system", lambda: {"rocketmq": self.table})
         monkeypatch.setattr(PreparedRun, "fetch", lambda _: None)
         monkeypatch.setattr(PreparedRun, "demand", Demand())

@@ -51,7 +51,8 @@ def test_in_version_2_a_limited_node_stays_in_the_cgroup_that_is_frozen(tmp_path
 
 def test_the_cleanup_process_removes_nested_cgroups_and_the_temporary_folder(tmp_path):
     """systemd writes backslashes into the names of cgroups."""
-    cgroup, temporary = tmp_path / "app\\x2dterminal.scope" / "lab", tmp_path / "with a blank" / "clocks"
+    cgroup = tmp_path / "app\\x2dterminal.scope" / "lab"
+    temporary = tmp_path / "with a blank" / "clocks"
     (cgroup / "broker" / "processes").mkdir(parents=True)
     temporary.mkdir(parents=True)
     (temporary / "clock.so").touch()

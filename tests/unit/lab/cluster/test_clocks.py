@@ -17,7 +17,8 @@ DAY_S = 86400.0
 
 @pytest.mark.skipif(shutil.which("gcc") is None, reason="no C compiler builds the clock")
 def test_a_program_is_told_another_time_and_waits_as_long_as_it_should(tmp_path):
-    library, page = build(tmp_path), ClockPage(tmp_path / "page")
+    library = build(tmp_path)
+    page = ClockPage(tmp_path / "page")
     environment = {**os.environ, "LD_PRELOAD": str(library), "BROKERLAB_CLOCK": str(page.path)}
     program = "import time; a = time.monotonic(); time.sleep(0.01); print(time.time(), time.monotonic() - a)"
 
@@ -42,7 +43,8 @@ def test_a_program_is_told_another_time_and_waits_as_long_as_it_should(tmp_path)
 
 def test_a_program_that_is_linked_statically_is_named(tmp_path):
     """It is recognised by its ELF header, which names no loader that could preload the clock."""
-    program, script = tmp_path / "static", tmp_path / "script"
+    program = tmp_path / "static"
+    script = tmp_path / "script"
     head = b"\x7fELF\x02\x01" + bytes(26) + struct.pack("<Q", 64) + bytes(14) + struct.pack("<HH", 56, 1)
     program.write_bytes(head.ljust(64, b"\0") + struct.pack("<I", 1) + bytes(52))
     script.write_text(f"#!{program} -x\n")

@@ -210,7 +210,8 @@ def older(registry: Path, manifest: Path, created: list[Path], pid: int) -> None
 
 
 def test_what_an_older_lab_left_is_removed(tmp_path: Path, registry: Path) -> None:
-    run, pid = RunDir.create(tmp_path / "runs", "plan"), dead_pid()
+    run = RunDir.create(tmp_path / "runs", "plan")
+    pid = dead_pid()
     (clocks := tmp_path / f"brokerlab-clocks-{pid}-00112233").mkdir()
     older(registry, run.manifest, [run.nodes, clocks], pid)
     (cleaned,) = clean(registry)

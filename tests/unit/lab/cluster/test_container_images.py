@@ -43,7 +43,8 @@ def tar(*entries):
         for name, content in entries:
             entry = tarfile.TarInfo(name)
             if content is FOLDER:
-                entry.type, entry.mode = tarfile.DIRTYPE, 0o555
+                entry.type = tarfile.DIRTYPE
+                entry.mode = 0o555
             elif isinstance(content, tuple):
                 entry.type, entry.linkname = content
             else:
@@ -304,7 +305,8 @@ def test_what_a_container_sets_replaces_the_defaults_of_its_image(image):
     assert Container(image, command=("-v",)).argv == ("start", "-v")
     assert Container(image, entrypoint=("sh",)).argv == ("sh",)
     assert Container(image, entrypoint=("",), command=("sh",)).argv == ("sh",)
-    inner, data = Mount(MountKind.TMPFS, "/data/tmp"), Mount(MountKind.BIND, "/data", "/srv")
+    inner = Mount(MountKind.TMPFS, "/data/tmp")
+    data = Mount(MountKind.BIND, "/data", "/srv")
     assert Container(image, mounts=(inner, data)).all_mounts == (data, inner)
 
 
@@ -335,11 +337,14 @@ def test_a_mounted_socket_or_pipe_is_refused(image, tmp_path):
 
 @pytest.mark.parametrize("seed", range(20))
 def test_secrets_are_masked_wherever_the_output_is_divided(seed):
-    rng, masker = random.Random(seed), Masker(["pass", "password", "a.a", ""])
-    text, written = b"a pass, a password, ppass, a.a.a, aba, pas", b""
+    rng = random.Random(seed)
+    masker = Masker(["pass", "password", "a.a", ""])
+    text = b"a pass, a password, ppass, a.a.a, aba, pas"
+    written = b""
     while text:
         size = rng.randint(1, 6)
-        written, text = written + masker.masked(text[:size]), text[size:]
+        written = written + masker.masked(text[:size])
+        text = text[size:]
     assert written + masker.masked(b"") == b"a ***, a ***, p***, ***.a, aba, pas"
 
 
@@ -373,7 +378,8 @@ def test_a_pause_without_cgroups_reaches_a_server_in_its_own_process_group():
         subprocess.Popen(["true"]) as runtime,
         subprocess.Popen(["sh", "-c", script], stdout=subprocess.PIPE, start_new_session=True) as init,
     ):
-        server, process = psutil.Process(int(init.stdout.readline())), NodeProcess(runtime, init.pid, 1, None)
+        server = psutil.Process(int(init.stdout.readline()))
+        process = NodeProcess(runtime, init.pid, 1, None)
         try:
             process.send(signal.SIGSTOP)
             deadline = time.monotonic() + 10

@@ -23,7 +23,8 @@ def without_syncs(monkeypatch):
 
 def files_after(tmp_path, tail):
     """Cut the power of a store with each kind of unsynced change; return its files and the description."""
-    store, kept = tmp_path / "store", tmp_path / "kept"
+    store = tmp_path / "store"
+    kept = tmp_path / "kept"
     for folder in (store, kept):
         shutil.rmtree(folder, ignore_errors=True)
     (store / "new").mkdir(parents=True)

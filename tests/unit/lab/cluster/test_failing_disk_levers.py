@@ -24,7 +24,9 @@ class Layer:
     """Stands for a FUSE mount, and keeps the faults that it was sent last."""
 
     def __init__(self, below, front):
-        self.below, self.front, self.faults = below, front, DiskFaults()
+        self.below = below
+        self.front = front
+        self.faults = DiskFaults()
 
     def mount(self):
         self.below.mkdir(parents=True)

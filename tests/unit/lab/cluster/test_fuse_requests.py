@@ -139,7 +139,8 @@ def test_a_refused_change_leaves_no_trace_and_works_after_the_fault(op, kernel, 
 
 
 def test_only_a_sync_that_is_answered_with_success_reaches_the_disk(kernel, log, syncs, tmp_path):
-    file, folder = (tmp_path / "log").stat().st_ino, tmp_path.stat().st_ino
+    file = (tmp_path / "log").stat().st_ino
+    folder = tmp_path.stat().st_ino
     kernel.set_faults(DiskFaults(syncs=errno.EIO))
     assert kernel.write(*log, 6, b"!")[0] == 0
     assert [kernel.sync(*log)[0], kernel.ask(Op.FSYNCDIR, ROOT)[0], syncs] == [errno.EIO, errno.EIO, []]

@@ -13,7 +13,8 @@ from lab.cluster.processes.machines import private_folders, reason_to_share
 def test_the_last_lab_removes_a_folder_that_the_first_one_created(tmp_path):
     store = tmp_path / "a home" / "store"
     store.parent.mkdir()
-    first, second = MountPoints([store]), MountPoints([store])
+    first = MountPoints([store])
+    second = MountPoints([store])
     first.close()
     assert store.is_dir(), "removing it would end the mounts of the second lab"
     assert not is_left_behind(store)

@@ -12,7 +12,9 @@ import pytest
 from lab.cluster.networking import link_probes, reachability
 from nemesis.impairment import Impairment, render_deviations
 
-AB, BA, AC = ("a", "b"), ("b", "a"), ("a", "c")
+AB = ("a", "b")
+BA = ("b", "a")
+AC = ("a", "c")
 
 
 class Hosts:

@@ -59,7 +59,8 @@ def test_the_library_that_nodes_preload_is_closed_to_others(tmp_path):
 @pytest.mark.usefixtures("careless")
 def test_releases_and_compiled_programs_in_the_cache_cannot_be_changed(tmp_path, monkeypatch):
     """Nodes and clients execute them."""
-    maven, compiler = tmp_path / "mvn", tmp_path / "javac"
+    maven = tmp_path / "mvn"
+    compiler = tmp_path / "javac"
     write = f"#!{sys.executable}\nimport os, sys\n"
     maven.write_text(f'{write}to = sys.argv[-1].partition("=")[2]\nos.mkdir(to)\nopen(to + "/a.jar", "w")\n')
     compiler.write_text(f'{write}to = sys.argv[sys.argv.index("-d") + 1]\nos.mkdir(to)\nopen(to + "/A.class", "w")\n')

@@ -18,7 +18,8 @@ class Node:
     """Stands for the supervisor and the FUSE mount of one node."""
 
     def __init__(self):
-        self.runs, self.faults = True, DiskFaults()
+        self.runs = True
+        self.faults = DiskFaults()
 
     def pid(self, node):
         return 7

@@ -128,7 +128,8 @@ def test_a_node_that_was_destroyed_while_it_was_started_is_not_both(first: str, 
     async def story(cluster: Cluster) -> None:
         await cluster.up()
         world = cluster.world()
-        kill, destroy = FaultRun("f1", Kill("m"), world), FaultRun("f2", Destroy("m"), world)
+        kill = FaultRun("f1", Kill("m"), world)
+        destroy = FaultRun("f2", Destroy("m"), world)
         await kill.inject()
         halves = {"heal": kill.heal(), "destroy": destroy.inject()}
         order = sorted(halves, key=lambda name: name != first)
@@ -143,7 +144,8 @@ def test_a_node_that_was_destroyed_while_it_was_started_is_not_both(first: str, 
 def test_a_start_that_nobody_waits_for_any_more_is_ended_with_the_others(tmp_path: Path) -> None:
     """The cluster was once taken down while a fault was healed, and the new node was still running when its disk was
     unmounted."""
-    spawned, go_on = threading.Event(), threading.Event()
+    spawned = threading.Event()
+    go_on = threading.Event()
     pids: list[int] = []
 
     def place(node: str, pid: int) -> None:

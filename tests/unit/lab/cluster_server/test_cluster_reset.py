@@ -18,7 +18,8 @@ from nemesis.world import LeverError, NodeState
 
 def emptied(leaders, state=NodeState.RUNNING):
     """Return the calls that delete topics, in a cluster whose leaders and reasons against them are these in turn."""
-    emptying, masters = mock.AsyncMock(), mock.AsyncMock()
+    emptying = mock.AsyncMock()
+    masters = mock.AsyncMock()
     masters.leaders.side_effect = leaders
     system = SimpleNamespace(abilities=SimpleNamespace(emptying=emptying), declaration=SimpleNamespace(poll_s=0))
     supervisor = SimpleNamespace(state=lambda node: state if node == "a" else NodeState.ABSENT)
@@ -32,7 +33,8 @@ def emptied(leaders, state=NodeState.RUNNING):
     return emptying.delete_topics.call_args_list
 
 
-LED, ELECTS = (["a", "a"], []), ([], ["broker-a has no master that serves"])
+LED = (["a", "a"], [])
+ELECTS = ([], ["broker-a has no master that serves"])
 
 
 def test_a_group_that_elects_is_waited_for():

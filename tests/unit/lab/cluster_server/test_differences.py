@@ -28,7 +28,8 @@ def test_a_warning_of_several_nodes_is_one_and_a_strict_node_gives_none(tmp_path
 
 def test_a_line_that_is_being_written_is_read_when_it_is_whole(tmp_path):
     note(tmp_path, "proxy-1", "first")
-    logged, path = LoggedDifferences(tmp_path), tmp_path / "proxy-1" / "log.jsonl"
+    logged = LoggedDifferences(tmp_path)
+    path = tmp_path / "proxy-1" / "log.jsonl"
     line = path.read_bytes()
     path.write_bytes(line[:-20])
     assert subjects(logged) == []

@@ -33,10 +33,16 @@ class Cluster:
     consuming_removes = has_topic_kinds = False
 
     def __init__(self, monkeypatch, visible=2, **changes):
-        self.now, self.changes = 0.0, changes
-        self.running, self.faults, self.gone = {*BROKERS, "controller-1"}, [], []
-        self.ends, self.leaders = dict.fromkeys(BROKERS, 3), dict.fromkeys(BROKERS, "a")
-        self.voters, self.lacks_topic, self.failure = None, False, ""
+        self.now = 0.0
+        self.changes = changes
+        self.running = {*BROKERS, "controller-1"}
+        self.faults = []
+        self.gone = []
+        self.ends = dict.fromkeys(BROKERS, 3)
+        self.leaders = dict.fromkeys(BROKERS, "a")
+        self.voters = None
+        self.lacks_topic = False
+        self.failure = ""
         self.stored = [StoredMessage("p", at, key.encode()) for at, key in enumerate(KEYS[:visible])]
         declaration = SimpleNamespace(words=Words(), recover_s=60, stores_need_evidence=True)
         self.system = SimpleNamespace(declaration=declaration, abilities=self, observe=self.observe, has_leaders=True)
@@ -45,7 +51,9 @@ class Cluster:
         self.supervisor.spec = lambda node: SimpleNamespace(container=None)
         self.supervisor.state = lambda node: None
         self.roles = SimpleNamespace(excluded=lambda: self.gone, left=[], topic="orders")
-        self.known, self.others, self.handled = KnownTopics(self), {}, set()
+        self.known = KnownTopics(self)
+        self.others = {}
+        self.handled = set()
         self.habits = {}
         self.topology = SimpleNamespace(
             roles={"broker": BROKERS, "controller": ("controller-1",)},
@@ -81,7 +89,8 @@ class Cluster:
             return {name: "consumed" * (name in consumed and node == "b") for name in ("orders", *others)}
 
         self.others = {name: [StoredMessage("p", 0, key.encode()) for key in keys] for name, keys in others.items()}
-        self.describe_topics, self.consuming_removes = describe_topics, True
+        self.describe_topics = describe_topics
+        self.consuming_removes = True
 
     def stop_supervising(self):
         pass
@@ -153,8 +162,10 @@ def test_the_wait_begins_again_when_the_missing_keys_change(monkeypatch):
 def test_neither_a_destroyed_broker_nor_one_without_a_replica_is_waited_for(monkeypatch):
     cluster = Cluster(monkeypatch)
     cluster.running.remove("c")
-    cluster.gone, cluster.voters = ["c"], ("a",)
-    cluster.ends["b"], cluster.leaders["b"] = 0, ""
+    cluster.gone = ["c"]
+    cluster.voters = ("a",)
+    cluster.ends["b"] = 0
+    cluster.leaders["b"] = ""
     assert cluster.lost() == ["order-3"]
 
 
@@ -318,7 +329,8 @@ def test_nobody_waits_for_the_recovery_of_a_topic_that_is_never_complete(tmp_pat
         (tmp_path / error).mkdir()
         return with_cluster(tmp_path / error, story, {"    def close(self):": stored})
 
-    final, passing = answer_after("NeverComplete"), answer_after("OSError")
+    final = answer_after("NeverComplete")
+    passing = answer_after("OSError")
     assert (final.final, bool(passing.final), passing.patience_s > 0) == ("consumed", False, True)
 
 

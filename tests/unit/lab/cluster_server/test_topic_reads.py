@@ -15,7 +15,8 @@ from nodes.client.pull_consumer import PullConsumer
 from nodes.client.results import PullStatus
 from tests.control_stand_ins import typed_ask
 
-FOUND, NO_NEW_MSG = PullStatus.FOUND, PullStatus.NO_NEW_MSG
+FOUND = PullStatus.FOUND
+NO_NEW_MSG = PullStatus.NO_NEW_MSG
 
 
 class Queue:
@@ -45,7 +46,8 @@ def topic(monkeypatch, masters, reads, pending=()):
     """Return a topic for which the name servers name these masters in turn (None: no master), and that gives these
     reads; the last of each is repeated. The master reports the ``pending`` messages, and a fault is open."""
     monkeypatch.setattr(messages, "POLL_S", 0)
-    masters, reads = list(masters), list(reads)
+    masters = list(masters)
+    reads = list(reads)
 
     async def routed_leaders(cluster):
         master = masters.pop(0) if len(masters) > 1 else masters[0]

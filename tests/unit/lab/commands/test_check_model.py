@@ -128,7 +128,9 @@ def did(f: str, asked: Any = None, answer: Any = None) -> list[Row]:
     return [(0, ">", f, asked), (0, "<", f, answer)]
 
 
-PUT, APPENDED, PUT_IN = did("put", ["k", 1], ["k", 1]), did("append", ["k", "a"]), did("enqueue", 1, 1)
+PUT = did("put", ["k", 1], ["k", 1])
+APPENDED = did("append", ["k", "a"])
+PUT_IN = did("enqueue", 1, 1)
 BOTH = did("txn", [["write", "x", 1], ["write", "y", 2]])
 
 
@@ -288,7 +290,8 @@ def test_initial_state_and_null_reads() -> None:
 
 def test_an_initial_value_may_be_written_again() -> None:
     """The read that comes before every write is not one from the future."""
-    read, write = [["r", "a", 4]], [["w", "a", 4]]
+    read = [["r", "a", 4]]
+    write = [["w", "a", 4]]
     steps = ((0, ">", "txn", [["r", "a", None]]), (0, "<", "txn", read), (0, ">", "txn", write), (0, "<", "txn", write))
     rewritten = stored(history(*steps))
     assert lab_check(rewritten, "--model", "rw-register").exit_code == 3

@@ -76,7 +76,8 @@ def printed(*words):
 
 
 def text_of_page(path):
-    texts, parser = [], HTMLParser()
+    texts = []
+    parser = HTMLParser()
     parser.handle_data = texts.append
     parser.feed(Path(path).read_text())
     return " ".join(texts)

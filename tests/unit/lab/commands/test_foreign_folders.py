@@ -88,7 +88,8 @@ def test_no_command_reads_elsewhere_or_waits_for_ever(run, name, kind):
 
 def test_log_lines_come_from_the_runs_own_nodes(tmp_path):
     """Neither a link to a file nor one to a folder brings others into the page."""
-    run, other = tmp_path / "run", tmp_path / "other"
+    run = tmp_path / "run"
+    other = tmp_path / "other"
     for folder in (run / "nodes" / "own", run / "nodes" / "file", other):
         folder.mkdir(parents=True)
     (run / "nodes" / "own" / "log.jsonl").write_text(LOGGED % "ours")
@@ -117,7 +118,8 @@ def test_dumps_of_replicas_come_from_the_runs_own_folder(run):
 
 def test_the_reports_of_a_pipeline_stay_in_their_folder(run, monkeypatch):
     """Nothing is written or removed behind a link that lay there before."""
-    to, elsewhere = run.parents[2] / "lab-ci", run.parents[2] / "elsewhere"
+    to = run.parents[2] / "lab-ci"
+    elsewhere = run.parents[2] / "elsewhere"
     to.mkdir()
     elsewhere.mkdir()
     (elsewhere / "demo.html").write_text("of somebody else")

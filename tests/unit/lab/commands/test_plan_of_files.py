@@ -159,7 +159,8 @@ def test_no_secret_of_the_files_is_written(system, file, lines):
 def test_a_setting_with_a_secret_is_named_and_left_out(setting):
     example("kafka")
     result = lab("new", str(PLAN), "--from", "conf", "--set", setting)
-    key, text = setting.partition("=")[0], PLAN.read_text()
+    key = setting.partition("=")[0]
+    text = PLAN.read_text()
     assert "MARK" not in text + result.output
     assert key in text
     assert key in result.output

@@ -85,7 +85,9 @@ class PlayedRuns:
     """Replaces the simulation: a run loses messages if it has the fault `deadly`."""
 
     def __init__(self, deadly):
-        self.deadly, self.seeds, self.interrupt_at = deadly, [], None
+        self.deadly = deadly
+        self.seeds = []
+        self.interrupt_at = None
 
     def __call__(self, plans, jobs):
         for plan in plans:
@@ -141,7 +143,9 @@ def test_an_interrupted_search_goes_on_where_it_was(search, monkeypatch):
 
 
 def test_a_search_starts_over_with_other_checkers(search, monkeypatch, tmp_path, capsys):
-    runs, checker, digest = PlayedRuns("none"), tmp_path / "checkers" / "check.py", result_file.code_digest.__wrapped__
+    runs = PlayedRuns("none")
+    checker = tmp_path / "checkers" / "check.py"
+    digest = result_file.code_digest.__wrapped__
     monkeypatch.setattr(seed_search, "run_trials", runs)
     monkeypatch.setattr(result_file, "code_digest", lambda: digest(tmp_path))
     checker.parent.mkdir()

@@ -150,7 +150,8 @@ def test_a_dump_that_would_give_another_cluster_is_refused(system, files, comman
 
 
 def test_two_clusters_are_never_merged(read):
-    one, other = dump_of("nats")["varz.json"], dump_of("nats", "depot", "yard")["varz.json"].replace("NEX", "NEY")
+    one = dump_of("nats")["varz.json"]
+    other = dump_of("nats", "depot", "yard")["varz.json"].replace("NEX", "NEY")
     with pytest.raises(NoSingleCluster):
         read({"depot/varz": one, "yard/varz": other})
     with pytest.raises(PlanError, match="yard:2"):

@@ -12,7 +12,9 @@ from lab.findings.omission import Omitted, Weight
 from lab.systems.config_parsing.configuration import Named
 
 EXAMPLES = Path(__file__).parents[4] / "examples/audit"
-DECIDING, MINOR, DEVELOPMENT = Weight.DECIDING, Weight.MINOR, Weight.DEVELOPMENT
+DECIDING = Weight.DECIDING
+MINOR = Weight.MINOR
+DEVELOPMENT = Weight.DEVELOPMENT
 CREATE = "kafka-topics.sh --bootstrap-server $HOST --create --topic refunds"
 STRIMZI = """apiVersion: kafka.strimzi.io/v1beta2
 kind: Kafka

@@ -18,7 +18,8 @@ from lab.systems.rocketmq.apache.release import Release
 from tests.unit.lab.assessment.test_assess import SURVIVED, assess, losing, runs  # noqa: F401
 from tests.unit.lab.assessment.test_events import gap_of
 
-NAME, UNPREPARED = OLD_MASTER_RETURNS.name, WITHOUT_PROCEDURE.name
+NAME = OLD_MASTER_RETURNS.name
+UNPREPARED = WITHOUT_PROCEDURE.name
 SYNCHRONOUS = 'brokerRole = "SYNC_MASTER"\ninSyncReplicas = 2\n'
 
 

@@ -86,7 +86,8 @@ def test_what_a_run_lacks_is_told_and_hides_nothing_of_the_other(runs: Path) -> 
 @pytest.mark.slow
 def test_values_on_a_narrow_screen_stay_in_their_columns(runs: Path) -> None:
     found = compare(runs / "valid", runs / "invalid")
-    wide, narrow = comparison_text(found), comparison_text(found, 60)
+    wide = comparison_text(found)
+    narrow = comparison_text(found, 60)
     assert max(map(len, narrow.splitlines())) <= 60 < max(map(len, wide.splitlines()))
     assert sorted(wide.split()) == sorted(narrow.split())
 

@@ -23,7 +23,8 @@ from lab.finished_runs.known_defects import recognizer_for
 
 S = 10**9
 SHRINK = "controller-unapproved-shrink"
-KILL, POWER = {Effect.ENDS_PROCESS}, {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}
+KILL = {Effect.ENDS_PROCESS}
+POWER = {Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED}
 
 
 def logs(**by_node):
@@ -282,7 +283,8 @@ def test_an_unsynced_queue_file_is_named_after_a_kill_and_a_power_cut(first, sec
     assert named(trace, mode="master-slave") == ["unsynced-queue-file"] * is_named
 
 
-UPDATE, CRASH = fault({Effect.ALTERS_TOPIC}, "a", 23, 23), fault(KILL, "a", 24, 25)
+UPDATE = fault({Effect.ALTERS_TOPIC}, "a", 23, 23)
+CRASH = fault(KILL, "a", 24, 25)
 ORPHAN = "55 [WRN] Detected orphaned stream '$G > lab', will cleanup"
 
 

@@ -19,7 +19,8 @@ def after_crash(finding, **more):
     return replace(loss(finding, **more), outcome=AFTER_CRASH, crash=CrashReport(finding, "a", "f1"))
 
 
-RECOVERED, STOPPED = f"24 {RESTORED.format(150)}", "26 [INF] JetStream Shutdown"
+RECOVERED = f"24 {RESTORED.format(150)}"
+STOPPED = "26 [INF] JetStream Shutdown"
 UNDECRYPTABLE = "27 [WRN]   Error decrypting our stream metafile: unable to recover keys"
 NEW_KEY = loss(is_topic_gone=True, logs=logs(a=[RECOVERED, STOPPED, UNDECRYPTABLE]))
 
@@ -155,7 +156,8 @@ def test_a_log_without_the_id_of_its_topic(version, finding, line, is_named):
 
 def test_a_line_of_raft_keeps_its_level_and_its_group(tmp_path):
     """Such a line has the form of the head of Java's lines, which the reading shortens."""
-    warning, java = "[WRN] RAFT [Zx3a9Qp1 - _meta_] Snapshot corrupt, too short", "[main] ERROR kafka.Kafka - Exiting"
+    warning = "[WRN] RAFT [Zx3a9Qp1 - _meta_] Snapshot corrupt, too short"
+    java = "[main] ERROR kafka.Kafka - Exiting"
     (tmp_path / "stderr").write_text(f"[17] 1970/01/01 00:00:05.000000 {warning}\n1970-01-01T00:00:06.000 {java}\n")
     entries = node_entries("a", [tmp_path / "stderr"], tmp_path, Start(None, 0))
     assert [entry.text for entry in entries] == [warning, "ERROR Exiting"]

@@ -55,7 +55,8 @@ def test_open_shows_the_assessment_until_another_run_follows():
 def test_runs_lists_the_assessment_in_place_of_its_runs(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     store_run("demo/20260101T120000Z")
-    short, whole = lab("runs"), lab("runs", "--all")
+    short = lab("runs")
+    whole = lab("runs", "--all")
     assert (short.stderr, OF_ASSESSMENT in short.stdout, OF_ASSESSMENT in whole.stdout) == ("", False, True)
     assert all(part in short.stdout for part in ("assess-conf", "invalid", "demo/20260101T120000Z"))
     assert "assessment=assess-conf" in whole.stdout

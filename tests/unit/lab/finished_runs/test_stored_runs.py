@@ -85,7 +85,8 @@ def test_every_state_has_its_word_and_none_ends_the_list(runs: Path) -> None:
     stored(runs, "half-written", 8).verdict.write_text('{"valid": "valid", "why": [')
     stored(runs, "other-shape", 7).verdict.write_text('{"valid": ["valid"]}')
     stored(runs, "planless", 6).plan.write_bytes(b"name = \xff")
-    alive, dead = stored(runs, "alive", 5, None), stored(runs, "killed", 4, None)
+    alive = stored(runs, "alive", 5, None)
+    dead = stored(runs, "killed", 4, None)
     alive.manifest.write_text(json.dumps({"owner": vars_of(Owner.this_process())}))
     dead.manifest.write_text(json.dumps({"owner": {**vars_of(Owner.this_process()), "start_ticks": 1}}))
     stored(runs, "recorded", 3, None).history.write_bytes(b"")
@@ -137,7 +138,8 @@ def test_a_verdict_of_an_earlier_release_has_its_undecided_checks() -> None:
 
 def test_what_is_remembered_is_as_good_as_what_is_read(runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Rows are read again when one of their files changes, or what is remembered is damaged; and only then."""
-    first, second = stored(runs, "a"), stored(runs, "b")
+    first = stored(runs, "a")
+    second = stored(runs, "b")
     before = list_runs(runs)
     read: list[str] = []
     real = listing._read_row
@@ -154,7 +156,9 @@ def test_what_is_remembered_is_as_good_as_what_is_read(runs: Path, monkeypatch: 
 
 def test_a_run_is_found_by_any_of_its_names(runs: Path) -> None:
     """And a cluster by hand, which nobody judges, is never the latest run."""
-    old, new, other = stored(runs, "demo", 1), stored(runs, "demo", 2), stored(runs, "other", 3)
+    old = stored(runs, "demo", 1)
+    new = stored(runs, "demo", 2)
+    other = stored(runs, "other", 3)
     twin = stored(runs, "demo", 2)
     RunDir.create(runs, "up", BEGAN + timedelta(minutes=9)).write_plan("")
     names = {
@@ -296,7 +300,8 @@ def test_the_index_links_reports_and_keeps_names_as_text(runs: Path) -> None:
 def test_runs_that_end_at_once_are_all_in_the_index(runs: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """One that ends after another has looked, and before that one writes, is written by whoever writes last."""
     stored(runs, "first")
-    real, late = index_page.replace_file, []
+    real = index_page.replace_file
+    late = []
 
     def slowly(path: Path, content: bytes) -> None:
         if not late:
@@ -336,8 +341,10 @@ def test_a_pipe_gets_short_lines_unless_it_asks_for_all(runs: Path, monkeypatch:
 def test_a_narrow_screen_gets_everything(runs: Path) -> None:
     """What was changed goes below its run where it does not fit beside it."""
     stored(runs, "demo", recording="invalid")
-    found, now = list_runs(runs), BEGAN + timedelta(minutes=5)
-    wide, narrow = table(found, now), table(found, now, width=80)
+    found = list_runs(runs)
+    now = BEGAN + timedelta(minutes=5)
+    wide = table(found, now)
+    narrow = table(found, now, width=80)
     assert len(wide.splitlines()) == 2
     assert max(map(len, narrow.splitlines())) <= 80
     assert wide.split() == narrow.split()
@@ -356,7 +363,8 @@ def test_a_browser_is_started_only_where_its_window_can_be_seen(
     uid: int, environment: dict[str, str], why: str, runs: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Otherwise the page's path is told, and why."""
-    folder, opened = stored(runs, "demo"), []
+    folder = stored(runs, "demo")
+    opened = []
     monkeypatch.setattr(browser.os, "geteuid", lambda: uid)
     monkeypatch.setattr(browser.os, "environ", environment)
     monkeypatch.setattr(browser.webbrowser, "open", lambda url: opened.append(url) or True)

@@ -32,7 +32,8 @@ from nemesis.catalogue import kind_of
 from nemesis.world import LeverError
 from tests.simulated import SMALL, simulate
 
-WITH_STORE, EMPTY = "promotion-and-return-with-store", "promotion-and-empty-return"
+WITH_STORE = "promotion-and-return-with-store"
+EMPTY = "promotion-and-empty-return"
 SYNC = {"brokerRole": "SYNC_MASTER", "flushDiskType": "SYNC_FLUSH", "inSyncReplicas": 2}
 APACHE_PAIR = {"cluster": {"system": "rocketmq", "version": "5.5.1"}, "broker": SYNC}
 DLEDGER = {"cluster": {"mode": "dledger"}}
@@ -47,7 +48,8 @@ def _without_servers(monkeypatch):
 
 def searched(tables, seeds):
     base = build_plan(tables, "test")
-    envelope, signs = envelope_of(base), product_of(base).aging_signs(base)
+    envelope = envelope_of(base)
+    signs = product_of(base).aging_signs(base)
     return [search_plan(base, envelope, seed, signs) for seed in seeds]
 
 
@@ -156,7 +158,8 @@ def test_an_operation_beyond_the_promise_is_refused(tables, fault, words):
 
 
 def pair(returns="as-slave", **tables):
-    cluster, load = {**BY_HAND, "returns": returns}, {**SMALL["load"], "clients": 36, "operation_timeout": "3s"}
+    cluster = {**BY_HAND, "returns": returns}
+    load = {**SMALL["load"], "clients": 36, "operation_timeout": "3s"}
     nemesis = {"adaptive": True, "faults": ["promote"]}
     return {**SMALL, "cluster": cluster, "broker": SYNC, "load": load, "nemesis": nemesis, **tables}
 
@@ -213,7 +216,8 @@ def test_a_master_that_trusts_the_position_of_a_returning_slave_is_found(tmp_pat
 @pytest.mark.slow
 def test_no_smaller_plan_destroys_a_leader_without_promoting_its_follower():
     plan = with_listed_faults(build_plan(pair(simulated=True), "test"))
-    kept, dropped = [], []
+    kept = []
+    dropped = []
     for less in smaller(plan, keeps_pauses=True):
         (kept if keeps_operations_whole(plan, less) else dropped).append([kind_of(step.kind) for step in less.fault])
     assert any(len(kinds) < len(plan.fault) for kinds in kept)
@@ -223,7 +227,8 @@ def test_no_smaller_plan_destroys_a_leader_without_promoting_its_follower():
 
 @pytest.mark.slow
 def test_a_loss_after_a_promotion_that_the_lab_could_not_make_is_no_finding(monkeypatch, tmp_path):
-    promote, calls = Operator.promote, []
+    promote = Operator.promote
+    calls = []
 
     async def promote_once(self, node):
         if calls:
@@ -239,7 +244,8 @@ def test_a_loss_after_a_promotion_that_the_lab_could_not_make_is_no_finding(monk
 
 @pytest.mark.slow
 def test_a_removal_is_finished_although_the_cluster_refuses_it_for_the_time_of_a_slow_election(monkeypatch, tmp_path):
-    remove, asked_s = PythonSystem.remove_member, []
+    remove = PythonSystem.remove_member
+    asked_s = []
 
     async def remove_late(self, leader, node):
         asked_s.append(asyncio.get_running_loop().time())

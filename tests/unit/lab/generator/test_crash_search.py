@@ -41,12 +41,14 @@ def test_the_plan_is_sound_and_provokes_rare_operations():
 
 
 def test_empty_files_come_first_and_further_calls_only_when_no_new_kind_comes():
-    episodes, waits = CrashEpisodes(PLAN, ENVELOPE, 3), []
+    episodes = CrashEpisodes(PLAN, ENVELOPE, 3)
+    waits = []
     for recovery_s in (1.0, None, 1.0, None, None, 1.0, None):
         crash = episodes.next().steps[0]
         waits.append((crash.moment.split(":")[1], dict(crash.word.options)["nth"]))
         episodes.note(recovery_s)
-    empty, names = ("allocate|first-write", "new"), ("create|rename|truncate|delete|first-write", "new")
+    empty = ("allocate|first-write", "new")
+    names = ("create|rename|truncate|delete|first-write", "new")
     every = ("create|rename|truncate|delete|sync|write", "new")
     assert waits == [empty, empty, names, names, every, (waits[5][0], "1"), every]
 
@@ -97,7 +99,8 @@ def test_a_finding_names_its_moment_and_shrinks_to_its_last_crashes_with_what_pr
 @pytest.fixture
 def crashing(played, monkeypatch):  # noqa: F811
     """Each run with crashes sees five kinds, and crashes at the first that is new. Seeds 7, 11 and 12 are unknown."""
-    plans, submit = {}, played.submit
+    plans = {}
+    submit = played.submit
 
     def outcome(plan, *_):
         plan = plans[plan.seed]

@@ -30,7 +30,8 @@ def changes_in(episodes):
 @pytest.mark.parametrize("system", ["python", "rocketmq"])
 def test_any_four_seeds_have_the_changes_that_the_system_has_in_a_plan_without_mistakes(system):
     base = build_plan({"cluster": {"mode": "dledger", "system": system}}, "test")
-    envelope, signs = envelope_of(base), product_of(base).aging_signs(base)
+    envelope = envelope_of(base)
+    signs = product_of(base).aging_signs(base)
     plans = [search_plan(base, envelope, seed, signs) for seed in range(8, 12)]
     (plan, *_) = (plan for plan in plans if "alter" in map(kind_of, plan.nemesis.faults))
     assert set(plan.nemesis.faults) & set(TOPIC_CHANGES) == {f"alter:{change}" for change in OF_ROCKETMQ}

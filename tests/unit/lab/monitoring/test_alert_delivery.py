@@ -24,11 +24,9 @@ from tests.unit.lab.monitoring import alert_receivers as mocks
 from tests.unit.lab.monitoring.alert_receivers import FORBIDDEN, MockReceiver
 
 HOSTILE = 'x"} 1\n[red]{{7*7}}\x1b[2J<script>'
-BUSY, REFUSED, ACCEPTED = (
-    Result(Outcome.BUSY, "HTTP 500"),
-    Result(Outcome.REFUSED, "HTTP 400"),
-    Result(Outcome.ACCEPTED),
-)
+BUSY = Result(Outcome.BUSY, "HTTP 500")
+REFUSED = Result(Outcome.REFUSED, "HTTP 400")
+ACCEPTED = Result(Outcome.ACCEPTED)
 
 
 def alert(subject: str, *, until_s: float | None = None, rule: str = "no_master") -> Alert:
@@ -115,7 +113,9 @@ def test_the_limits_of_chats_are_kept(kind: str, per_minute: int, monkeypatch: p
     for number in range(100):
         assert list(outbox.add(Alert("broker_down", f"broker-{number}.", "原因" * 100, "y", 0.0))) == []
     assert list(outbox.add(Alert("broker_down", "long", "x" * 50_000, "y", 0.0))) == []
-    now_s, times, texts = 0.0, [], ""
+    now_s = 0.0
+    times = []
+    texts = ""
     while (next_s := outbox.next_s()) is not None:
         now_s = max(now_s, next_s)
         request = outbox.next_request(now_s)
@@ -197,7 +197,10 @@ def test_a_receiver_says_how_long_to_wait() -> None:
 
 def test_an_alert_that_always_fails_holds_up_no_other_one() -> None:
     """The receiver answers HTTP 500 to one message, and accepts others. After a while it counts as refused."""
-    outbox, now_s, told, accepted = Outbox(RECEIVERS[JSON], "x", 5.0), 0.0, [], []
+    outbox = Outbox(RECEIVERS[JSON], "x", 5.0)
+    now_s = 0.0
+    told = []
+    accepted = []
     list(outbox.add(alert("poison")))
     for number in range(100):
         list(outbox.add(alert(f"b{number}")))
@@ -214,7 +217,8 @@ def test_an_alert_that_always_fails_holds_up_no_other_one() -> None:
 
 def test_a_receiver_that_is_away_for_long_loses_nothing() -> None:
     """However often a request fails: as long as the receiver accepts nothing else either, the alert is sent again."""
-    outbox, now_s = Outbox(RECEIVERS[JSON], "x", 5.0), 0.0
+    outbox = Outbox(RECEIVERS[JSON], "x", 5.0)
+    now_s = 0.0
     told = [*outbox.add(alert("a")), *outbox.add(alert("b")), *outbox.add(alert("a", until_s=2e9))]
     for _ in range(10 * STRIKES_MAX):
         now_s = max(now_s, outbox.next_s() or 0)
@@ -234,7 +238,10 @@ def test_a_receiver_that_is_away_for_long_loses_nothing() -> None:
 
 def test_only_the_refused_alert_of_a_message_is_lost() -> None:
     """A message to a chat is about several alerts, one of which the chat refuses."""
-    outbox, now_s, sent, told = Outbox(RECEIVERS[DINGTALK], "x", 5.0), 0.0, [], []
+    outbox = Outbox(RECEIVERS[DINGTALK], "x", 5.0)
+    now_s = 0.0
+    sent = []
+    told = []
     for name in "abcd":
         told += outbox.add(alert(name))
     while outbox.next_s() is not None:
@@ -282,7 +289,9 @@ def test_a_redirect_to_another_page_is_a_refusal() -> None:
 )
 def test_an_answer_that_is_not_http_ends_no_later_request(garbage: bytes) -> None:
     """The first connection gets the garbage, and the second a real answer."""
-    server, complaints, bodies = socket.create_server(("127.0.0.1", 0)), [], []
+    server = socket.create_server(("127.0.0.1", 0))
+    complaints = []
+    bodies = []
 
     def serve() -> None:
         for answer in (garbage, b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"):
@@ -344,7 +353,8 @@ def test_complaints_about_a_webhook_do_not_tell_its_secrets(
 
 def test_user_and_password_work_over_tls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Characters that have a meaning in addresses are written with percent signs."""
-    key, certificate = tmp_path / "key.pem", tmp_path / "certificate.pem"
+    key = tmp_path / "key.pem"
+    certificate = tmp_path / "certificate.pem"
     names = ("-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost")
     curve = ("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1")
     command = ("openssl", "req", "-x509", "-nodes", *curve, *names, "-keyout", key, "-out", certificate)

@@ -13,7 +13,8 @@ from lab.monitoring.settings import Settings
 
 @pytest.mark.parametrize("further", [0, 7])
 def test_a_long_series_pauses_before_each_further_request(further, monkeypatch):
-    pauses, names = [], [str(number) for number in range(UNPACED_REQUESTS + further)]
+    pauses = []
+    names = [str(number) for number in range(UNPACED_REQUESTS + further)]
 
     async def note_pause(seconds):
         pauses.append(seconds)

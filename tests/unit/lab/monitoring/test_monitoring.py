@@ -75,7 +75,8 @@ def test_a_master_that_dies_is_one_alert_from_begin_to_end() -> None:
 
     async def story(cluster: SimulatedCluster, monitor: ClusterMonitor):
         assert await monitor.poll() == []
-        master, slave = cluster.names["broker-0"][0], cluster.names["broker-0"][1]
+        master = cluster.names["broker-0"][0]
+        slave = cluster.names["broker-0"][1]
         await cluster.servers[master].stop()
         (begun,) = await monitor.poll()
         assert (begun.rule, begun.subject, begun.until_s) == ("no_master", "broker-0", None)
@@ -133,7 +134,9 @@ def test_the_answer_before_counts_until_a_question_has_ended() -> None:
     is counted from the start of the first."""
 
     async def run():
-        rounds, answer, requests = PollRounds(0.01), asyncio.Event(), []
+        rounds = PollRounds(0.01)
+        answer = asyncio.Event()
+        requests = []
 
         async def question() -> str:
             requests.append("a")
@@ -202,7 +205,8 @@ def test_a_replica_that_falls_behind_is_told_in_messages_bytes_and_seconds() -> 
 
 def test_an_alert_that_flickers_is_one() -> None:
     """It begins after its time limit, and ends after two polls without its condition."""
-    alerts, wrong = Alerts(), Condition("disk", "b", "full", "make room", hold_s=5)
+    alerts = Alerts()
+    wrong = Condition("disk", "b", "full", "make room", hold_s=5)
     changes = [
         alerts.update([wrong] if is_present else [], now, now)
         for now, is_present in enumerate([1, 1, 1, 1, 1, 1, 0, 1, 1])
@@ -244,7 +248,8 @@ def test_names_stay_text_in_metrics_lines_and_json() -> None:
     async def story(cluster: SimulatedCluster, monitor: ClusterMonitor):
         cluster.consumers = [consumption(HOSTILE, HOSTILE, 7)]
         await monitor.poll()
-        metrics, registry = Metrics(), CollectorRegistry(auto_describe=False)
+        metrics = Metrics()
+        registry = CollectorRegistry(auto_describe=False)
         metrics.update(monitor)
         registry.register(metrics)
         return generate_latest(registry).decode()

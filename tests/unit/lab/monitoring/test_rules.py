@@ -10,7 +10,8 @@ from lab.monitoring.polling import Broker, BrokerIdentity, Details, NameServer, 
 from lab.monitoring.rules import conditions
 from lab.monitoring.settings import Settings
 
-A, B = "10.0.0.1:10911", "10.0.0.2:10911"
+A = "10.0.0.1:10911"
+B = "10.0.0.2:10911"
 NOW_S = 1_766_000_000.0
 USUAL = Settings()
 

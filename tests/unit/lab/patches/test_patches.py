@@ -65,8 +65,11 @@ KAFKA_POD = f"{POD}        image: apache/kafka:4.1.0\n        env:\n"
 REDIS = "services:\n  r:\n    image: redis:7.2\n"
 KAFKA = "services:\n  k:\n    image: bitnami/kafka:3.9\n    environment:\n"
 RABBITMQ = "apiVersion: rabbitmq.com/v1beta1\nmetadata: {name: q}\nkind: "
-IN_SYNC, FLUSH = "topic.replicas=3 min.insync.replicas=2", "log.flush.interval.messages=1"
-AOF, SYNC, QUORUM = "appendonly=yes", "sync_interval=always", "topic.x-queue-type=quorum"
+IN_SYNC = "topic.replicas=3 min.insync.replicas=2"
+FLUSH = "log.flush.interval.messages=1"
+AOF = "appendonly=yes"
+SYNC = "sync_interval=always"
+QUORUM = "topic.x-queue-type=quorum"
 EDITS = [  # «old→new» marks what changes
     ("redis.conf", AOF, "appendonly yes\n# appendonly no\nAPPENDONLY  '«no→yes»'\n"),
     ("nats.conf", SYNC, "jetstream: «enabled→{ sync_interval: always }»\n"),

@@ -136,7 +136,8 @@ def lab_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     ],
 )
 def test_a_dry_run_refuses_what_the_run_refuses(lab_run, tables, words):
-    dry, real = lab_run(tables, "--dry-run"), lab_run(tables)
+    dry = lab_run(tables, "--dry-run")
+    real = lab_run(tables)
     assert (dry.exit_code, dry.output) == (2, real.output)
     assert real.exit_code == 2
     assert words in dry.output

@@ -133,7 +133,8 @@ def test_a_string_is_masked_to_its_end_at_any_depth_of_escaping(secret):
     line, masked = (json.dumps({"secretKey": value, "port": 1}) for value in (secret, "***"))
     for _ in range(4):
         assert masked_text(line) == masked
-        line, masked = json.dumps(line), json.dumps(masked)
+        line = json.dumps(line)
+        masked = json.dumps(masked)
 
 
 @pytest.mark.parametrize(

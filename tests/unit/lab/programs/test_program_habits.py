@@ -49,10 +49,13 @@ READERS = {
     "valkey": lambda sent, received: valkey.habits(sent, has_replicas=True),
     "kafka": lambda sent, received: kafka.habits(sent, has_followers=True),
 }
-CONFIRM, DURABLE = commands.Confirm.Select(), commands.Queue.Declare(queue="orders", durable=True)
+CONFIRM = commands.Confirm.Select()
+DURABLE = commands.Queue.Declare(queue="orders", durable=True)
 REFUSED = b"PRECONDITION_FAILED - inequivalent arg 'x-queue-type' for queue 'orders' in vhost '/'"
-PURGE, LOOK_UP = commands.Queue.Purge(queue="orders"), b"PUB $JS.API.STREAM.INFO.orders r 0\r\n\r\n"
-CREATE, TO_NEW = b"PUB $JS.API.STREAM.CREATE.orders r 2\r\n{}\r\n", b"PUB orders.new r 7\r\norder-1\r\n"
+PURGE = commands.Queue.Purge(queue="orders")
+LOOK_UP = b"PUB $JS.API.STREAM.INFO.orders r 0\r\n\r\n"
+CREATE = b"PUB $JS.API.STREAM.CREATE.orders r 2\r\n{}\r\n"
+TO_NEW = b"PUB orders.new r 7\r\norder-1\r\n"
 OWN = f"{rabbitmq.READER_TAG}1"
 CASES = [
     ("rabbitmq", amqp(CONFIRM, exchange="shop"), "bypasses", "to the exchange shop"),

@@ -59,12 +59,16 @@ class Program:
     """Prints the key N at second N, for each of the ``seconds``. It ends by itself at ``ends`` with ``code``. At the
     second ``restarts`` it has exited, and gets a new process."""
 
-    output, pid, was_stopped = "sent 1\nsent 2", 0, False
+    output = "sent 1\nsent 2"
+    pid = 0
+    was_stopped = False
 
     def __init__(self, seconds=range(NEVER), *, ends=NEVER, code=0, late=(), name="", restarts=None):
         self.restarts = restarts
         self.printed = sorted([*((second, str(second)) for second in seconds), *late])
-        self.ends, self.code, self.name = ends, code, name
+        self.ends = ends
+        self.code = code
+        self.name = name
 
     def so_far(self):
         return [(at, key) for at, key in self.printed if at <= min(self.clock.now, self.ends)]
@@ -85,14 +89,17 @@ class Program:
     def times(self):
         return {key: round(at * S) for at, key in reversed(self.so_far())}
 
-    handled, handled_ns, handled_times = acknowledged, acknowledged_ns, times
+    handled = acknowledged
+    handled_ns = acknowledged_ns
+    handled_times = times
 
     @property
     def has_handled_since_start(self):
         return any(at >= (self.restarts or 0) for at, _ in self.so_far())
 
     def observations(self):
-        name, flags = self.name, {"acknowledges": self.is_producer, "handles": self.is_consumer}
+        name = self.name
+        flags = {"acknowledges": self.is_producer, "handles": self.is_consumer}
         seen = [Start(t_ns=0, program=name, **flags)]
         if self.restarts is not None and self.restarts <= self.clock.now:
             t_ns = round(self.restarts * S)
@@ -117,7 +124,10 @@ class Background:
     """Plays faults one after the other, in place of the background process; tests/model has the real scheduler."""
 
     def __init__(self, cluster, faults):
-        self.cluster, self.clock, self.remaining, self.open = cluster, cluster.clock, list(faults), None
+        self.cluster = cluster
+        self.clock = cluster.clock
+        self.remaining = list(faults)
+        self.open = None
         self.due_ns = self.clock.monotonic_ns() + faults[0].plan.at_ns
 
     @typed_ask
@@ -139,7 +149,8 @@ class Background:
         return self.half(self.open, False, self.open.heal_ns - self.open.at_ns)
 
     def heal(self):
-        healed, self.open = self.open, None
+        healed = self.open
+        self.open = None
         return self.half(healed, True, self.remaining[0].plan.delay_ns if self.remaining else 0)
 
     def half(self, fault, is_healing, next_in_ns):
@@ -153,13 +164,23 @@ class Cluster:
     """Its topic has each key once, except the ``lost`` ones and the ``copies``. With ``is_passed`` all are in one
     queue, and otherwise each is in its own. The recording, the checkers and the explanations are the real ones."""
 
-    clients, resume_s, began_ns, redelivery_s = ("client-1", "client-2"), 35, 0, 0.0
+    clients = ("client-1", "client-2")
+    resume_s = 35
+    began_ns = 0
+    redelivery_s = 0.0
     is_passed = is_never_complete = False
 
     def __init__(self, producer, *consumers, lost=(), copies=(), refused="", creates=(), sends=()):
-        self.programs, self.missing, self.copies = [*consumers, producer], list(lost), dict(copies)
-        self.refused, self.creates, self.failed, self.hit, self.opened = refused, creates, False, [], []
-        self.sends, self.pending = sends, {}
+        self.programs = [*consumers, producer]
+        self.missing = list(lost)
+        self.copies = dict(copies)
+        self.refused = refused
+        self.creates = creates
+        self.failed = False
+        self.hit = []
+        self.opened = []
+        self.sends = sends
+        self.pending = {}
 
     def open(self, plan, topics, out):
         self.plan, self.topics, self.unstarted = getattr(plan, "plan", plan), topics, list(self.programs)
@@ -170,14 +191,18 @@ class Cluster:
         folder = RunDir(out)
         folder.journals.mkdir(exist_ok=True)
         self.reporter = Reporter(folder, self.recording, self.habits, "orders")
-        self.note, self.report = self.recording.notes.append, folder.report
+        self.note = self.recording.notes.append
+        self.report = folder.report
         return nullcontext(self)
 
     def spawn(self, name, host="client-1", acknowledged=None, handled=None, supervision=None):
         program = self.unstarted.pop(0)
         twins = sum(other.name.startswith(name) for other in self.recording.programs)
-        program.name, program.host, program.clock = program.name or name + "2" * twins, host, self.clock
-        program.is_producer, program.is_consumer = bool(acknowledged), bool(handled)
+        program.name = program.name or name + "2" * twins
+        program.host = host
+        program.clock = self.clock
+        program.is_producer = bool(acknowledged)
+        program.is_consumer = bool(handled)
         self.recording.programs.append(program)
         return program
 
@@ -235,7 +260,8 @@ def tried(monkeypatch, tmp_path):
         consumers = [["env"]] * (len(cluster.programs) - 1)
         application = trial.Application(["true"], "(.+)", "orders", None, consumers, "(.+)" if consumers else None,
                                         **demands)  # fmt: skip
-        plan, output = check_plan(build_plan(tables, "the test's plan")), io.StringIO()
+        plan = check_plan(build_plan(tables, "the test's plan"))
+        output = io.StringIO()
         cluster.result = result = trial.try_program(plan, application, tmp_path, Plain(output))
         assert "warning: the property TTL: Apache's proxy refuses the send\n" in output.getvalue()
         return f"{result.verdict}: {result.explanation}"
@@ -396,7 +422,9 @@ def test_a_key_that_the_consumers_have_passed_is_awaited_only_for_its_redelivery
     tried, is_passed, redelivery_s, verdict
 ):
     cluster = Cluster(Program(), Program(WITHOUT_5, late=[(150, "5")]))
-    cluster.resume_s, cluster.is_passed, cluster.redelivery_s = 400, is_passed, redelivery_s
+    cluster.resume_s = 400
+    cluster.is_passed = is_passed
+    cluster.redelivery_s = redelivery_s
     assert tried(cluster).startswith(verdict)
 
 
@@ -407,7 +435,8 @@ def test_the_first_key_is_awaited_until_it_may_have_been_delivered_again(tried, 
     assert tried(cluster).startswith(verdict)
 
 
-EVEN, ODD = range(0, NEVER, 2), range(1, NEVER, 2)
+EVEN = range(0, NEVER, 2)
+ODD = range(1, NEVER, 2)
 
 
 @pytest.mark.parametrize(
@@ -437,7 +466,8 @@ def test_each_of_several_consumers_must_go_on(tried, first, second, is_passed, v
 @pytest.mark.parametrize(("handles_again", "verdict"), [(True, "valid"), (False, "unknown")])
 def test_keys_that_come_again_after_a_restart_do_not_hide_a_consumer_that_hangs(tried, handles_again, verdict):
     again = [(second, str(second - 9)) for second in range(9, 18)]
-    producer, consumer = Program(range(9), late=again, restarts=8.5), Program(range(9), late=again * handles_again)
+    producer = Program(range(9), late=again, restarts=8.5)
+    consumer = Program(range(9), late=again * handles_again)
     cluster = Cluster(producer, consumer, copies=dict.fromkeys("012345678", 2))
     assert tried(cluster, restarts=True).startswith(verdict)
 
@@ -553,7 +583,8 @@ def pending(count, *ranges):
 )
 def test_only_a_key_that_is_not_pending_is_skipped(tried, answer, verdict, skipped, waiting):
     cluster = Cluster(Program(), Program(second for second in WITHOUT_5 if second != 7))
-    cluster.is_passed, cluster.pending = True, answer
+    cluster.is_passed = True
+    cluster.pending = answer
     assert tried(cluster, resume_s=10).startswith(verdict)
     assert (cluster.result.figures.never_handled, cluster.result.figures.pending) == (skipped, waiting)
 

@@ -16,7 +16,8 @@ from tests.control_stand_ins import typed_ask
 
 
 def program(name, keys, *, ended=False):
-    times, handled = dict.fromkeys(keys, 2000000000), Acknowledged(Counter(keys))
+    times = dict.fromkeys(keys, 2000000000)
+    handled = Acknowledged(Counter(keys))
     return SimpleNamespace(name=name, handled=handled, ended=ended, times=times, handled_ns=list(times.values()))
 
 
@@ -29,7 +30,9 @@ def cluster():
     recording.programs.append(program("shop-1", "1234"))
     recording.faults.append(FaultTimes("f1", "kill:leader", "killed", False, 1_000_000_000, 3_000_000_000))
     cluster_object.habits, cluster_object.reporter = lambda programs: {"receives": []}, SimpleNamespace()
-    cluster_object.topics, cluster_object.losses, cluster_object.pending = ("orders",), [], {}
+    cluster_object.topics = ("orders",)
+    cluster_object.losses = []
+    cluster_object.pending = {}
     return cluster_object
 
 
@@ -95,8 +98,11 @@ def test_a_batch_is_handled_if_all_of_its_keys_are(cluster):
     [(0.9, True, False, True), (0.9, False, False, False), (0.9, True, True, False), (2, True, False, False)],
 )
 def test_a_producer_that_a_fault_has_interrupted_must_go_on(cluster, last_s, is_unawaited, ended, stands):
-    (shop,), cluster.resume_s = cluster.recording.programs, 0
-    shop.acknowledged_ns, shop.has_unawaited_keys, shop.ended = [0.8e9, last_s * 1e9], is_unawaited, ended
+    (shop,) = cluster.recording.programs
+    cluster.resume_s = 0
+    shop.acknowledged_ns = [0.8e9, last_s * 1e9]
+    shop.has_unawaited_keys = is_unawaited
+    shop.ended = ended
     shop.last_key_seen_ns = None
     assert cluster._standstill("shop-1").startswith("shop-1 stalled after kill:leader (f1)") is stands
 

@@ -160,7 +160,8 @@ def test_a_merged_history_is_one_that_the_checkers_read(tmp_path: Path) -> None:
 
 def test_runs_of_one_second_get_folders_of_their_own(tmp_path: Path) -> None:
     """And the link points to the newest."""
-    first, second = RunDir.create(tmp_path, "run"), RunDir.create(tmp_path, "run")
+    first = RunDir.create(tmp_path, "run")
+    second = RunDir.create(tmp_path, "run")
     assert first.path != second.path
     assert (tmp_path / "latest").resolve() == second.path.resolve()
     assert second.journals.is_dir()

@@ -138,6 +138,7 @@ def facts(text: str) -> tuple[set[str], set[str], list[str]]:
 
 @pytest.mark.parametrize("page", TRANSLATIONS, ids=lambda path: path.name)
 def test_a_chinese_page_says_the_same(page: Path) -> None:
-    ours, theirs = facts(TRANSLATIONS[page].read_text()), facts(page.read_text())
+    ours = facts(TRANSLATIONS[page].read_text())
+    theirs = facts(page.read_text())
     assert theirs == ours
     assert all(len(kind) > 2 for kind in ours)

@@ -101,7 +101,8 @@ def test_written_and_smaller_plans_keep_the_command():
 
 
 def test_a_stored_schedule_cannot_bring_a_command(tmp_path):
-    folder, adaptive = RunDir(tmp_path), build_plan({"nemesis": {"adaptive": True}})
+    folder = RunDir(tmp_path)
+    adaptive = build_plan({"nemesis": {"adaptive": True}})
     folder.schedule.write_text(write_plan(plan_with(kind="kill", run=None)))
     assert len(repeatable_plan(folder, adaptive).fault) == 1
     folder.schedule.write_text(write_plan(plan_with()))

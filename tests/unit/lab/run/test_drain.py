@@ -227,7 +227,8 @@ def drained(
 
 def test_a_queue_that_consumers_empty_is_read_only_while_they_are_away() -> None:
     def calls(*suspends: bool) -> tuple[list[str], set[str]]:
-        clients, steps = FakeClients(), Steps()
+        clients = FakeClients()
+        steps = Steps()
         clients.suspends = list(suspends)
         options = {"consumes": True, "consuming_removes": True, "clock": LoopClock()}
         asyncio.run(DrainPhase(topology(), BOUNDS, FakeCluster(), clients, steps, **options).run())
@@ -241,7 +242,8 @@ def test_a_queue_that_consumers_empty_is_read_only_while_they_are_away() -> None
 
 def test_all_rules_are_kept_in_order() -> None:
     """D1 to D10, each reported for its scope."""
-    cluster, clients = FakeCluster(), FakeClients()
+    cluster = FakeCluster()
+    clients = FakeClients()
     outcome, steps = drained(cluster, clients)
     assert all(ok for _, _, ok, _, _ in steps.all)
     rules = list(dict.fromkeys(rule for rule, *_ in steps.all))
@@ -322,7 +324,8 @@ def test_a_group_that_is_ready_at_the_deadline_may_hold_it() -> None:
 
 def test_a_group_that_never_recovers_is_reported_and_not_waited_for_again() -> None:
     """The reason is in the step; what can be read is still read."""
-    cluster, clients = FakeCluster(), FakeClients()
+    cluster = FakeCluster()
+    clients = FakeClients()
     cluster.statuses_now = lambda: {SLAVE.node: SLAVE}
     clients.without_sentinel = topology().queues
     outcome, steps = drained(cluster, clients)
@@ -334,7 +337,9 @@ def test_a_group_that_never_recovers_is_reported_and_not_waited_for_again() -> N
 
 
 def test_a_wait_for_the_recovery_says_what_is_missing_and_for_how_long() -> None:
-    cluster, clock, shown = FakeCluster(), LoopClock(), []
+    cluster = FakeCluster()
+    clock = LoopClock()
+    shown = []
     waits = Waits(clock)
     cluster.statuses_now = lambda: shown.append(waits.render()) or {MASTER.node: MASTER}
     bounds = Drain(recover_within=Duration.seconds(4))
@@ -383,7 +388,8 @@ def test_destroyed_nodes_are_excluded_by_name_and_nothing_else() -> None:
 
 def test_consumers_that_lag_and_queues_that_were_trimmed_are_said() -> None:
     """D9 by queue, D10 for the run."""
-    cluster, clients = FakeCluster(), FakeClients()
+    cluster = FakeCluster()
+    clients = FakeClients()
     clients.behind = {"lab/broker-a/1": 3}
     trimmed = replace(MASTER, queues={"lab@0": {"min": 4, "max": 9}, "other@0": {"min": 9, "max": 9}})
     cluster.statuses_now = lambda: {trimmed.node: trimmed, SLAVE.node: SLAVE}
@@ -423,7 +429,8 @@ def member(node: str, *, commit: int) -> NodeStatus:
 
 def test_members_are_dumped_once_all_know_what_is_committed() -> None:
     """The sentinels are committed before the followers learn of it; until then their indexes lack them."""
-    cluster, polls = FakeCluster(), 0
+    cluster = FakeCluster()
+    polls = 0
 
     def late() -> Mapping[str, NodeStatus]:
         nonlocal polls
@@ -444,7 +451,8 @@ def test_members_are_dumped_once_all_know_what_is_committed() -> None:
 @pytest.mark.parametrize("silent", ["broker-a-0", "broker-a-1"])
 def test_members_are_dumped_once_all_have_answered(silent: str) -> None:
     """Planted: one request is not answered in time. Only the leader knows that the sentinels are committed."""
-    cluster, polls = FakeCluster(), 0
+    cluster = FakeCluster()
+    polls = 0
 
     def busy() -> Mapping[str, NodeStatus]:
         nonlocal polls
@@ -462,7 +470,8 @@ def test_members_are_dumped_once_all_have_answered(silent: str) -> None:
 
 def test_what_a_member_never_hears_is_dumped_as_it_is() -> None:
     """At the end of the time limit the replica is dumped as it is, and a checker judges the difference."""
-    cluster, clients = FakeCluster(), FakeClients()
+    cluster = FakeCluster()
+    clients = FakeClients()
 
     def never() -> Mapping[str, NodeStatus]:
         commit = 60 if "drain 2" in clients.calls else 100
@@ -478,7 +487,9 @@ def test_what_a_member_never_hears_is_dumped_as_it_is() -> None:
 
 def test_a_slave_is_dumped_once_it_has_the_sentinels() -> None:
     """An ASYNC_MASTER acknowledges them before the slave has them; then they are a log that it lacks."""
-    cluster, clients, polls = FakeCluster(), FakeClients(), 0
+    cluster = FakeCluster()
+    clients = FakeClients()
+    polls = 0
 
     def late() -> Mapping[str, NodeStatus]:
         nonlocal polls
@@ -500,7 +511,8 @@ def test_a_dump_tells_the_commit_position_as_the_member_said_it() -> None:
 
 def test_restarting_all_reads_everything_again() -> None:
     """D8 repeats D4 to D7, with fresh values for the second sentinels."""
-    cluster, clients = FakeCluster(), FakeClients()
+    cluster = FakeCluster()
+    clients = FakeClients()
     drained(cluster, clients, replace_bounds(restart_all=True), consumes=False)
     assert clients.calls == ["stop", "sentinels 2", "drain 1", "drain 2", "sentinels 2", "drain 3", "drain 4"]
     assert cluster.calls[-3:] == ["restart all", "dump broker-a-0 2", "dump broker-a-1 2"]

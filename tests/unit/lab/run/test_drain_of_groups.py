@@ -9,8 +9,10 @@ from lab.run.drain import drain_bounds
 from lab.run.held_messages import HeldMessages
 from tests.unit.lab.run.drained_groups import BEGIN_S, NODES, PLAN, DrainedGroups
 
-A, B = "broker-a", "broker-b"
-FOLLOWER, LEADER = "broker-b-0", "broker-b-1"
+A = "broker-a"
+B = "broker-b"
+FOLLOWER = "broker-b-0"
+LEADER = "broker-b-1"
 QUEUE = "lab/broker-b/0"
 
 

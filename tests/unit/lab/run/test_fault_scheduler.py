@@ -70,7 +70,8 @@ class SlowToStart(FakeWorld):
 def course_of(steps: list[dict], folder: Path, *, skips: bool = False) -> dict[str, float | str]:
     """Carry out faults in virtual time; return the second of each half by "f1 inject", or "skipped" or "unproven"."""
     faults = fault_schedule(build_plan({"time_limit": "100s", "fault": steps}, "test"), 1)
-    fake, loop = SlowToStart(), VirtualLoop()
+    fake = SlowToStart()
+    loop = VirtualLoop()
     clock = SimpleNamespace(monotonic_ns=lambda: round((loop.time() - zero) * 1e9))
     zero = loop.time()
     journal = Journal(folder / "lab.jsonl", 0, clock)

@@ -18,7 +18,9 @@ from nodes.remoting.codes import ResponseCode
 
 NODE = "broker-a-0"
 PLAN = build_plan({}, "plan")
-HAS, LACKS, RECREATED = Holdings(has_topic=True), Holdings(has_topic=False), Holdings(has_topic=True, topic_creations=1)
+HAS = Holdings(has_topic=True)
+LACKS = Holdings(has_topic=False)
+RECREATED = Holdings(has_topic=True, topic_creations=1)
 
 
 @pytest.mark.parametrize(
@@ -61,7 +63,9 @@ def test_a_broker_tells_whether_it_has_the_topic_and_its_log_who_created_it(code
 )
 def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, past, recorded, monkeypatch):
     monkeypatch.setattr(holdings_watch, "POLL_S", 0)
-    ticks, left, events = iter(range(1000)), list(answers), []
+    ticks = iter(range(1000))
+    left = list(answers)
+    events = []
 
     async def holdings(node, topic):
         return left.pop(0) if left[1:] else left[0]
@@ -84,7 +88,8 @@ def test_only_what_a_crashed_node_has_had_and_still_lacks_is_recorded(answers, p
 
 def test_a_further_topic_that_has_vanished_is_named(monkeypatch):
     monkeypatch.setattr(holdings_watch, "POLL_S", 0)
-    gone, events = set(), []
+    gone = set()
+    events = []
 
     async def holdings(node, topic):
         return Holdings(has_topic=topic not in gone)

@@ -38,7 +38,8 @@ class FakeCluster:
         self.states = dict.fromkeys(GROUP.nodes, NodeState.RUNNING) | {"broker-a-3": NodeState.ABSENT}
         self.done: list[str] = []
         self.topology = self.supervisor = self.system = self
-        self.groups, self.declaration = (GROUP,), SimpleNamespace(leaders_are_claimed=False, start_s=0.0, recover_s=0.0)
+        self.groups = (GROUP,)
+        self.declaration = SimpleNamespace(leaders_are_claimed=False, start_s=0.0, recover_s=0.0)
         self.clock = time
         self.told_to_clients: dict[str, bool] = {}
         self.abilities = SimpleNamespace(note_member=self.told_to_clients.__setitem__)
@@ -233,7 +234,8 @@ def test_a_call_that_used_up_the_time_counts_only_if_it_took_effect(monkeypatch:
     def handed_over() -> None:
         cluster.statuses["broker-a-2"] = member("broker-a-2", leads=True, term=4)
 
-    calls.refusals, calls.meanwhile = 1, handed_over
+    calls.refusals = 1
+    calls.meanwhile = handed_over
     assert "reports that the change is made" in asyncio.run(levers(cluster, calls).transfer("broker-a-2"))
     assert cluster.done == []
 

@@ -62,7 +62,8 @@ POST = "import os, urllib.request as r; r.urlopen(os.environ['BROKERLAB_WEBHOOK'
     ids=["printed", "posted", "not named", "no alarm", "another number"],
 )
 def test_a_check_that_always_exits_with_0_is_heard_or_the_reason_is_told(tmp_path, on_failure, alarm, expected):
-    broken, events = tmp_path / "broken", []
+    broken = tmp_path / "broken"
+    events = []
     command = f"if [ -e {broken} ]; then {on_failure}; else echo '[OK] 3 brokers'; fi"
 
     async def run() -> None:

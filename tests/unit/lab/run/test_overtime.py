@@ -14,7 +14,9 @@ class Load:
     """A clock in virtual time, and a cluster that acknowledges ``rate`` sends a second from second 2 on."""
 
     def __init__(self, before, rate):
-        self.seconds, self.before, self.rate = 0.0, before, rate
+        self.seconds = 0.0
+        self.before = before
+        self.rate = rate
 
     def acknowledged(self):
         return self.before + int(max(0, self.seconds - 2) * self.rate)

@@ -73,7 +73,8 @@ def test_refusals_after_the_beginning_of_a_fault_are_judged(tmp_path):
 @pytest.mark.parametrize(("at", "verdict"), [("4s", "valid"), ("600ms", "unknown")])
 def test_a_cluster_that_refuses_only_its_first_sends_gets_its_fault_and_is_judged(at, verdict, tmp_path, monkeypatch):
     """The early fault is due during the refusals, and too few acknowledgements precede it."""
-    send, too_large = Producer.send, iter(range(30))
+    send = Producer.send
+    too_large = iter(range(30))
 
     async def send_some_too_large(self, topic, body, **options):
         return await send(self, topic, body if next(too_large, None) is None else bytes(8192), **options)

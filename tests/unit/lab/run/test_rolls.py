@@ -49,7 +49,8 @@ def checked(*kinds, **tables):
 @pytest.fixture
 def refusing_brokers(monkeypatch):
     """Brokers that were started before do not start again if their configuration has the text in the returned list."""
-    serve, refused = SimulatedProcesses._serve, ["ASYNC_FLUSH"]
+    serve = SimulatedProcesses._serve
+    refused = ["ASYNC_FLUSH"]
 
     async def refusing(self, spec, process):
         conf = spec.folder / "broker.conf"
@@ -400,7 +401,9 @@ def test_only_a_role_with_stores_is_ephemeral():
 @pytest.mark.slow
 @pytest.mark.parametrize(("start", "code"), [("together", 0), ("ordered", 1)])
 def test_brokers_that_wait_for_a_peer_cannot_start_in_order(tmp_path, monkeypatch, start, code):
-    serve, restarted, has_peer = SimulatedProcesses._serve, [], asyncio.Event()
+    serve = SimulatedProcesses._serve
+    restarted = []
+    has_peer = asyncio.Event()
 
     async def waiting(self, spec, process):
         if process.incarnation > 1:

@@ -57,14 +57,16 @@ class VirtualClock:
 
 @pytest.mark.parametrize(("last_delivery_s", "are_served"), [(2, False), (60, True)])
 def test_consumers_that_stay_with_a_deposed_leader_are_not_served(last_delivery_s, are_served):
-    clock, groups = VirtualClock(), [Group("broker-a", (), ())]
+    clock = VirtualClock()
+    groups = [Group("broker-a", (), ())]
 
     def progress():
         sent = clock.ns // 100_000_000
         received = min(sent, 10 * last_delivery_s)
         return [SimpleNamespace(acknowledged={"lab/broker-a/0": sent}, received={"lab/broker-a/0": received})]
 
-    roles, topology = SimpleNamespace(used_groups=lambda: groups), SimpleNamespace(groups=groups)
+    roles = SimpleNamespace(used_groups=lambda: groups)
+    topology = SimpleNamespace(groups=groups)
     watch = ServiceWatch(SimpleNamespace(plan=build_plan({}, "test"), roles=roles, topology=topology), progress, print)
     fault = SimpleNamespace(verified=Verified.TRUE, targets=("broker-a-0",))
     reaction = asyncio.run(watch.reaction(clock, "service", fault, frozenset(), 30 * 10**9))
@@ -72,7 +74,8 @@ def test_consumers_that_stay_with_a_deposed_leader_are_not_served(last_delivery_
 
 
 def test_the_load_goes_on_until_a_group_that_producers_avoid_has_enough_acknowledgements(monkeypatch):
-    clock, groups = VirtualClock(), [Group("broker-a", (), ()), Group("broker-b", (), ())]
+    clock = VirtualClock()
+    groups = [Group("broker-a", (), ()), Group("broker-b", (), ())]
 
     def progress():
         counts = {"lab/broker-a/0": clock.ns // 10**9, "lab/broker-b/0": clock.ns // 10**7}
@@ -109,7 +112,8 @@ KILL = {"id": "kill", "kind": "kill:leader", "at": "0s", "await_service": "60s",
 def test_a_fault_ends_soon_after_the_failover_and_one_before_it_when_it_begins(tmp_path):
     lag = {"id": "lag", "kind": "pause:follower", "at": "0s", "await_service": "60s", "until": "kill"}
     faults = faults_of(tmp_path, lag, KILL | {"during": "lag", "for": "100s"}, mode="dledger")
-    lag, kill = faults["lag"], faults["kill"]
+    lag = faults["lag"]
+    kill = faults["kill"]
     assert 3 < lag["from"][0] < kill["from"][0] - 3
     assert kill["from"][1] <= lag["to"][0] < kill["from"][1] + 1
     assert kill["evidence"]["inject"]["service"]["behind"] == lag["targets"]

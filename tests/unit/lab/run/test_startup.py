@@ -18,7 +18,9 @@ class Processes:
     """Nodes whose first starts end in each of these states in turn, and which answer after that."""
 
     def __init__(self, *states):
-        self.states, self.started, self.steps = states, 1, []
+        self.states = states
+        self.started = 1
+        self.steps = []
 
     async def spawn(self, node):
         self.steps.append(f"start {node}")

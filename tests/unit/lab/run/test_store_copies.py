@@ -14,15 +14,18 @@ from nodes.replication.master_slave.epoch_history import EpochHistory
 from nodes.store.disk import RealDisk
 from tests.unit.lab.run.test_returning import operator_of
 
-OLD, NEW = "broker-a-0", "broker-a-1"
+OLD = "broker-a-0"
+NEW = "broker-a-1"
 
 
 class Supervisor:
     """Each node has a store with one file. A node that starts notes what the file holds, and appends to it."""
 
     def __init__(self, folder, state_of_old):
-        self.folder, self.states = folder, {OLD: state_of_old, NEW: NodeState.RUNNING}
-        self.incarnations, self.started_with = {OLD: 1, NEW: 1}, {}
+        self.folder = folder
+        self.states = {OLD: state_of_old, NEW: NodeState.RUNNING}
+        self.incarnations = {OLD: 1, NEW: 1}
+        self.started_with = {}
         self.state, self.incarnation = self.states.get, self.incarnations.get
         for node in self.states:
             self.store(node).mkdir(parents=True)

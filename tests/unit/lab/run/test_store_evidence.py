@@ -17,7 +17,8 @@ def evidence(folder, file, coding):
     """Return the evidence after one message was written to this file, and whether the file is as it was then."""
 
     async def story(cluster):
-        connection, path = cluster.system.connection(), cluster.folder.node("server-1") / file
+        connection = cluster.system.connection()
+        path = cluster.folder.node("server-1") / file
         await connection.send("lab", body_of(f"{RUN}/0/0", 300), 20)
         await connection.close()
         before = path.read_bytes()

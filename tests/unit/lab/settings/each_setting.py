@@ -34,7 +34,8 @@ def plans_with(setting, value, other, folder, *, tables, claims, files=()):
     for number, texts in enumerate(files):
         found = [_checked(f"files {number}", _written(folder, texts(value)), (), setting, value, Layer.FILE)]
         for key in setting.keys:
-            source, way = _written(folder, texts(other)), f"--set {key} over files {number}"
+            source = _written(folder, texts(other))
+            way = f"--set {key} over files {number}"
             found.append(_checked(way, source, [f"{key}={value}"], setting, value, Layer.OPTION))
         yield from _with_equal_claims(found, claims)
 
@@ -61,7 +62,8 @@ def _with_equal_claims(found, claims):
 
 
 def _plan_text(tables, key, value):
-    tables, (table, own_key) = deepcopy(tables), slot_of(key)
+    tables = deepcopy(tables)
+    table, own_key = slot_of(key)
     if table == "broker":
         table = product_named(tables["cluster"]["system"]).table_of_setting(key)
     tables.setdefault(table, {})[own_key] = value

@@ -92,7 +92,8 @@ def server_options(plan, folder, name="broker-a-0"):
 
 
 def real_option(plan, setting, folder):
-    settings, scope = node(plan).settings, DECLARED.scope_of(setting.name)
+    settings = node(plan).settings
+    scope = DECLARED.scope_of(setting.name)
     if setting.name == REPLICAS:
         return str(len(topics.placement(settings.resolved(DECLARED), range(3), 1)[0]))
     if scope is Scope.TOPIC:
@@ -252,7 +253,8 @@ def test_features_are_asked_for_with_the_newest_request_that_the_server_has(newe
 def test_the_final_step_raises_the_metadata_first_and_no_preview(monkeypatch):
     released = {"metadata.version": 27, "transaction.version": 2, ELIGIBLE_REPLICAS: 1}
     supported = dict(sorted((released | {"group.version": 1, "kraft.version": 1, "share.version": 1}).items()))
-    levels, raised = {features.SUPPORTED: supported, features.FINALIZED: {"group.version": 1}}, []
+    levels = {features.SUPPORTED: supported, features.FINALIZED: {"group.version": 1}}
+    raised = []
     monkeypatch.setattr(features, "feature_levels", lambda node, tag: levels[tag])
     monkeypatch.setattr(features, "raise_feature", lambda node, *feature: raised.append(feature))
     assert features.raise_all_features(None) == released | {"group.version": 1}

@@ -99,7 +99,8 @@ def test_a_mistyped_secret_is_not_quoted(system, lab):
 @pytest.mark.slow_after_first
 @pytest.mark.parametrize("system", FILES)
 def test_a_secret_in_a_configuration_file_is_replaced_and_not_shown(system, lab):
-    (name, text), key = FILES[system], SERVER_SECRETS[system]
+    name, text = FILES[system]
+    key = SERVER_SECRETS[system]
     Path("conf").mkdir()
     Path("conf", name).write_text(text.format(key=key, secret=SECRET))
     code, screen = lab("assess", "--dry-run", "conf")

@@ -56,7 +56,8 @@ def _server_without_schema(tmp_path, monkeypatch):
 
 def files_of(setting, queue_type):
     def texts(value):
-        arguments, conf = {"x-queue-type": queue_type}, THREE_NODES
+        arguments = {"x-queue-type": queue_type}
+        conf = THREE_NODES
         if setting.name.startswith("topic."):
             arguments[setting.name.removeprefix("topic.")] = int(value) if value.isdecimal() else value
         else:
@@ -77,8 +78,10 @@ def claims(plan):
 
 async def real_options(plan, folder, monkeypatch):
     """Return what rabbitmq.conf has, and what the client library is called with."""
-    file, connect = system_file_of(plan), AsyncMock()
-    system, node = file.system, node_of(file, plan, "broker-a-0", lambda host: host, folder)
+    file = system_file_of(plan)
+    connect = AsyncMock()
+    system = file.system
+    node = node_of(file, plan, "broker-a-0", lambda host: host, folder)
     connection = connect.return_value
     connection.__aenter__.return_value = connection
     channel = connection.channel.return_value
@@ -105,7 +108,8 @@ async def real_options(plan, folder, monkeypatch):
 @pytest.mark.parametrize("name", [one.name for one in DECLARED if one.name != "default_queue_type" and not one.modes])
 @pytest.mark.slow
 def test_a_setting_has_one_value_everywhere(name, tmp_path, monkeypatch):
-    setting, (value, other, promised) = DECLARED[name], VALUES[name]
+    setting = DECLARED[name]
+    value, other, promised = VALUES[name]
     queue_type = "classic" if name in OF_CLASSIC else "quorum"
     tables = {"cluster": {"system": "rabbitmq", "replicas": 3}, "topic": {"x-queue-type": queue_type}}
     files = files_of(setting, queue_type)

@@ -85,7 +85,8 @@ def test_a_value_without_effect_is_named(tmp_path, plan, options, ignored, in_fo
 @pytest.mark.parametrize("more", ["", '[broker]\nacks = "1"'])
 def test_a_dry_run_prints_only_the_value_of_the_option(tmp_path, more):
     plan_with(tmp_path, f"[client]\nacks = 2\n{more}")
-    path, options = tmp_path / "mine.toml", ("acks=1",)
+    path = tmp_path / "mine.toml"
+    options = ("acks=1",)
     of_run = tomllib.loads(checked_preview(*tables_of(path, RunOptions(settings=options))))
     for tables in (of_run, read_configuration(path, settings=options).tables):
         assert [(one.key, one.text) for one in assignments_in(tables)] == [("acks", "1")]

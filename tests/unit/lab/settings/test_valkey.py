@@ -66,7 +66,8 @@ def no_server(tmp_path, monkeypatch):
 
 
 def files_with(key, value):
-    server, sentinel = "appendonly yes\n", MONITOR
+    server = "appendonly yes\n"
+    sentinel = MONITOR
     if key == "quorum":
         sentinel = f"sentinel monitor main 192.0.2.1 6379 {value}\n"
     sentinel += "sentinel down-after-milliseconds main 2000\n"
@@ -84,14 +85,17 @@ def option_of(node, name):
         return {PoppingWorker: "brpop", MovingWorker: "blmove"}[type(system.consumer([node], "jobs", "g", "c"))]
     if DECLARED.scope_of(name) is Scope.CLIENT:
         values = node.settings.resolved(DECLARED)
-        client, consumer = clients.Client(node.address, values), clients.Consumer(None, "orders", "g", "c", values)
+        client = clients.Client(node.address, values)
+        consumer = clients.Consumer(None, "orders", "g", "c", values)
         options = {"wait": client.replicas, "password": client.server.password, **client.trimming}
         options |= {"noack": consumer.noack, "count": consumer.count, "min-idle-time": consumer.idle_ms}
         return str(options[name.removeprefix("client.")]).lower()
-    file, start = "valkey.conf", f"{name} "
+    file = "valkey.conf"
+    start = f"{name} "
     if is_of_sentinel(name):
         starts = {"quorum": "monitor lab 192.0.2.1 6379", "sentinel.sentinel-pass": "sentinel-pass"}
-        file, start = "sentinel.conf", f"sentinel {starts.get(name, f'{name} lab')} "
+        file = "sentinel.conf"
+        start = f"sentinel {starts.get(name, f'{name} lab')} "
     (line,) = [line for line in (node.folder / file).read_text().splitlines() if line.startswith(start)]
     return line.removeprefix(start)
 
@@ -147,7 +151,8 @@ def test_an_assessment_without_files_names_the_labs_persistence_and_timers():
 )
 def test_each_node_confirms_its_own_settings(tmp_path, monkeypatch, name, sentinels, running, is_confirmed):
     plan = plan_of({"cluster": CLUSTER | {"roles": {"sentinel": sentinels}}, "broker": {"replica-priority": "1,2"}})
-    file, node = system_file_of(plan), configured_node(plan, tmp_path, name)
+    file = system_file_of(plan)
+    node = configured_node(plan, tmp_path, name)
     server = Mock(config_get=lambda key: {key: running[key]} if key in running else {})  # one name, as in Redis 6.2
     monkeypatch.setattr(read_back, "server_of", lambda node: nullcontext(server))
     monkeypatch.setattr(read_back, "master_at", {node.address: running}.get)

@@ -16,7 +16,8 @@ def plan_of(tables):
 
 def configured_node(plan, folder, name="broker-a-0"):
     """Return a node whose configuration the system file has written into a new subfolder."""
-    file, names = system_file_of(plan), list(topology_of(plan).nodes)
+    file = system_file_of(plan)
+    names = list(topology_of(plan).nodes)
     (own := folder / f"node-{len(list(folder.iterdir()))}").mkdir()
     node = node_of(file, plan, name, lambda node: f"192.0.2.{names.index(node) + 1}", own)
     file.system.program(node)

@@ -17,8 +17,11 @@ PLAN = {**SMALL, "fault": [FAULT], "drain": {**SMALL["drain"], "recover_within":
 
 @pytest.fixture
 def brokers_hang_at_healing(monkeypatch):
-    started, hung = [], []
-    start, send, heal = SendProcessor.__init__, SendProcessor.send_v2, FaultScheduler.heal_now
+    started = []
+    hung = []
+    start = SendProcessor.__init__
+    send = SendProcessor.send_v2
+    heal = FaultScheduler.heal_now
 
     def noting_start(processor, *parts):
         started.append(processor)

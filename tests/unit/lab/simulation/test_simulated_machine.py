@@ -20,7 +20,8 @@ class Recorder(asyncio.Protocol):
     """Notes what arrives and how the connection ends."""
 
     def __init__(self):
-        self.received, self.endings = b"", []
+        self.received = b""
+        self.endings = []
 
     def connection_made(self, transport):
         self.transport = transport
@@ -50,7 +51,8 @@ class Machines:
 
     def connect(self):
         """Return the protocols of a connection from a to b."""
-        near, far = Recorder(), Recorder()
+        near = Recorder()
+        far = Recorder()
         self.b.create_task(self.b.create_server(lambda: far, port=PORT))
         self.a.create_task(self.a.create_connection(lambda: near, self.hosts.address("b"), PORT))
         self.wait(0.01)

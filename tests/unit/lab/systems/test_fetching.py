@@ -81,7 +81,8 @@ def test_a_failed_download_is_tried_once_and_tells_its_reason(programs):
 
 
 def test_a_second_download_waits_for_the_first():
-    waits, order = threading.Event(), []
+    waits = threading.Event()
+    order = []
 
     def second():
         with reporting_to(Mock(line=lambda text: waits.set())), only_download():
@@ -98,7 +99,8 @@ def test_a_second_download_waits_for_the_first():
 
 @pytest.mark.parametrize(("release", "is_used"), [("1.8.0_392", False), ("11.0.2", False), ("21.0.1", True)])
 def test_the_machines_jdk_is_used_if_it_is_new_enough(programs, release, is_used):
-    own, _ = script(programs / "java"), script(programs / "javac")
+    own = script(programs / "java")
+    _ = script(programs / "javac")
     (programs.parent / "release").write_text(f'JAVA_VERSION="{release}"\n')
     assert (jdk.has_java(8), jdk.has_java(17)) == (True, is_used)
     fetched = script(conda.tool_folder(jdk.TOOL) / jdk.HOME / "bin/java")
@@ -186,7 +188,8 @@ def versions_of(system, version):
 
 def test_a_result_has_the_checksum_of_the_program_that_ran(tmp_path):
     program, copy = (script(tmp_path / name, "echo nats-server: v2.12.1") for name in ("server", "copy"))
-    version, checksum = version_named("nats", str(program)), hashlib.sha256(program.read_bytes()).hexdigest()
+    version = version_named("nats", str(program))
+    checksum = hashlib.sha256(program.read_bytes()).hexdigest()
     assert versions_of("nats", version)["build"] == f"sha256:{checksum}"
     assert "build" not in versions_of("nats", "2.12.1")
     script(program, "echo nats-server: v2.12.1 # with a fix")
@@ -229,7 +232,8 @@ CONDA_LISTS = """echo '{"x": [{"version": "2.10.0"}, {"version": "2.9.1"}, {"ver
 def test_every_system_lists_its_releases_in_their_order(programs, system, prefix, tool, answer):
     script(programs / "java")
     script(programs / tool, "echo no route; exit 1")
-    like, expected = f"{prefix}2.10.0", [f"{prefix}2.9.1", f"{prefix}2.10.0"]
+    like = f"{prefix}2.10.0"
+    expected = [f"{prefix}2.9.1", f"{prefix}2.10.0"]
     with fetching(Silent()), pytest.raises(SetupError, match="no route"):
         published_releases(system, like)
     with pytest.raises(SetupError, match="downloads are off"):

@@ -123,7 +123,8 @@ def test_a_listing_of_nats_that_lacks_a_consumers_state_is_no_answer(listing):
 
 def test_entries_of_a_stream_are_pending_by_their_rank(monkeypatch):
     entries = [valkey.entry_id(name) for name in (b"9-0", b"9-2", b"9-10", b"10-0", b"10-1", b"11-0")]
-    group, deleted = {"name": b"billing", "last-delivered-id": b"10-0", "pending": 3}, (8, 0)
+    group = {"name": b"billing", "last-delivered-id": b"10-0", "pending": 3}
+    deleted = (8, 0)
     pending = valkey.group_pending(group, {deleted, (9, 2), (10, 0)}, entries)
     assert (pending.held, pending.unacknowledged, pending.ranges) == (2, 4, [(0, 2, 3), (0, 4, 7)])
     monkeypatch.setattr(valkey, "HELD_MAX", 1)

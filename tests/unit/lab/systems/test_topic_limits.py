@@ -14,7 +14,8 @@ from lab.systems.valkey import system as valkey
 
 def promise(module, given):
     settings = Settings({**module.System.settings, **given})
-    settings.given, settings.topic = frozenset(given), "lab"
+    settings.given = frozenset(given)
+    settings.topic = "lab"
     settings.roles = {"broker": 3, "controller": 0, "sentinel": 0}
     return module.System().promise(settings, 3)
 

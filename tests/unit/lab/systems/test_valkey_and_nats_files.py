@@ -23,7 +23,8 @@ from lab.systems.valkey import system as valkey
 
 def settings_of(module, given=None, *, version="", sentinels=0, nodes=3):
     settings = Settings({**module.System.settings, **(given or {})})
-    settings.given, settings.version = frozenset(given or ()), version
+    settings.given = frozenset(given or ())
+    settings.version = version
     settings.roles = {"broker": nodes, "sentinel": sentinels}
     return settings
 
@@ -70,7 +71,8 @@ def test_the_promise_of_valkey_follows_its_settings(given, sentinels, copies, sy
 
 
 def test_a_replaced_master_of_valkey_leads_in_its_old_epoch_until_it_is_a_replica(tmp_path, monkeypatch):
-    system, node = valkey.System(), node_of(tmp_path, settings_of(valkey))
+    system = valkey.System()
+    node = node_of(tmp_path, settings_of(valkey))
 
     def status(role, named, epoch):
         info = {"role": role, "master_host": named, "master_link_status": "up"}
@@ -295,7 +297,8 @@ def test_a_nats_node_has_given_up_from_a_failed_write_until_its_next_start(tmp_p
     stream["cluster"] = {"leader": "broker-a-0", "replicas": replicas}
     report = {"account_details": [{"stream_detail": [stream]}], "meta_cluster": {"leader": "broker-a-0"}}
     monkeypatch.setattr(nats_status, "monitoring", lambda node, path: report)
-    node, log = node_of(tmp_path, settings_of(nats)), "Starting nats-server\nCritical write error: EIO\n"
+    node = node_of(tmp_path, settings_of(nats))
+    log = "Starting nats-server\nCritical write error: EIO\n"
     (tmp_path / "stderr").write_text(log)
     assert nats.System().status(node, "orders").gave_up
     (tmp_path / "stderr").write_text(f"{log}Starting nats-server\n")

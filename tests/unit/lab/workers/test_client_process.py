@@ -191,7 +191,8 @@ def test_a_successor_knows_the_route_that_its_predecessor_asked_for(tmp_path: Pa
             def name(connection: Connection, command: Command) -> Command | None:
                 return command.reply(body=json.dumps(routes_to(port)["lab"]).encode())
 
-            deposed, names = RemotingServer(busy, log=EventLog("fake")), RemotingServer(name, log=EventLog("fake"))
+            deposed = RemotingServer(busy, log=EventLog("fake"))
+            names = RemotingServer(name, log=EventLog("fake"))
             process.context.routes = routes_to(await deposed.start("127.0.0.1", 0))
             process.context.name_servers = (f"127.0.0.1:{await names.start('127.0.0.1', 0)}",)
             first = await send_one(process, "send", QUEUE, "0123abcd/3/0")
@@ -214,7 +215,9 @@ def test_older_routes_do_not_take_the_place_of_newer_ones(tmp_path: Path) -> Non
     """A client that is dropped late has the routes of its last request, which may be old."""
 
     async def story(process: RocketMQProcess) -> None:
-        context, old, new = process.context, Client(process.context.config()), Client(process.context.config())
+        context = process.context
+        old = Client(process.context.config())
+        new = Client(process.context.config())
         for client, port, at_s in ((old, 1, 10.0), (new, 2, 11.0)):
             client.routes.restore(routes_to(port))
             client.queries.last_answer_s = at_s
@@ -288,7 +291,8 @@ def test_operations_that_come_too_late_are_skipped_and_counted(tmp_path: Path) -
 
     async def story(process: RocketMQProcess) -> None:
         load_clock = LoadClock(process.context.journal.monotonic() - CATCH_UP_NS - 1_000_000_000)
-        late, due = Op(0, "send", QUEUE, 0), Op(load_clock.now(), "send", QUEUE, 1)
+        late = Op(0, "send", QUEUE, 0)
+        due = Op(load_clock.now(), "send", QUEUE, 1)
         await send_loop(process, load_clock, iter([late, due]), 0)
         assert process.context.tally.skipped == 1
 

@@ -44,7 +44,8 @@ def wait_for(condition: Callable[[], bool]) -> None:
 def test_a_program_in_a_session_of_its_own_stops_and_dies_with_its_worker():
     with subprocess.Popen([sys.executable, "-u", "-c", PARENT], stdout=subprocess.PIPE) as parent:
         assert parent.stdout is not None
-        child, tree = psutil.Process(int(parent.stdout.readline())), ProcessTree(parent.pid)
+        child = psutil.Process(int(parent.stdout.readline()))
+        tree = ProcessTree(parent.pid)
         child_alone = ProcessTree(child.pid)
         try:
             assert not tree.is_stopped()

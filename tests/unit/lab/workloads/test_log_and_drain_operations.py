@@ -15,7 +15,8 @@ from lab.workloads.log_workload import log_loop
 from lab.workloads.outcomes import Completion
 from tests.unit.lab.worker_contexts import THREADS, worker_context
 
-QUEUE, OTHER = Queue("lab", "broker-a", 0), Queue("lab", "broker-a", 1)
+QUEUE = Queue("lab", "broker-a", 0)
+OTHER = Queue("lab", "broker-a", 1)
 SECOND = 10**9
 NEVER = 2**62
 
@@ -25,7 +26,8 @@ class Scripted(ClientProcess):
 
     def __init__(self, context):
         super().__init__(context, 0)
-        self.answers, self.now_ns = [], 0
+        self.answers = []
+        self.now_ns = 0
 
     async def _answer(self, *arguments, **options):
         self.now_ns += SECOND

@@ -30,7 +30,8 @@ class Consuming(PopConsuming):
     async def _connect(self) -> None:
         if self._consumer is not None:
             return
-        library, endpoint = self._library, self._proxies[self._turn % len(self._proxies)]
+        library = self._library
+        endpoint = self._proxies[self._turn % len(self._proxies)]
         self._turn += 1
         subscription = {self._load.topic: library.module.FilterExpression()}
         self._consumer = library.module.SimpleConsumer(

@@ -34,7 +34,8 @@ class Producing(PopProducing):
         library = self._library
         producer = library.module.Producer(library.configuration(self._endpoints), (self._load.topic,), checker=self)
         await library.call(producer.startup)
-        self._producer, self._users[producer] = producer, 0
+        self._producer = producer
+        self._users[producer] = 0
         for old in [old for old, users in self._users.items() if old is not producer and not users]:
             del self._users[old]
             library.discard(old)
@@ -75,7 +76,8 @@ class Producing(PopProducing):
 
     def _message(self, body: bytes) -> Any:
         message = self._library.module.Message()
-        message.topic, message.body = self._load.topic, body
+        message.topic = self._load.topic
+        message.body = body
         return message
 
     def _weak_status(self, error: Exception) -> str:

@@ -190,7 +190,8 @@ def _attempt(answer: Answer, call: Mapping[str, Any], broker: str, queue_id: int
     code = _connection_error(answer) if call["code"] is None else int(call["code"])
     outcome = Outcome.INFO if call["code"] is None else write_outcome(code)
     if outcome is Outcome.OK and "error" in answer:  # the answer came too late: the application got the exception
-        code, outcome = _connection_error(answer), Outcome.INFO
+        code = _connection_error(answer)
+        outcome = Outcome.INFO
     reason = _error_text(answer) if outcome is not Outcome.OK else code_name(code)
     return Attempt(
         str(call["address"]), broker, queue_id, outcome, code, reason or code_name(code),

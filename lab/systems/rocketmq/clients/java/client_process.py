@@ -56,6 +56,7 @@ class JavaClientProcess(RocketMQProcess):
 
     def drop_client(self) -> None:
         """Close the client in the background."""
-        old, self._java = self._java, None
+        old = self._java
+        self._java = None
         if old is not None:
             self.context.close_in_background(old.close())

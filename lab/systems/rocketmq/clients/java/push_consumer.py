@@ -42,7 +42,8 @@ class JavaPushConsumer:
     async def run(self, load_clock: LoadClock) -> None:
         """Be a member of the group while the membership lasts. Raises JavaRefused, and errors of writing the
         journal."""
-        context, load = self._member.pulls.context, self._member.plan.load
+        context = self._member.pulls.context
+        load = self._member.plan.load
         self._failure = asyncio.get_running_loop().create_future()
         stopped = asyncio.ensure_future(self._member.pulls.membership.await_end(load_clock))
         waiting: tuple[asyncio.Future[Any], ...] = (stopped, self._failure)

@@ -131,7 +131,8 @@ class OwnConsuming(PopConsuming):
         return asyncio.ensure_future(self._pop())
 
     async def _pop(self) -> list[_Received]:
-        client, load = await self._client(), self._load
+        client = await self._client()
+        load = self._load
         pop = PopRequest(
             load.group, load.topic, messages_max=self._batch, invisible_ms=load.invisible_for.ns // 1_000_000,
             poll_ms=POLL_MS, from_first=True,

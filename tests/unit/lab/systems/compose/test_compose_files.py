@@ -91,7 +91,8 @@ def test_services_are_what_an_engine_would_run(write):
     """
     project = read_project(path := write(text, "compose.yml"))
     assert list(project.services) == ["prepare", "store", "web-1", "web-2"]
-    store, web = project.services["store"], project.services["web-2"]
+    store = project.services["store"]
+    web = project.services["web-2"]
     assert (store.image, store.argv) == ("store:7", ("start", "sh", "-c", "echo $HOME $$"))
     assert store.environment == {"PRICE": "5$ each", "A": "=", "B": "no", "C": "12:30", "D": "1_000", "E": "1"}
     assert store.options == {"user": "ann", "port": "7000"}
@@ -180,7 +181,8 @@ def test_keys_and_options_mean_what_they_mean_to_people_and_to_an_engine(write, 
           c: {image: x, x-brokerlab: {ignore: yes}}
     """
     project = read_project(write(text, "SHOP.YML"))
-    (a, b), container = project.services.values(), project.container("a")
+    a, b = project.services.values()
+    container = project.container("a")
     assert project.options == {"system": "valkey", "settings": {"topic.replicas": "3"}}
     assert (a.restart, a.restarts_max, b.restarts_max) == ("on-failure", 4, 2)
     assert (a.optional, a.health_check.first_s) == ({"b"}, 2)
@@ -370,7 +372,8 @@ def checked(path, **options):
 @pytest.mark.slow
 def test_the_known_losses_are_those_of_the_recognized_product_and_its_version(surveyed, monkeypatch):
     plan = checked(surveyed).plan
-    product, file = product_of(plan), system_file_of(plan)
+    product = product_of(plan)
+    file = system_file_of(plan)
     assert (product.server_system(plan), product.version(plan)) == (plan.cluster.system, "1.0")
     monkeypatch.setattr(file, "findings", Findings("nats", {}, file.findings.survey, (), {}, {}))
     assert product.server_system(plan) == "nats"
@@ -465,7 +468,8 @@ def test_a_service_with_a_published_port_is_needed_if_it_belongs_to_a_product(na
 
 @pytest.mark.slow
 def test_a_stored_plan_says_that_its_file_has_changed(surveyed):
-    stored, findings = checked(surveyed).plan, cached_findings(read_project(surveyed))
+    stored = checked(surveyed).plan
+    findings = cached_findings(read_project(surveyed))
     assert render_before_batch(stored)[1].startswith("shop.yml runs the image x")
     surveyed.write_text(surveyed.read_text().replace("batch: 5", "batch: 6"))
     remember(read_project(surveyed), findings)

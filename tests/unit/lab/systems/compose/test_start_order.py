@@ -127,7 +127,8 @@ def test_a_service_starts_although_an_optional_one_has_failed():
 )
 def test_no_check_comes_earlier_than_in_an_engine_unless_the_service_listens(times):
     async def scene(containers, order):
-        containers.is_healthy, containers.ports = True, [4369]
+        containers.is_healthy = True
+        containers.ports = [4369]
         await at_rest()
         assert (containers.checks, order.waiting()) == (0, ["worker"])
         containers.ports = [4369, 5672]

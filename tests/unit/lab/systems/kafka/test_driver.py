@@ -47,7 +47,8 @@ def listener(number=0, advertised=None, settings=None, topics=None, password=Non
         return bytes(4) + array(brokers) + string("cluster") + bytes(4) + array(listed)
 
     def configs(body):
-        is_topic, name = body[4] == 2, body[7:-5].decode()
+        is_topic = body[4] == 2
+        name = body[7:-5].decode()
         values = TOPICS.get(name, {"flush.messages": "1"}) if is_topic else settings
         entries = [string(key) + string(value) + struct.pack(">?b?i", 0, 1, 0, 0) for key, value in values.items()]
         error = 0 if is_topic or name == str(number) else 42
@@ -56,7 +57,8 @@ def listener(number=0, advertised=None, settings=None, topics=None, password=Non
     def talk(reader, writer):
         is_in = password is None
         while request := reader.read(min(int.from_bytes(reader.read(4)), 999)):
-            key, body = int.from_bytes(request[:2]), request[10:]
+            key = int.from_bytes(request[:2])
+            body = request[10:]
             if key == 18 and body:  # a later version, with the finalized features
                 level = b"\2" + compact("eligible.leader.replicas.version") + struct.pack(">hhx", eligible, eligible)
                 answer = b"\0\0\1" + bytes(4) + bytes([1, 2, len(level)]) + level
@@ -77,7 +79,8 @@ def listener(number=0, advertised=None, settings=None, topics=None, password=Non
 
 def brokers(ports, settings=COMBINED, published=None, environment=None, **told):
     """Return three brokers with an inner and an outer listener. ``published`` names those that publish the outer."""
-    inner, outer = {n: (name, 9092) for n, name in NAMES.items()}, {n: ("localhost", 9000 + n) for n in NAMES}
+    inner = {n: (name, 9092) for n, name in NAMES.items()}
+    outer = {n: ("localhost", 9000 + n) for n in NAMES}
     services = []
     for number, name in NAMES.items():
         opened = [ports.open(listener(number, advertised, settings, **told)) for advertised in (inner, outer)]
@@ -207,7 +210,8 @@ def test_the_password_is_found_and_is_not_in_the_survey(ports, environment):
 
 
 def test_scram_gives_the_proof_of_the_example_in_rfc_7677(monkeypatch):
-    nonce, sent = "rOprNGfwEbeRWgbNEkqO", []
+    nonce = "rOprNGfwEbeRWgbNEkqO"
+    sent = []
     challenge = f"r={nonce}%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
     monkeypatch.setattr(sasl.secrets, "token_hex", lambda size: nonce)
     monkeypatch.setattr(

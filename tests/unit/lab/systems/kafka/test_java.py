@@ -69,7 +69,8 @@ def test_only_the_version_of_the_servers_can_be_had():
 
 
 def test_the_clients_of_a_host_share_a_jvm_that_outlives_their_failures():
-    producer, member = JavaProducer(COMMAND, ["a:1"], {}, "t"), JavaMember(COMMAND, ["a:1"], {}, "t", "g", "one")
+    producer = JavaProducer(COMMAND, ["a:1"], {}, "t")
+    member = JavaMember(COMMAND, ["a:1"], {}, "t", "g", "one")
     with pytest.raises(JavaClientError, match="NotEnoughReplicas"):
         producer.send("t", b"refuse", 60, 0)
     with pytest.raises(TimeoutError):

@@ -129,7 +129,8 @@ def test_the_brokers_get_no_time_for_the_timers_of_consumers(tmp_path):
 def test_each_setting_goes_to_the_server_the_topic_or_the_client(tmp_path):
     given = {"log.retention.ms": -1, "compression.type": "zstd", "enable.idempotence": True, "linger.ms": 1}
     plan = plan_with(given, topic={"flush.messages": 1}, client={"compression.type": "lz4", "linger.ms": 5})
-    written, settings = properties(plan, tmp_path), node(plan).settings
+    written = properties(plan, tmp_path)
+    settings = node(plan).settings
     assert (written["log.retention.ms"], written["compression.type"]) == ("-1", "zstd")
     assert not [key for key in written if key.startswith(("topic.", "client.", "acks", "enable.", "linger."))]
     assert topics.topic_config(settings.resolved(DECLARED)) == {"flush.messages": "1"}
@@ -256,7 +257,8 @@ def test_a_replica_shows_only_committed_transactions():
 )
 def test_the_advice_against_late_commits_is_servers_and_a_java_client_from_4_on(version, client, advice):
     settings = Settings()
-    settings.version, settings.library = version, client
+    settings.version = version
+    settings.library = client
     assert to_be_atomic(settings) == advice
 
 
@@ -276,7 +278,8 @@ def stored(monkeypatch, end, *fetched, first=0):
 
 
 def test_a_read_is_complete_only_at_the_end_of_the_log(monkeypatch):
-    first, tombstone = Fetched(0, value=b"a"), Fetched(1, key=b"k")
+    first = Fetched(0, value=b"a")
+    tombstone = Fetched(1, key=b"k")
     with pytest.raises(TimeoutError, match="up to offset 1, and its log ends at 2"):
         stored(monkeypatch, 2, first, Fetched(1))
     both = [(0, b"a", []), (1, b"", ["k"])]
@@ -302,7 +305,8 @@ def test_only_idempotence_rules_out_a_second_copy(tables, resends):
 
 @pytest.mark.parametrize("client", [{}, {"enable.auto.offset.store": True, "auto.offset.reset": "latest"}])
 def test_the_advice_for_consumers_changes_the_setting_in_force(client):
-    before, prefix = promise(client=client), "client." if client else ""
+    before = promise(client=client)
+    prefix = "client." if client else ""
     assert before.to_acknowledge_late == {f"{prefix}enable.auto.offset.store": "false"}
     assert before.to_keep_progress == {f"{prefix}auto.offset.reset": "earliest"}
     after = promise({**before.to_acknowledge_late, **before.to_keep_progress}, client=client)
@@ -317,7 +321,8 @@ def test_a_dead_member_keeps_its_partitions_as_long_as_the_timers_of_its_protoco
 
 def member(monkeypatch, *polled, **tables):
     """Return a member whose library returns these messages and then nothing. Its partition ends at offset 2."""
-    library, waiting = mock.Mock(), iter(polled)
+    library = mock.Mock()
+    waiting = iter(polled)
     library.return_value.poll = lambda wait_s: next(waiting, None)
     library.return_value.assignment.return_value = [TopicPartition("t", 0)]
     library.return_value.get_watermark_offsets.return_value = (0, 2)

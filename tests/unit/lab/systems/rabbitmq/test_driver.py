@@ -32,7 +32,8 @@ class Cluster:
     """Three nodes, whose addresses are their names."""
 
     def __init__(self, monkeypatch):
-        self.cookie, self.host = "biscuit", {"quorum": False, "mirrored": False, "policies": {}}
+        self.cookie = "biscuit"
+        self.host = {"quorum": False, "mirrored": False, "policies": {}}
         self.running = {name: RunningService(service(name, environment=ENVIRONMENT), name, (5672,)) for name in NAMES}
         self.seen = dict.fromkeys(NAMES, NAMES)
         self.settings = {name: SETTINGS | {"quorum_queue.initial_cluster_size": "3"} for name in NAMES}
@@ -70,7 +71,8 @@ def promise(system, **changes):
 
 def settings_of(system, version="4.2.5", **changes):
     settings = Settings({**system.settings, **changes})
-    settings.version, settings.topic = version, "lab"
+    settings.version = version
+    settings.topic = "lab"
     return settings
 
 
@@ -107,13 +109,15 @@ def test_a_mirrored_queue_is_not_taken_for_a_classic_one(cluster):
 def test_the_survey_has_no_password_and_the_system_finds_them_again(cluster):
     assert not any(secret in repr(cluster.survey()) for secret in ("biscuit", "p@ss"))
     assert DRIVER.passwords(cluster.running["one"].service) == {"biscuit", "p@ss/word"}
-    system, node = cluster.system(), Node("two", "two", Path(), Path(), {}, Settings())
+    system = cluster.system()
+    node = Node("two", "two", Path(), Path(), {}, Settings())
     assert system.url(node) == "amqp://me:p%40ss%2Fword@two:5672/shop"
     assert system.node_named(system.evaluate(node, "")["name"]) == "two"
 
 
 def test_a_cookie_that_a_node_has_made_is_read_from_its_disk(cluster, tmp_path):
-    system, node = cluster.system(), Node("one", "one", Path(), tmp_path, {}, Settings())
+    system = cluster.system()
+    node = Node("one", "one", Path(), tmp_path, {}, Settings())
     cluster.cookie = "RANDOM"
     with pytest.raises(erlang.WrongCookieError, match="accepts none"):
         system.evaluate(node, "")

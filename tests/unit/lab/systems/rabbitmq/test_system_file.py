@@ -60,7 +60,8 @@ class Answering(rabbitmq.System):
     """Gets one fixed answer from every node."""
 
     def __init__(self, answer):
-        self.answer, self.expression = answer, ""
+        self.answer = answer
+        self.expression = ""
 
     def evaluate(self, node, expression):
         self.expression = expression
@@ -208,7 +209,8 @@ def test_a_node_whose_raft_supervisor_has_ended_gave_up_until_its_next_start(tmp
     def report(supervisor):
         return f"supervisor: {{local,{supervisor}}}\nerrorContext: shutdown\nreason: reached_max_restart_intensity\n"
 
-    broker, start = node(tmp_path), "Starting RabbitMQ\n"
+    broker = node(tmp_path)
+    start = "Starting RabbitMQ\n"
     (broker.folder / "stderr").parent.mkdir(parents=True, exist_ok=True)
     (broker.folder / "stderr").write_text(start + report("ra_systems_sup"))
     assert rabbitmq.System().status(broker, "t") == Status(None, gave_up=True)

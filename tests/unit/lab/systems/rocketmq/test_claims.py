@@ -40,7 +40,8 @@ def test_the_claims_agree_with_the_translation_of_older_recordings(cluster):
         plan = build_plan({"cluster": cluster, "nemesis": {"faults": ["promote"]}, **tables}, "test")
         system = f"{plan.cluster.system} {plan.cluster.version}".strip()
         fields = description(plan, topology_of(plan), NODES) | {"system": system}
-        older, newer = parse_meta(fields), parse_meta(fields | {"claims": msgspec.to_builtins(claims_of(plan))})
+        older = parse_meta(fields)
+        newer = parse_meta(fields | {"claims": msgspec.to_builtins(claims_of(plan))})
         assert newer.abilities == older.abilities
         assert newer.elects("broker-a") == older.elects("broker-a")
         for is_promoted in (False, True):

@@ -61,7 +61,8 @@ def test_the_first_messages_of_a_queue_are_marked_as_set_and_empty_answers_leave
     name = "lab/broker-a/0"
     seeks = [e.get("seek") for e in events if e["type"] == "invoke"]
     assert seeks == [{name: 4}, None, None, {name: 2}, {name: 0}]
-    first, moved = events[1], events[5]
+    first = events[1]
+    moved = events[5]
     assert first["value"] == {name: [[4, "0123abcd/0/4"], [5, "0123abcd/0/5"]]}
     assert (first["mode"], first["role"], first["node"], first["epoch"]) == ("subscribe", "slave", "10.0.0.4:10911", 2)
     assert (moved["moved"], moved["positions"], moved["value"]) == (True, {name: 2}, {})

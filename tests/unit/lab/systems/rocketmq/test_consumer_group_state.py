@@ -164,7 +164,8 @@ def test_a_retry_topic_of_which_the_master_does_not_tell_decides_nothing() -> No
 def test_a_later_commit_is_awaited_unless_the_consumers_had_their_time_and_no_member_has_one(of_slave, is_late, lag):
     plan = build_plan({"load": {"queues": 1}}, "plan")
     topology = topology_of(plan)
-    (queue,), (master, slave) = topology.queues, topology.groups[0].nodes
+    (queue,) = topology.queues
+    master, slave = topology.groups[0].nodes
     of_master = iter([5, 5, 8, 8])
 
     async def committed(node, *_):

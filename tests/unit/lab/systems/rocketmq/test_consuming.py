@@ -26,13 +26,18 @@ class Broker:
     """A queue with a number of messages, and the group's committed offset."""
 
     def __init__(self, end: int) -> None:
-        self.end, self.done, self.dying = end, 0, False
+        self.end = end
+        self.done = 0
+        self.dying = False
         self.commits = asyncio.Condition()
-        self.failed_over, self.located = asyncio.Event(), asyncio.Event()
+        self.failed_over = asyncio.Event()
+        self.located = asyncio.Event()
 
     async def pull(self, queue: MessageQueue, offset: int, batch: int = 32, **_: Any) -> PullResult:
         if self.dying:  # a slave takes its place, with less of the log and of the group's progress
-            self.end, self.done, self.dying = 400, 180, False
+            self.end = 400
+            self.done = 180
+            self.dying = False
             self.failed_over.set()
             raise PullFailed("pull", "x", 10101, "connection lost", Outcome.INFO)
         if offset > self.end:
@@ -78,7 +83,8 @@ def test_a_successor_commits_again_what_went_with_the_broker(tmp_path: Path) -> 
         broker = Broker(500)
         process = Client(worker_context(tmp_path, {"commit_every": "10ms", "poll_pause": "1ms"}), 3)
         process.broker = broker
-        consumer, load_clock = Consumer(process, (QUEUE,), "readers"), LoadClock(time.monotonic_ns())
+        consumer = Consumer(process, (QUEUE,), "readers")
+        load_clock = LoadClock(time.monotonic_ns())
         running = asyncio.get_running_loop().create_task(consumer.run(load_clock))
         await broker.until(500)
         broker.dying = True

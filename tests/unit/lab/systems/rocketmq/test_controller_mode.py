@@ -157,7 +157,9 @@ def test_a_master_is_seen_while_other_nodes_are_paused(replica: Replica, paused:
 
     replica.told = {NODES[0]: [epochs((1, 0))], NODES[1]: [epochs((1, 0), broker_id=2)]}
     status(replica)
-    replica.paused, replica.leads, replica._read = paused, "namesrv-1", read_without_thread
+    replica.paused = paused
+    replica.leads = "namesrv-1"
+    replica._read = read_without_thread
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         node_status = runner.run(replica.status(NODES[0]))
     assert node_status is not None
@@ -227,7 +229,8 @@ def test_a_slave_has_indexed_all_when_its_queues_lead_to_the_end_of_its_log(
 
 def test_a_slave_and_one_that_no_controller_has_answered_yet(replica: Replica) -> None:
     replica.told = {NODES[1]: [epochs((1, 0), broker_id=2)], NODES[2]: [epochs(end=0, broker_id=-1)]}
-    slave, fenced = status(replica, NODES[1]), status(replica, NODES[2])
+    slave = status(replica, NODES[1])
+    fenced = status(replica, NODES[2])
     assert slave is not None
     assert fenced is not None
     assert (slave.master, slave.serving, slave.epoch[0], slave.raw["role"]) == (False, True, 1, "SLAVE")
@@ -236,7 +239,8 @@ def test_a_slave_and_one_that_no_controller_has_answered_yet(replica: Replica) -
 
 def test_answers_of_two_epochs_are_never_put_together(replica: Replica) -> None:
     """Planted: it is deposed between the questions. Without this it would be master of an epoch that another has."""
-    old, new = epochs((1, 0)), epochs((1, 0), (2, 900), broker_id=2)
+    old = epochs((1, 0))
+    new = epochs((1, 0), (2, 900), broker_id=2)
     replica.told = {NODES[0]: [old, {**new, "brokerId": 0}, new]}
     node_status = status(replica)
     assert node_status is not None
@@ -299,7 +303,8 @@ def test_the_master_confirms_the_number_of_replicas(replica: Replica) -> None:
 
 def test_the_files_of_name_servers_and_brokers(replica: Replica) -> None:
     """Each name server is one of the quorum, and brokers know all of it."""
-    named, broker = replica._settings("namesrv-2"), replica._settings(NODES[1])
+    named = replica._settings("namesrv-2")
+    broker = replica._settings(NODES[1])
     assert named["controllerDLegerSelfId"] == "n1"
     assert named["controllerDLegerPeers"] == "n0-10.0.1.1:9878;n1-10.0.1.2:9878;n2-10.0.1.3:9878"
     assert named["enableControllerInNamesrv"] == broker["enableControllerMode"] == "true"

@@ -164,7 +164,8 @@ def test_a_tail_of_an_older_term_is_no_part_of_the_log(tmp_path: Path) -> None:
 def test_a_tail_without_a_successor_is_known_by_the_checkpoint_alone(tmp_path: Path) -> None:
     """Cut back, and nothing follows: a checkpoint that is younger than the tail says so, one that is older does not."""
     ledger = DLedgerLog(tmp_path).put(1, 1, 1, 1)
-    full_end, files = ledger.end, LedgerFiles(tmp_path, "n1")
+    full_end = ledger.end
+    files = LedgerFiles(tmp_path, "n1")
     assert files.end(0) == full_end
     ledger.cut(2)
     ledger.checkpoint(1, -60)
@@ -199,7 +200,8 @@ def test_a_piece_ends_before_an_entry_that_only_the_index_has(tmp_path: Path, at
         file.write(damage)
     files = LedgerFiles(tmp_path, "n1")
     end = files.end(ledger.end)
-    before, rest = files.read_log(0, end), files.read_log(damaged, end)
+    before = files.read_log(0, end)
+    rest = files.read_log(damaged, end)
     assert (end, len(before.data), before.next_offset, rest.data) == (ledger.end, damaged, damaged, b"")
 
 

@@ -51,7 +51,9 @@ class FakeMember(dledger_groups.RocketMQWithDLedger):
 
     def __init__(self, plan: Plan, folder: Path, terms: list[int], leader: str | None, role: str) -> None:
         super().__init__(plan, topology_of(plan), RunDir(folder), cast(Hosts, FakeHosts()))
-        self.terms, self.leader, self.role = terms, leader, role
+        self.terms = terms
+        self.leader = leader
+        self.role = role
         self.commit = 0
         self.peers = {f"n{number}": f"10.0.0.{number}:40911" for number in range(3)}
 
@@ -120,7 +122,8 @@ def test_roles(make_member: Any, leader: str | None, role: str, expected: tuple[
 def test_the_lab_goes_on_while_files_are_read(make_member: Any, monkeypatch: pytest.MonkeyPatch, question: str) -> None:
     """A member that has caught up has thousands of entries to count: all others are asked meanwhile, faults go on."""
     member, ledger = make_member([2, 2])
-    slow, real = SlowReading(), LedgerFiles.end
+    slow = SlowReading()
+    real = LedgerFiles.end
 
     def end(files: LedgerFiles, committed: int) -> int:
         slow.last()
@@ -155,7 +158,8 @@ def test_a_leader_that_serves_is_never_told_with_what_it_had_committed_before(
     async def call(node: str, command: Command, timeout_s: float | None = None, **more: Any) -> Command | None:
         nonlocal call_count
         if call_count == when:
-            member.commit, member.role = ledger.end, "SYNC_MASTER"
+            member.commit = ledger.end
+            member.role = "SYNC_MASTER"
         call_count += 1
         return cast(Command | None, await real(node, command, timeout_s, **more))
 

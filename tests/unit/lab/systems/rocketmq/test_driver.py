@@ -38,7 +38,8 @@ def service_at(name, address, **fields):
 
 async def survey(services):
     """Survey until the brokers have registered."""
-    recognized, surveys = {name: one.ports for name, one in services.items() if one.ports}, []
+    recognized = {name: one.ports for name, one in services.items() if one.ports}
+    surveys = []
 
     async def is_ready():
         with contextlib.suppress(NotReadyError):

@@ -81,7 +81,8 @@ def test_proxies_are_targets_and_no_brokers():
 
 
 def test_workers_know_each_others_decisions(tmp_path):
-    first, second = SharedState(tmp_path / "state"), SharedState(tmp_path / "state")
+    first = SharedState(tmp_path / "state")
+    second = SharedState(tmp_path / "state")
     first.add(Mark.PROMISED, "r/0/1")
     assert (second.has(Mark.PROMISED, "r/0/1"), second.has(Mark.ROLLED_BACK, "r/0/1")) == (True, False)
     assert second.count_unacknowledged() == 1
@@ -90,7 +91,8 @@ def test_workers_know_each_others_decisions(tmp_path):
 
 
 def test_a_body_that_a_proxy_cut_short_is_not_recorded_as_its_message(tmp_path, monkeypatch):
-    process, received = RocketMQProcess(worker_context(tmp_path, {}), 0), []
+    process = RocketMQProcess(worker_context(tmp_path, {}), 0)
+    received = []
     monkeypatch.setattr(process, "complete", lambda f, deliveries, completion: received.extend(deliveries))
     body = body_of("r/0/1", process.context.plan.load.message_bytes)
     messages = [SimpleNamespace(body=body, delivery_attempt=1), SimpleNamespace(body=body[:-1], delivery_attempt=1)]

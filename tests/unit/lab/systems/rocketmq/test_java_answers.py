@@ -15,7 +15,10 @@ from nodes.client.results import CommandFailed, Outcome, PullFailed, PullStatus,
 
 QUEUE = MessageQueue("lab", "broker-a", 2)
 MASTER = "10.0.0.4:10911"
-SEND, PULL, QUERY, UPDATE = 310, 11, 14, 15
+SEND = 310
+PULL = 11
+QUERY = 14
+UPDATE = 15
 
 
 def call(request: int, code: int | None, epoch: str | None = None, address: str = MASTER) -> dict[str, Any]:

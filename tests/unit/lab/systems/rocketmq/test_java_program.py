@@ -122,7 +122,8 @@ def test_classes_are_compiled_once(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert first.classes != other.classes
     assert (tmp_path / "compiled").read_text() == "once\nonce\n"
     assert SOURCE.exists()
-    program, part = tmp_path / "Program.java", tmp_path / "Part.java"
+    program = tmp_path / "Program.java"
+    part = tmp_path / "Part.java"
     program.write_text("class Program {}")
     release = Release("5.3.3", tmp_path / "jars")
     folders = set()
@@ -151,7 +152,8 @@ def test_a_run_too_short_for_the_route_poll_says_so() -> None:
 
 def test_a_client_that_polls_seldom_explains_a_longer_grace() -> None:
     """It may have asked just before the leader changed, and then waits for a connection to fail."""
-    slow, tuned = plan(), plan(route_poll="1s", client_version="4.9.8")
+    slow = plan()
+    tuned = plan(route_poll="1s", client_version="4.9.8")
     assert progress(slow, values_of(slow))["grace_s"] == 36.0
     expected = progress(tuned, values_of(tuned))
     assert expected["grace_s"] == 7.0

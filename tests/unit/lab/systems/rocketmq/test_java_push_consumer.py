@@ -27,8 +27,10 @@ from tests.unit.lab.worker_contexts import worker_context
 QUEUE = Queue("lab", "broker-a", 0)
 QUEUE_ROW = ["lab", "broker-a", 0]
 RETRY = ["%RETRY%readers", "broker-a", 0]
-MASTER, SLAVE = "10.0.0.4:10911", "10.0.0.5:10911"
-PULL, COMMIT = 11, 15
+MASTER = "10.0.0.4:10911"
+SLAVE = "10.0.0.5:10911"
+PULL = 11
+COMMIT = 15
 
 
 def event_line(event: str, **fields: object) -> dict[str, object]:
@@ -151,7 +153,8 @@ def test_an_offset_that_a_broker_moved_is_told_as_such(tmp_path: Path) -> None:
         commit(2, {"ok": {}}, call(MASTER, COMMIT, 0)),
     ]
     events, _ = run_member(tmp_path, lines, until_reached)
-    moved, after = events[3], events[4]
+    moved = events[3]
+    after = events[4]
     assert (moved["moved"], moved["positions"], moved["node"]) == (True, {"lab/broker-a/0": 1}, MASTER)
     assert after["seek"] == {"lab/broker-a/0": 1}
 

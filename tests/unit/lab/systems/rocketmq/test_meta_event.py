@@ -30,7 +30,8 @@ def test_a_group_that_elects_promises_a_majority(replicas: int, quorum: int) -> 
 
 def test_the_weaker_promise_is_named() -> None:
     """ASYNC_FLUSH keeps nothing through a loss of power, and every report says so."""
-    strong, weak = plan(), plan({"flushDiskType": "ASYNC_FLUSH"})
+    strong = plan()
+    weak = plan({"flushDiskType": "ASYNC_FLUSH"})
     assert promise(strong, values_of(strong)) == "SEND_OK means that 2 of 3 brokers have the message on disk (fsync)"
     assert "power cut" in promise(weak, values_of(weak))
     assert promise(build_plan({}, "t"), {}) == ""
@@ -39,7 +40,8 @@ def test_the_weaker_promise_is_named() -> None:
 
 def test_slow_heartbeats_explain_a_longer_grace() -> None:
     """Ours are within the grace; RocketMQ's own timers are not, and the history says why."""
-    default_plan, slow_plan = plan(), plan({"heartBeatTimeIntervalMs": 2000})
+    default_plan = plan()
+    slow_plan = plan({"heartBeatTimeIntervalMs": 2000})
     assert progress(default_plan, values_of(default_plan)) == {"grace_s": 3.0, "window_s": 2.0}
     slow = progress(slow_plan, values_of(slow_plan))
     assert slow["grace_s"] == 15.0

@@ -12,7 +12,9 @@ from lab.systems.rocketmq.compose.guarantee import promise_of, weakest_controlle
 from lab.systems.rocketmq.setting_values import with_defaults
 from lab.systems.system_files.claims import promised_claims
 
-POOL, UNCLEAN, ALL_ACK = "transientStorePoolEnable", "enableElectUncleanMaster", "allAckInSyncStateSet"
+POOL = "transientStorePoolEnable"
+UNCLEAN = "enableElectUncleanMaster"
+ALL_ACK = "allAckInSyncStateSet"
 SWITCH = ("false", "true")
 DISK = {"flushDiskType": ("ASYNC_FLUSH", "SYNC_FLUSH"), POOL: SWITCH}
 ROLE = {"brokerRole": ("ASYNC_MASTER", "SYNC_MASTER")}
@@ -45,7 +47,8 @@ class Case:
 
     @property
     def differences(self):
-        of_plan, of_compose = self.stated(self.of_plan), self.stated(self.of_compose)
+        of_plan = self.stated(self.of_plan)
+        of_compose = self.stated(self.of_compose)
         return {name for name in of_plan if of_plan[name] != of_compose[name]}
 
 
@@ -63,7 +66,8 @@ def case_of(version, mode, replicas, settings):
 
 def deliberate_differences(case):
     """Yield what may differ in a case, each below its reason."""
-    of_plan, of_compose = case.of_plan, case.of_compose
+    of_plan = case.of_plan
+    of_compose = case.of_compose
     if case.mode == "master-slave":
         # The lab promotes no slave of a compose file, so no setting gets a message to a next master.
         yield from ("successor", "to_copy")

@@ -67,7 +67,8 @@ def test_controller_mode_is_refused_in_words(
 class Slave(system.RocketMQSystem):
     """Answers come from a table instead of a network."""
 
-    boot, role = "1000", "SLAVE"
+    boot = "1000"
+    role = "SLAVE"
 
     def __init__(self, plan: Plan, folder: Path) -> None:
         super().__init__(plan, topology_of(plan), RunDir(folder), cast(Hosts, None))
@@ -92,7 +93,8 @@ def test_a_broker_is_asked_for_its_role_once_a_start(tmp_path: Path, monkeypatch
         return str(node_status.raw["role"]), node_status.broker_id, slave.asked.count(RequestCode.GET_BROKER_CONFIG)
 
     assert [told(), told()] == [("SLAVE", 1, 1)] * 2
-    slave.boot, slave.role = "2000", "OTHER"
+    slave.boot = "2000"
+    slave.role = "OTHER"
     assert [told(), told()] == [("OTHER", 1, 2)] * 2
     slave.boot = ""
     assert [told()[2], told()[2]] == [3, 4], "one that does not tell when it started is asked every time"
@@ -127,9 +129,12 @@ def test_slaves_are_given_the_topic_unless_they_must_copy_further_ones(
 
 
 # How far the queues lead of a log of 900 bytes, and how far behind the broker says that it is; None: no answer.
-AHEAD, DONE, MUTE = (400, 500), (900, 0), None
+AHEAD = (400, 500)
+DONE = (900, 0)
+MUTE = None
 NEARER = ((400, 500), (500, 400), (600, 300), (700, 200))
-CALM, STEP = (900, 700), (400, 0)
+CALM = (900, 700)
+STEP = (400, 0)
 
 
 @pytest.mark.parametrize(
@@ -153,7 +158,8 @@ def test_an_index_is_complete_or_stands_still_or_nobody_knows(
     """What lacks in it is called lost: so not while a broker that is short of CPU time may still write it."""
     monkeypatch.setattr(system, "release_of", lambda plan: Release("5.3.3", tmp_path))
     slave = Slave(build_plan({"cluster": {"system": "rocketmq", "version": "5.3.3"}}, "plan"), tmp_path)
-    remaining, now = list(looks), 0.0
+    remaining = list(looks)
+    now = 0.0
 
     async def runtime(node: str) -> dict[str, str] | None:
         slave.asked.append(RequestCode.GET_BROKER_RUNTIME_INFO)

@@ -51,7 +51,8 @@ def test_without_others_there_is_the_loads_own_alone() -> None:
 
 
 def test_a_broker_gets_the_loads_topic_only_after_the_typed_topics_and_the_consumer_groups() -> None:
-    system, cluster = FakeSystem(), {"topic_types": {"orders": "FIFO"}, "ordered_groups": ["ledger"]}
+    system = FakeSystem()
+    cluster = {"topic_types": {"orders": "FIFO"}, "ordered_groups": ["ledger"]}
     topics = Topics(build_plan({"cluster": cluster, "load": {"topic": "t", "queues": 3}}, "plan"), cast(System, system))
     system.refuse = "ledger"
     assert (asyncio.run(topics.create("a")), system.made) == ("not now", [("a", "orders", 3)])
@@ -61,7 +62,8 @@ def test_a_broker_gets_the_loads_topic_only_after_the_typed_topics_and_the_consu
 
 
 def test_the_others_come_first_and_once_on_each_leader() -> None:
-    system, more = FakeSystem(), TOPICS_PER_STEP + 2
+    system = FakeSystem()
+    more = TOPICS_PER_STEP + 2
     topics = topics_of(system, more)
     assert create(topics, "a") == [f"{TOPICS_PER_STEP} of {more} more topics are made"]
     assert system.made == [*(("a", f"t-{number}", 1) for number in range(1, more + 1)), ("a", "t", 3)]
@@ -83,7 +85,9 @@ def test_what_was_refused_is_system_for_again() -> None:
 
 def test_brokers_that_missed_their_registration_are_asked_to_repeat_it_the_master_first():
     plan = build_plan({"cluster": {"mode": "master-slave", "replicas": 2}}, "plan")
-    topology, system, registered = topology_of(plan), FakeSystem(), []
+    topology = topology_of(plan)
+    system = FakeSystem()
+    registered = []
     (group,) = topology.groups
 
     async def hasten_registration(node):
@@ -111,7 +115,10 @@ def test_brokers_that_missed_their_registration_are_asked_to_repeat_it_the_maste
 
 def test_the_slaves_of_all_groups_are_asked_to_register_before_the_lab_waits_for_one():
     plan = build_plan({"cluster": {"mode": "master-slave", "replicas": 2, "groups": 2}}, "plan")
-    topology, system, registered, waits = topology_of(plan), FakeSystem(), [], []
+    topology = topology_of(plan)
+    system = FakeSystem()
+    registered = []
+    waits = []
 
     async def hasten_registration(node):
         registered.append(node)

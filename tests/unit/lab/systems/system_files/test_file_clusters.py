@@ -147,7 +147,8 @@ def test_a_supervised_node_is_started_after_the_fault_that_acts_on_it(tmp_path, 
     monkeypatch.setattr("lab.run.testcluster.RESTART_S", 0)
 
     async def story(cluster):
-        processes, ledger = cluster.supervisor, cluster.world(int).ledger
+        processes = cluster.supervisor
+        ledger = cluster.world(int).ledger
         ledger.add_nodes("f1", ["keeper-1"])
         processes.exit("keeper-1")
         processes.exit("keeper-2")
@@ -166,7 +167,8 @@ def test_the_drain_waits_for_a_supervised_node_that_exits_after_the_healing(node
     monkeypatch.setattr("lab.run.testcluster.RESTART_S", 0.3)
 
     async def story(cluster):
-        processes, port = cluster.supervisor, cluster.supervisor.port
+        processes = cluster.supervisor
+        port = cluster.supervisor.port
 
         async def exiting_once(asked, timeout_s):
             if asked == node:
@@ -361,7 +363,9 @@ def test_a_reader_follows_its_partition_to_the_last_message_also_after_a_failed_
     }
 
     async def story(cluster):
-        process, (other, queue), reads = process_of(cluster, tmp_path), cluster.topology.queues, []
+        process = process_of(cluster, tmp_path)
+        other, queue = cluster.topology.queues
+        reads = []
         for counter, target in enumerate((other, queue, queue)):
             await send_one(process, "send", target, f"0123abcd/0/{counter}")
         load_clock = LoadClock(process.context.journal.monotonic())

@@ -16,7 +16,8 @@ from lab.workloads.load_clock import LoadClock
 from tests.unit.lab.systems.system_files.test_system_files import IN_MEMORY
 from tests.unit.lab.worker_contexts import worker_context
 
-A, B = Delivery(b"a"), Delivery(b"b")
+A = Delivery(b"a")
+B = Delivery(b"b")
 
 
 @pytest.fixture
@@ -27,7 +28,9 @@ def consumed(tmp_path, monkeypatch):
     context = worker_context(tmp_path, {"queues": 1, "handling": "1ms"})
 
     async def run(answers, reconnects):
-        loop, clock, members = asyncio.get_running_loop(), LoadClock(0), []
+        loop = asyncio.get_running_loop()
+        clock = LoadClock(0)
+        members = []
 
         class Consumer:
             def __init__(self, *arguments):
@@ -49,7 +52,8 @@ def consumed(tmp_path, monkeypatch):
                 self.is_closed = True
 
         file = SystemFile(tmp_path / "mine.py", IN_MEMORY.encode())
-        file.system.consumer, file.consumer_reconnects = Consumer, reconnects
+        file.system.consumer = Consumer
+        file.consumer_reconnects = reconnects
         process = FileProcess(context, 0, Mock(), [], {})
         member = consumers.FileConsumer(
             process, file, [Mock(folder=tmp_path, spares={})], [Queue("lab", "broker-a", 0)]

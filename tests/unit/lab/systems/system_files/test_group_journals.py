@@ -14,7 +14,8 @@ from lab.systems.system_files import group_progress
 QUEUE = Queue("lab", "broker-a", 0)
 NAME = str(QUEUE)
 SECOND = 10**9
-MEMBER, DRAIN = 1, 2
+MEMBER = 1
+DRAIN = 2
 
 
 def line(process, f, value, time=0, **extras):

@@ -6,7 +6,9 @@ from lab.systems.system_files.group_progress import Event, Progress
 
 QUEUE = "lab/broker-a/0"
 SECOND = 10**9
-THREADS, MEMBERS, DRAIN = 10, (4, 5), 9
+THREADS = 10
+MEMBERS = (4, 5)
+DRAIN = 9
 
 
 def progress(handled, is_read=True):

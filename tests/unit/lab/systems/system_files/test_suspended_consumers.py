@@ -13,7 +13,8 @@ from tests.unit.lab.worker_contexts import worker_context
 
 def test_a_suspended_consumer_handles_its_backlog_leaves_and_joins_again(tmp_path, monkeypatch):
     backlog = [[Delivery(b"a")], [Delivery(b"b")]]
-    members, joined_again = [], asyncio.Event()
+    members = []
+    joined_again = asyncio.Event()
 
     def join(*_, **__):
         members.append(AsyncMock(receive=AsyncMock(side_effect=lambda: backlog.pop() if backlog else [])))
@@ -23,7 +24,8 @@ def test_a_suspended_consumer_handles_its_backlog_leaves_and_joins_again(tmp_pat
         return members[-1]
 
     async def story():
-        context, clock = worker_context(tmp_path, {"handling": "1ms"}), LoadClock(0)
+        context = worker_context(tmp_path, {"handling": "1ms"})
+        clock = LoadClock(0)
         process = FileProcess(context, 0, Mock(), [], {})
         consumer = consumers.FileConsumer(process, Mock(), [], [Queue("lab", "broker-a", 0)])
         running = asyncio.create_task(consumer.run(clock))
@@ -40,7 +42,9 @@ def test_a_suspended_consumer_handles_its_backlog_leaves_and_joins_again(tmp_pat
 
 
 def test_a_consumer_is_ready_for_the_load_only_after_a_receive_has_succeeded(tmp_path, monkeypatch):
-    context, clock, was_ready = worker_context(tmp_path, {"handling": "1ms"}), LoadClock(0), []
+    context = worker_context(tmp_path, {"handling": "1ms"})
+    clock = LoadClock(0)
+    was_ready = []
     consumer = consumers.FileConsumer(FileProcess(context, 0, Mock(), [], {}), Mock(), [], [])
 
     def receive():

@@ -22,7 +22,8 @@ def claims(tmp_path):
     """Return a function that describes a partition with five replicas among seven nodes."""
     context = worker_context(tmp_path, {"operation_timeout": "2s", "consumers": 1}, cluster={"replicas": 7})
     context.journal.close()
-    plan, topology = context.plan, topology_of(context.plan)
+    plan = context.plan
+    topology = topology_of(context.plan)
 
     def claims(promise, attributes=REPLICA, has_leaders=True):
         source = IN_MEMORY.replace(PROMISE, f"Promise({promise}, redelivery_s=1)").replace("election_s = 5", attributes)

@@ -318,7 +318,8 @@ def test_a_message_without_a_position_keeps_its_number_after_a_restart_of_all_no
     plan = checked(tmp_path, "election_s = 5", "election_s = 5; positions = False").plan
     described = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), Hosts())
     context = dataclasses.replace(worker_context(tmp_path, {}), plan=plan)
-    queue, reads = topology_of(plan).queues[0], []
+    queue = topology_of(plan).queues[0]
+    reads = []
     process = FileProcess(context, 0, described.file, described.brokers(), {queue.group: 0})
     monkeypatch.setattr(process, "complete", lambda f, value, *_, **__: reads.append(value[str(queue)]))
     for names in ("abx", "bxay"):  # the last one is the sentinel
@@ -330,9 +331,11 @@ def test_a_message_without_a_position_keeps_its_number_after_a_restart_of_all_no
 
 def test_the_first_read_with_messages_has_its_whole_time_and_shows_how_long_later_ones_may_take(tmp_path):
     plan = checked(tmp_path).plan
-    described, (queue,) = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), Hosts()), topology_of(plan).queues
+    described = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), Hosts())
+    (queue,) = topology_of(plan).queues
     context = dataclasses.replace(worker_context(tmp_path, {}), plan=plan)
-    process, limits = FileProcess(context, 0, described.file, described.brokers(), {queue.group: 0}), []
+    process = FileProcess(context, 0, described.file, described.brokers(), {queue.group: 0})
+    limits = []
 
     async def read():
         described.file.system.log[:] = [(0, b"a")]
@@ -350,7 +353,8 @@ def test_a_reader_takes_a_new_client_when_its_partition_stands_still(grows, clie
     """Its node may be a deposed leader."""
     monkeypatch.setattr("lab.systems.system_files.clients.STALE_NS", 0)
     plan = checked(tmp_path).plan
-    described, (queue,) = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), Hosts()), topology_of(plan).queues
+    described = SystemOfFile(plan, topology_of(plan), RunDir(tmp_path), Hosts())
+    (queue,) = topology_of(plan).queues
     context = dataclasses.replace(worker_context(tmp_path, {}), plan=plan)
     process = FileProcess(context, 0, described.file, described.brokers(), {queue.group: 0})
 
@@ -465,9 +469,11 @@ def test_the_drain_waits_for_a_start_and_an_election_or_as_long_as_planned(plann
 def test_a_replica_is_dumped_when_it_has_the_sentinel(tmp_path):
     """Its status need not tell how much it holds. This one gets a further message after each call."""
     replica = "def replica(self, node, topic): self.calls.append(node); return self.log[: len(self.calls)]"
-    described, plan = system(tmp_path, "def client", f"{replica}\n    def client"), checked(tmp_path).plan
+    described = system(tmp_path, "def client", f"{replica}\n    def client")
+    plan = checked(tmp_path).plan
     described.file.system.log[:] = [(n, body_of(f"0badcafe/0/{n}", plan.load.message_bytes)) for n in range(4)]
-    (group,), view = topology_of(plan).groups, View("broker-a-2", leads=False, serves=True)
+    (group,) = topology_of(plan).groups
+    view = View("broker-a-2", leads=False, serves=True)
     assert asyncio.run(described.dump(group, view, ["0badcafe/0/1"], tmp_path / "dump")).records == 2
     described.declaration = dataclasses.replace(described.declaration, recover_s=0)
     assert (

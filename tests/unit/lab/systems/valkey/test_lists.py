@@ -23,7 +23,8 @@ class Server:
 
     def __init__(self, *jobs):
         self.lists = defaultdict(list, {"jobs": [*reversed(jobs)]})
-        self.heartbeats, self.statistics = set(), {}
+        self.heartbeats = set()
+        self.statistics = {}
 
     def list(self, name):
         return self.lists[name.decode() if isinstance(name, bytes) else name]
@@ -76,7 +77,8 @@ def test_the_job_of_a_worker_comes_again_only_after_its_heartbeat_has_expired(mo
 
 
 def test_a_list_is_complete_until_any_client_takes_jobs_even_if_it_vanishes(monkeypatch):
-    system, client = valkey.System(), object.__new__(ListClient)
+    system = valkey.System()
+    client = object.__new__(ListClient)
     server = client.server = Server(b"a", b"b")
     monkeypatch.setattr(valkey, "server_of", lambda node: nullcontext(server))
     system.create(node := Mock(roles={}), "jobs")

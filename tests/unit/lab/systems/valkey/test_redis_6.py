@@ -98,7 +98,8 @@ def test_an_older_release_is_also_refused_if_it_is_the_installed_one(tmp_path, m
 def test_its_append_only_file_has_rolled_when_it_is_replaced_and_not_when_it_grows(tmp_path):
     plan = plan_of("redis-6.2.6")
     sign = product_of(plan).aging_signs(plan)[ROLLED_FILE]
-    log, file = RolledFiles(sign.files, is_replaced=sign.is_replaced), tmp_path / "appendonly.aof"
+    log = RolledFiles(sign.files, is_replaced=sign.is_replaced)
+    file = tmp_path / "appendonly.aof"
     for content in (b"one", b"one, two"):
         file.write_bytes(content)
         assert not log.shown_by(tmp_path)

@@ -10,7 +10,8 @@ from lab.systems.system_files.api import Node, Settings
 from lab.systems.valkey import manual_failover, servers
 from lab.systems.valkey import system as valkey
 
-MASTER, REPLICA = {"redis.conf": "appendonly no\n"}, {"replica.conf": "replicaof db 6379\n"}
+MASTER = {"redis.conf": "appendonly no\n"}
+REPLICA = {"replica.conf": "replicaof db 6379\n"}
 SENTINEL = {"sentinel.conf": "sentinel monitor main db 6379 2\n"}
 INFO = "redis_version:7.2.11\naof_enabled:1\nrole:{}\nconnected_slaves:{}\n"
 COMPOSE = 'services:\n  db: {image: "redis:7"}\n  copy: {image: "redis:7", scale: 2, command: "--replicaof db 6379"}\n'
@@ -43,7 +44,8 @@ def test_a_promotion_outlasts_restarts_and_leaves_the_former_master_in_its_epoch
     monkeypatch.setattr(valkey, "server_of", lambda node: nullcontext(server))
     monkeypatch.setattr(servers, "server_folder", lambda system, version: tmp_path)
     system, settings, peers = valkey.WithoutSentinels(), Settings(), {"old": "192.0.2.1", "new": "192.0.2.2"}
-    settings.mode, settings.roles = "no-sentinel", {"broker": 2}
+    settings.mode = "no-sentinel"
+    settings.roles = {"broker": 2}
     old, new = nodes = [
         Node(name, address, tmp_path / name, tmp_path, peers, settings, "9.1.0", roles={"broker": peers})
         for name, address in peers.items()
