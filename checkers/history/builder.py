@@ -10,13 +10,11 @@ from array import array
 from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
-from struct import Struct
 from struct import error as StructError  # noqa: N812
 from typing import Any, Final, TypeAlias
 
 import msgspec
 import numpy as np
-import numpy.typing as npt
 
 from checkers.history.calls import CALL, has_call_shape
 from checkers.history.columns import (
@@ -29,23 +27,19 @@ from checkers.history.columns import (
     MODE_NONE,
     MODE_SUBSCRIBE,
     NEMESIS_PROCESS,
-    NEVER,
     OK,
     POLL,
     READ,
     Breach,
-    Ends,
-    Entries,
-    Events,
     History,
     NameTable,
-    Reads,
     Sends,
 )
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader, Tables
 from checkers.history.event import Event, HistoryError
 from checkers.history.files import read_lines
 from checkers.history.meta import Meta, MetaError, NewerFormatError, parse_meta
+from checkers.history.row_tables import RowTable, end_columns, entry_columns, event_columns, read_columns, send_columns
 
 BREACHES_KEPT: Final = 64
 """How many breaches of rules are kept with their text. The first breach of each rule is kept in any case."""
@@ -77,27 +71,6 @@ _Pending: TypeAlias = tuple[int, Event | bytes]
 _EVENT: Final = msgspec.json.Decoder(Event)
 
 
-class _Table:
-    """A table of 64-bit numbers in one buffer: appending a row costs less than with any other type of Python.
-
-    `names` lists the columns, separated by blanks; `column` has the number of each.
-    """
-
-    def __init__(self, names: str) -> None:
-        self.column = {name: number for number, name in enumerate(names.split())}
-        self.pack = Struct(f"={len(self.column)}q").pack
-        self.buffer = bytearray()
-
-    def add(self, row: tuple[int, ...]) -> None:
-        self.buffer += self.pack(*row)
-
-    def rows(self) -> npt.NDArray[np.int64]:
-        return np.frombuffer(self.buffer, dtype=np.int64).reshape(-1, len(self.column))
-
-    def get(self, name: str, dtype: Any = np.int64) -> npt.NDArray[Any]:
-        return self.rows()[:, self.column[name]].astype(dtype)
-
-
 class HistoryBuilder:
     """Takes events in order and builds a `History`.
 
@@ -109,7 +82,7 @@ class HistoryBuilder:
         self.has_meta = False
         self._count = 0
         self._last_time = 0
-        self._events = _Table("time process type f partner")
+        self._events = RowTable("time process type f partner")
         self._open: dict[int, _Pending] = {}
         self._retired: set[int] = set()
         self._values = NameTable()
@@ -124,15 +97,15 @@ class HistoryBuilder:
         # Few histories have these two columns, so the compiled reader leaves their lines to `add`.
         self._key_of_invocation: dict[int, int] = {}
         self._orderly_completions: list[int] = []
-        self._sends = _Table(
+        self._sends = RowTable(
             "value invoked process requested_queue sentinel intended batch "
             "returned type queue offset status ack flushed node epoch attempts error"
         )
-        self._reads = _Table(
+        self._reads = RowTable(
             "invoked returned type kind process queue start stop mode clear group node requested_offset round complete "
             "sentinel gaps_allowed"
         )
-        self._ends = _Table("queue length invoked returned node")
+        self._ends = RowTable("queue length invoked returned node")
         self.malformed: list[int] = []
         """Indices of events with a message that is not a string, or an offset or length that is not a natural
         number."""
@@ -412,17 +385,17 @@ class HistoryBuilder:
         for pending in self._open.values():
             self._end_without_completion(*_decode_pending(pending))
         self._open.clear()
-        events = self._event_columns()
-        sends = self._send_columns(events)
+        events = event_columns(self._events)
+        sends = send_columns(self._sends, events, self._key_of_invocation)
         self._check_values(sends)
         return History(
             meta=self.meta,
             has_meta=self.has_meta,
             events=events,
             sends=sends,
-            reads=self._read_columns(events),
-            entries=self._entry_columns(),
-            ends=self._end_columns(events),
+            reads=read_columns(self._reads, events, self._orderly_completions),
+            entries=entry_columns(self._reads, self._entry_offset, self._entry_value),
+            ends=end_columns(self._ends, events),
             values=self._values.names,
             queues=self._queues.names,
             nodes=self._nodes.names,
@@ -457,84 +430,6 @@ class HistoryBuilder:
             parts = name.rsplit("/", 2)
             if len(parts) == 3 and parts[1].isdigit() and parts[2].isdigit() and parts[0] != run:
                 self._breach(RULE_KNOWN_RUN, -1, f"the value {name} belongs to run {parts[0]}, this is run {run}")
-
-    def _event_columns(self) -> Events:
-        rows = self._events.rows()
-        time = rows[:, 0].copy()
-        client = rows[:, 1].astype(np.int32)
-        kind = rows[:, 2].astype(np.int8)
-        partner = rows[:, 4].astype(np.int32)
-        completions = np.flatnonzero(partner >= 0)
-        partner[partner[completions]] = completions
-        position = np.arange(len(time), dtype=np.int64)
-        # At equal times invocations come before completions, so that the operations count as concurrent.
-        is_completion = (kind != 0) & (client >= 0)
-        misplaced = (time[1:] == time[:-1]) & is_completion[:-1] & ~is_completion[1:]
-        if bool(misplaced.any()) and bool((time[1:] >= time[:-1]).all()):
-            order = np.lexsort((position, is_completion, time))
-            position = np.empty_like(position)
-            position[order] = np.arange(len(time), dtype=np.int64)
-        return Events(
-            time=time, process=client, type=kind, f=rows[:, 3].astype(np.int16), partner=partner, position=position
-        )
-
-    def _send_columns(self, events: Events) -> Sends:
-        rows = self._sends.rows()
-        rows = rows[np.lexsort((rows[:, self._sends.column["batch"]], rows[:, self._sends.column["invoked"]]))]
-
-        def get(name: str, dtype: Any = np.int64) -> npt.NDArray[Any]:
-            return rows[:, self._sends.column[name]].astype(dtype)
-
-        invoked = get("invoked", np.int32)
-        returned = get("returned", np.int32)
-        kind = get("type", np.int8)
-        key_of_event = np.full(len(events.time), -1, dtype=np.int32)
-        key_of_event[list(self._key_of_invocation)] = list(self._key_of_invocation.values())
-        return Sends(
-            value=get("value", np.int32), invoked=invoked, returned=returned,
-            begin=events.position[invoked],
-            end=np.where((kind == INFO) | (returned < 0), NEVER, events.position[returned]),
-            type=kind, process=get("process", np.int32), requested_queue=get("requested_queue", np.int32),
-            queue=get("queue", np.int32),
-            offset=get("offset"), status=get("status", np.int16), ack=get("ack", np.int16),
-            flushed=get("flushed", np.int8), sentinel=get("sentinel", np.int8), node=get("node", np.int16),
-            epoch=get("epoch"), attempts=get("attempts", np.int32), intended=get("intended"),
-            error=get("error", np.int16), batch=get("batch", np.int32), key=key_of_event[invoked],
-        )  # fmt: skip
-
-    def _read_columns(self, events: Events) -> Reads:
-        get = self._reads.get
-        invoked = get("invoked", np.int32)
-        returned = get("returned", np.int32)
-        kind = get("type", np.int8)
-        return Reads(
-            invoked=invoked, returned=returned, begin=events.position[invoked],
-            end=np.where(kind == INFO, NEVER, events.position[returned]),
-            type=kind, kind=get("kind", np.int8), process=get("process", np.int32), queue=get("queue", np.int32),
-            start=get("start"), stop=get("stop"), mode=get("mode", np.int8), clear=get("clear", np.int8),
-            group=get("group", np.int16), node=get("node", np.int16), requested_offset=get("requested_offset"),
-            round=get("round", np.int8), complete=get("complete", np.int8), sentinel=get("sentinel"),
-            gaps_allowed=get("gaps_allowed", np.int8),
-            orderly=np.isin(returned, self._orderly_completions).astype(np.int8),
-        )  # fmt: skip
-
-    def _entry_columns(self) -> Entries:
-        lengths = self._reads.get("stop") - self._reads.get("start")
-        return Entries(
-            read=np.repeat(np.arange(len(lengths), dtype=np.int32), lengths),
-            offset=np.frombuffer(bytes(self._entry_offset), dtype=np.int64),
-            value=np.frombuffer(bytes(self._entry_value), dtype=np.int32),
-        )
-
-    def _end_columns(self, events: Events) -> Ends:
-        get = self._ends.get
-        invoked = get("invoked", np.int32)
-        returned = get("returned", np.int32)
-        return Ends(
-            queue=get("queue", np.int32), length=get("length"), node=get("node", np.int16), invoked=invoked,
-            returned=returned,
-            begin=events.position[invoked], end=events.position[returned],
-        )  # fmt: skip
 
 
 def _decode_pending(pending: _Pending) -> tuple[int, Event]:

@@ -1,0 +1,121 @@
+"""Tables that collect a history row by row, and their conversion to the columns of a `History`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from struct import Struct
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from checkers.history.columns import INFO, NEVER, Ends, Entries, Events, Reads, Sends
+
+
+class RowTable:
+    """A table of 64-bit numbers in one buffer: appending a row costs less than with any other type of Python.
+
+    `names` lists the columns, separated by blanks; `column` has the number of each.
+    """
+
+    def __init__(self, names: str) -> None:
+        self.column = {name: number for number, name in enumerate(names.split())}
+        self.pack = Struct(f"={len(self.column)}q").pack
+        self.buffer = bytearray()
+
+    def add(self, row: tuple[int, ...]) -> None:
+        self.buffer += self.pack(*row)
+
+    def rows(self) -> npt.NDArray[np.int64]:
+        return np.frombuffer(self.buffer, dtype=np.int64).reshape(-1, len(self.column))
+
+    def get(self, name: str, dtype: Any = np.int64) -> npt.NDArray[Any]:
+        return self.rows()[:, self.column[name]].astype(dtype)
+
+
+def event_columns(table: RowTable) -> Events:
+    """Return the columns of all events, with the partner of each and its position in the order of time."""
+    rows = table.rows()
+    time = rows[:, 0].copy()
+    client = rows[:, 1].astype(np.int32)
+    kind = rows[:, 2].astype(np.int8)
+    partner = rows[:, 4].astype(np.int32)
+    completions = np.flatnonzero(partner >= 0)
+    partner[partner[completions]] = completions
+    position = np.arange(len(time), dtype=np.int64)
+    # At equal times invocations come before completions, so that the operations count as concurrent.
+    is_completion = (kind != 0) & (client >= 0)
+    misplaced = (time[1:] == time[:-1]) & is_completion[:-1] & ~is_completion[1:]
+    if bool(misplaced.any()) and bool((time[1:] >= time[:-1]).all()):
+        order = np.lexsort((position, is_completion, time))
+        position = np.empty_like(position)
+        position[order] = np.arange(len(time), dtype=np.int64)
+    return Events(
+        time=time, process=client, type=kind, f=rows[:, 3].astype(np.int16), partner=partner, position=position
+    )
+
+
+def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int, int]) -> Sends:
+    """Return the columns of the sends, in the order of their invocations."""
+    rows = table.rows()
+    rows = rows[np.lexsort((rows[:, table.column["batch"]], rows[:, table.column["invoked"]]))]
+
+    def get(name: str, dtype: Any = np.int64) -> npt.NDArray[Any]:
+        return rows[:, table.column[name]].astype(dtype)
+
+    invoked = get("invoked", np.int32)
+    returned = get("returned", np.int32)
+    kind = get("type", np.int8)
+    key_of_event = np.full(len(events.time), -1, dtype=np.int32)
+    key_of_event[list(key_of_invocation)] = list(key_of_invocation.values())
+    return Sends(
+        value=get("value", np.int32), invoked=invoked, returned=returned,
+        begin=events.position[invoked],
+        end=np.where((kind == INFO) | (returned < 0), NEVER, events.position[returned]),
+        type=kind, process=get("process", np.int32), requested_queue=get("requested_queue", np.int32),
+        queue=get("queue", np.int32),
+        offset=get("offset"), status=get("status", np.int16), ack=get("ack", np.int16),
+        flushed=get("flushed", np.int8), sentinel=get("sentinel", np.int8), node=get("node", np.int16),
+        epoch=get("epoch"), attempts=get("attempts", np.int32), intended=get("intended"),
+        error=get("error", np.int16), batch=get("batch", np.int32), key=key_of_event[invoked],
+    )  # fmt: skip
+
+
+def read_columns(table: RowTable, events: Events, orderly_completions: list[int]) -> Reads:
+    """Return the columns of the reads; `orderly_completions` has the event indices of those that promise order."""
+    get = table.get
+    invoked = get("invoked", np.int32)
+    returned = get("returned", np.int32)
+    kind = get("type", np.int8)
+    return Reads(
+        invoked=invoked, returned=returned, begin=events.position[invoked],
+        end=np.where(kind == INFO, NEVER, events.position[returned]),
+        type=kind, kind=get("kind", np.int8), process=get("process", np.int32), queue=get("queue", np.int32),
+        start=get("start"), stop=get("stop"), mode=get("mode", np.int8), clear=get("clear", np.int8),
+        group=get("group", np.int16), node=get("node", np.int16), requested_offset=get("requested_offset"),
+        round=get("round", np.int8), complete=get("complete", np.int8), sentinel=get("sentinel"),
+        gaps_allowed=get("gaps_allowed", np.int8),
+        orderly=np.isin(returned, orderly_completions).astype(np.int8),
+    )  # fmt: skip
+
+
+def entry_columns(reads: RowTable, offsets: bytearray, values: bytearray) -> Entries:
+    """Return the columns of the messages that the reads returned."""
+    lengths = reads.get("stop") - reads.get("start")
+    return Entries(
+        read=np.repeat(np.arange(len(lengths), dtype=np.int32), lengths),
+        offset=np.frombuffer(bytes(offsets), dtype=np.int64),
+        value=np.frombuffer(bytes(values), dtype=np.int32),
+    )
+
+
+def end_columns(table: RowTable, events: Events) -> Ends:
+    """Return the columns of the operations that asked for the length of a queue."""
+    get = table.get
+    invoked = get("invoked", np.int32)
+    returned = get("returned", np.int32)
+    return Ends(
+        queue=get("queue", np.int32), length=get("length"), node=get("node", np.int16), invoked=invoked,
+        returned=returned,
+        begin=events.position[invoked], end=events.position[returned],
+    )  # fmt: skip
