@@ -61,6 +61,12 @@ def mask_of(numbers: Int, count: int) -> Mask:
     return mask
 
 
+def equals_next(column: Int) -> Mask:
+    """Mark the elements that equal the next one: [5, 5, 7] gives [True, False]."""
+    is_equal: Mask = column[:-1] == column[1:]
+    return is_equal
+
+
 class NameTable(dict[Any, int]):
     """Numbers strings in the order in which they are first looked up. `names` lists them by number.
 
@@ -141,6 +147,11 @@ class Sends:
 
     def __len__(self) -> int:
         return len(self.value)
+
+    def events_of(self, row: int) -> tuple[int, ...]:
+        """Return the indices of a send's invocation and, if it has one, of its completion."""
+        events = (int(self.invoked[row]), int(self.returned[row]))
+        return tuple(index for index in events if index >= 0)
 
     @property
     def asked(self) -> Small:
