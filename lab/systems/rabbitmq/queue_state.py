@@ -4,10 +4,14 @@ the queue's name and record."""
 QUORUM_MEMBERS = """(fun(#{nodes := Uids}) when is_map(Uids) -> maps:keys(Uids); (#{nodes := Names}) -> Names end)
   (amqqueue:get_type_state(Queue))"""
 """The list of a quorum queue's nodes. From 4.3 on, the record has a map from each node to the id of its replica."""
+# The role is read before and after the term. Otherwise a leader that steps down in between would seem to lead in its
+# successor's term.
 _ROLE = """
 {Name, _} = amqqueue:get_pid(Queue),
-Role = [element(2, Row) || Row <- ets:lookup(ra_state, Name)],
-case {Role, catch ra:local_query({Name, node()}, fun erlang:is_tuple/1, 2000)} of
+ReadRole = fun() -> [element(2, Row) || Row <- ets:lookup(ra_state, Name)] end,
+Role = ReadRole(),
+Answer = (catch ra:local_query({Name, node()}, fun erlang:is_tuple/1, 2000)),
+case ReadRole() == Role andalso {Role, Answer} of
   {[leader], {ok, {{Index, Term}, _}, _}} -> [node(), Term, Members, Index];
   {[follower], {ok, {{Index, Term}, _}, {_, Leader}}} when Leader =/= node() -> [Leader, Term, Members, Index];
   _ -> [null, 0, Members, 0] end"""
