@@ -264,6 +264,10 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
     """With it, consumers go on within seconds after a fault. It changes no promise."""
     consumers_can_reject: bool = False
     """The load's consumers can reject a message, and the system promises to deliver it again."""
+    rerouting_s: float = 0.0
+    """For how long the other nodes may pass sends on to a silent leader, even if they have elected another."""
+    start_needs_last_node: bool = False
+    """After all nodes were down, none finishes its start before the one that stopped last is back."""
     replaces_former_store: bool = False
     """At a promotion the lab can empty the former leader's store, or give it a copy of its successor's."""
     topic_copy_s: float = 0.0
@@ -323,6 +327,7 @@ class Claims(msgspec.Struct, frozen=True, kw_only=True):
         del stored["outlook"], stored["leads_after_restart"], stored["spreads_leaders"], stored["consumer_timer"]
         del stored["replaces_former_store"], stored["topic_copy_s"], stored["return_procedure"]
         del stored["to_retry_safely"], stored["to_redeliver_sooner"], stored["consumers_can_reject"]
+        del stored["rerouting_s"], stored["start_needs_last_node"]
         optional = ("ephemeral", "may_split", "followers_restart_empty", "idle_limit", "groups_expire", "repairs")
         for name in (*optional, "cleanup", "periodic_copy"):
             if not stored[name]:

@@ -27,6 +27,8 @@ def _has_two_followers(envelope: Envelope) -> str:
 
 
 def _restarted_may_lead(envelope: Envelope) -> str:
+    if envelope.claims.start_needs_last_node:
+        return "restarted nodes wait for the node that stopped last"
     return "a restarted replica waits for the former leader" if envelope.claims.restarted_need_leader else ""
 
 

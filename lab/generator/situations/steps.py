@@ -34,12 +34,12 @@ RELEASE_S: Final = 12.0  # until a broker has released the messages that waited 
 
 def leader_cut_off(outset: Outset) -> list[FaultStep]:
     """Cut the leader off from all but the clients. In the end it leads again, so that they read what it has kept."""
-    return _then_led_by(outset, outset.leader, _until_sends(outset, "away", _isolation(outset.leader)))
+    return _then_led_by(outset, outset.leader, _until_rerouted(outset, "away", _isolation(outset.leader)))
 
 
 def leader_paused(outset: Outset) -> list[FaultStep]:
     """Freeze the leader, with sends that it has not replicated, until its successor acknowledges."""
-    return [_until_sends(outset, LAST, f"pause:{outset.leader},window=replication")]
+    return [_until_rerouted(outset, LAST, f"pause:{outset.leader},window=replication")]
 
 
 def smallest_quorum(outset: Outset) -> list[FaultStep]:
@@ -238,6 +238,11 @@ def _head_start_s(outset: Outset) -> float:
 
 def _until_sends(outset: Outset, name: str, fault: str, **keys: Any) -> FaultStep:
     return _step(name, fault, _limit(outset).s, until=SENDS, **keys)
+
+
+def _until_rerouted(outset: Outset, name: str, fault: str) -> FaultStep:
+    """Return a fault that leaves the leader's connections open, and lasts until sends reach its successor."""
+    return _step(name, fault, _limit(outset).s + outset.envelope.claims.rerouting_s, until=SENDS)
 
 
 def _step(name: str, fault: str, lasting_s: float | None = None, *, at_s: float = 0.0, **keys: Any) -> FaultStep:

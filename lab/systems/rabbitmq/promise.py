@@ -23,6 +23,10 @@ from nemesis.vocabulary import kinds_with
 
 ELECTION_S = 20.0
 FEWEST_NODES = 3
+WITH_KHEPRI = (4, 2)  # earlier releases keep their metadata in Mnesia
+ASKS_RAFT_FOR_LEADER = (3, 13)
+"""In earlier releases a new channel may take a quorum queue's leader from Mnesia, which cannot record a successor
+before it has given up the silent node (rabbitmq-server #9241)."""
 RESET_NODE = "RabbitMQ demands forget_cluster_node before a node without data joins again"
 AS_OPERATOR = (
     "An empty node needs an operator, whom the lab played: any other nodes must forget it before it starts, and then "
@@ -38,7 +42,7 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
     """Return the promise of a cluster of this size."""
     replicas = min(node_count, int(values[GROUP_SIZE])) if is_quorum(values) else 1
     needs = {"replica": replicas // 2 + 1}
-    if values.version >= (4, 2) or values.has(PARTITION_HANDLING, "pause_minority"):  # 4.2 has Khepri
+    if values.version >= WITH_KHEPRI or values.has(PARTITION_HANDLING, "pause_minority"):
         needs["broker"] = node_count // 2 + 1
     # A silent node is given up after up to 1.25 times net_ticktime; until then, changes of metadata wait for it.
     stall_s = _node_silence_s(values) + ELECTION_S
@@ -53,6 +57,8 @@ def promise_of(values: Resolved, node_count: int, *, has_consumers: bool) -> Pro
         to_acknowledge_late=_lacking(values, {"client.auto_ack": "false"}),
         needs=needs,
         stall_s=stall_s,
+        rerouting_s=_node_silence_s(values) if values.version < ASKS_RAFT_FOR_LEADER else 0.0,
+        start_needs_last_node=values.version < WITH_KHEPRI,
         successor="majority",
         redelivery_s=max(_consumer_silence_s(values), stall_s if node_count > 1 else 0),
         redelivery_setting="heartbeat" if int(values["client.heartbeat"]) else "consumer_timeout",

@@ -272,6 +272,12 @@ class Promise:
     can_reject: bool = False
     """True if consumers have the method ``reject(delivery)``, after which the group gets the message again within
     `redelivery_s`, however often it was rejected. A subclass with its own ``consumer`` does not inherit it."""
+    rerouting_s: float = 0.0
+    """For how long the other nodes may pass sends on to a silent leader, even if they have elected another. A search
+    keeps a leader paused or cut off for up to that much longer."""
+    start_needs_last_node: bool = False
+    """True if, after all nodes were down, none finishes its start before the one that stopped last is back. A search
+    then leaves out the situation followers-lose-power."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -85,6 +85,8 @@ def promised_claims(promise: Promise, plan: Plan, replicas: int, successor: Succ
         to_be_atomic=_table(promise.to_be_atomic if plan.load.traits.in_transactions else {}),
         replication_port=promise.replication_port,
         lag_s=promise.lag_s,
+        rerouting_s=promise.rerouting_s,
+        start_needs_last_node=bool(promise.start_needs_last_node),
         vendor_advice=_texts(promise.vendor_advice),
         redelivery_s=promise.redelivery_s if consumes else None,
         consumer_timer=_consumer_timer(promise),

@@ -26,6 +26,8 @@ def promise_mistakes(
             yield f"advises {short(advice)}; a table of its `settings` is expected"
     if promise.stall_s is not None and not is_duration(promise.stall_s):
         yield f"says stall_s={short(promise.stall_s)}; seconds up to a day are expected"
+    if promise.rerouting_s != 0 and not is_duration(promise.rerouting_s):
+        yield f"says rerouting_s={short(promise.rerouting_s)}; seconds up to a day are expected"
     if (settings.group or promise.redelivery_s is not None) and not is_duration(promise.redelivery_s):
         yield f"says redelivery_s={short(promise.redelivery_s)}; consumers need it, in seconds"
     if promise.successor not in ("", *SUCCESSORS):

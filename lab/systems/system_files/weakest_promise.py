@@ -26,6 +26,8 @@ def weakest_promise(promises: Sequence[Promise]) -> Promise:
         stall_s=most([promise.stall_s for promise in promises]),
         redelivery_s=most([promise.redelivery_s for promise in promises]),
         lag_s=max(promise.lag_s for promise in promises),
+        rerouting_s=max(promise.rerouting_s for promise in promises),
+        start_needs_last_node=any(promise.start_needs_last_node for promise in promises),
         successor=max(successors, key=SUCCESSORS.index, default=""),
         resends=max(resends, default=None),
         restarted_need_leader=any(promise.restarted_need_leader for promise in promises),

@@ -54,6 +54,10 @@ def recorded_plan(situations, claims):
     ("claims", "expected"),
     [
         (RAFT, set(BY_ID) - {"all-killed", "promotion-during-lag"}),
+        (
+            replace(RAFT, start_needs_last_node=True),
+            set(BY_ID) - {"all-killed", "promotion-during-lag", "followers-lose-power"},
+        ),
         (IN_SYNC, set(BY_ID) - {"all-lose-power", "followers-lose-power", "voters-restart", "promotion-during-lag"}),
         (replace(IN_SYNC, successor="any"), set()),
         (PAIR, {"all-lose-power", "promotion-during-lag", *OF_WAITING, *OF_CLIENTS}),
@@ -81,6 +85,14 @@ def test_the_lag_before_a_promotion_outlasts_the_periodic_copy_and_spares_its_po
     lag, kill, _ = steps_of(BY_ID["pending-at-failover"], claims)
     assert lag.kind == "block:brokers,port=7"
     assert kill.at.s > 60
+
+
+@pytest.mark.parametrize("name", ["leader-paused", "leader-cut-off"])
+def test_a_silent_leader_stays_away_until_sends_can_reach_its_successor(name):
+    usual = steps_of(BY_ID[name], RAFT)[0]
+    longer = steps_of(BY_ID[name], replace(RAFT, rerouting_s=75))[0]
+    assert longer.lasting.s == usual.lasting.s + 75
+    assert longer.until == "sends"
 
 
 @pytest.mark.parametrize("claims", [RAFT, IN_SYNC])

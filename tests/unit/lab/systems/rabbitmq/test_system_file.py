@@ -9,6 +9,7 @@ from lab.errors import PlanError, SetupError
 from lab.plans.planfile import build_plan
 from lab.systems.rabbitmq import download, empty_node, server
 from lab.systems.rabbitmq import system as rabbitmq
+from lab.systems.registry import product_of
 from lab.systems.system_files.api import NeverComplete, NoSuchTopic, Status
 from lab.systems.system_files.programs import node_of, program_of
 from lab.systems.system_files.system_file import system_file_of
@@ -239,3 +240,16 @@ def test_an_upgrade_may_not_skip_a_required_release(version, next_version, is_su
 def test_the_guide_names_the_number_of_replicas_only_if_it_is_not_the_default(nodes, changed):
     guide = rabbitmq.System().guide([node(cluster={"replicas": nodes})])
     assert guide.changed_settings.get("topic.x-quorum-initial-group-size") == changed
+
+
+@pytest.mark.parametrize(
+    ("version", "rerouting_s", "start_needs_last_node"),
+    [("3.10.8", 25, True), ("3.13.7", 0, True), ("4.2.5", 0, False)],
+)
+def test_the_claims_say_where_mnesia_delays_a_failover(version, rerouting_s, start_needs_last_node, libraries):
+    if version != libraries.parent.name:
+        libraries.parent.with_name(version).symlink_to(libraries.parent)
+    plan = plan_with(cluster={"version": version}, broker={"net_ticktime": 20})
+    claims = product_of(plan).claims(plan)
+    assert claims.rerouting_s == rerouting_s
+    assert claims.start_needs_last_node == start_needs_last_node
