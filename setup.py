@@ -35,6 +35,15 @@ def record_commit(folder: str) -> None:
     path.write_text(f"{commit}\n", encoding="utf-8")
 
 
+def copy_manual(folder: str) -> None:
+    """Copy the manual into the package that is being built in this folder, where `lab docs` finds it."""
+    for pattern in ("*.md", "docs/**/*.md", "docs/*.png"):
+        for source in Path().glob(pattern):
+            target = Path(folder, "lab/commands/manual", source)
+            target.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(source, target)
+
+
 class SourceArchive(sdist):
     """Records the commit, since the archive has no repository."""
 
@@ -53,6 +62,7 @@ class BuildPackages(build_py):
         super().run()
         if not self.editable_mode:
             record_commit(self.build_lib)
+            copy_manual(self.build_lib)
 
 
 class BuildNodes(Command):

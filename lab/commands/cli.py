@@ -14,6 +14,7 @@ MODULES: Final = {
     "bisect": "bisect",
     "cluster_commands": "up status inject hurt heal promote exec down serve admin",
     "defects": "defects",
+    "docs": "docs",
     "fetch": "fetch",
     "logs": "logs",
     "machine_commands": "doctor clean",
@@ -30,15 +31,17 @@ MODULES: Final = {
 
 SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     "Start here": {
+        "run": "Run an experiment: a plan with load, faults and a verdict",
         "audit": "In seconds: find the risks in your configuration files",
         "assess": "In minutes: break that cluster, and try what to change",
-        "run": "Your own experiment: a plan with load, faults and a verdict",
         "drills": "What happens when a part of RocketMQ fails: measured answers",
+        "docs": "Read the manual, also a chapter that a message names",
     },
     "Prepare experiments": {
         "new": "Write a commented plan, or an example deployment",
         "faults": "What can be broken, with an example each",
         "search": "Search for lost messages, on real servers or in simulation",
+        "try-system": "Try each method of a system file for your own broker",
     },
     "Read results": {
         "runs": "List the assessments and runs, with their verdicts",
@@ -46,12 +49,13 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
         "open": "Show the latest assessment or run in the browser",
         "compare": "What differs between two runs: settings, then results",
         "check": "Judge a run again, or any stored history",
+        "report": "Judge a run again, and rewrite its report.html",
         "replay": "Run a stored run's plan again, with its seed",
         "shrink": "Find the smallest plan that still fails as a run did",
         "bisect": "Find the first release that fails as a run did",
     },
     "Test your own program": {
-        "try": "Run your program while brokers fail, and look for lost messages",
+        "try": "Run your program while brokers fail, and find lost messages",
         "audit-log": "Find lost messages: a producer's log against a consumer's",
         "ci": "Run plans in a pipeline: JUnit XML, Markdown, annotations",
         "defects": "Try the known defects of a broker on your build of it",
@@ -68,6 +72,9 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "For RocketMQ only": {
         "monitor": "Watch a cluster that runs elsewhere; reads only",
+        "admin": "Administer a cluster with the subcommands of mqadmin",
+        "scenario": "List or run the plans that have an expected verdict",
+        "suite": "Run all scenarios or all drills, and write a table",
     },
     "This machine": {
         "fetch": "Download a server and its client library; list the cache",
@@ -76,15 +83,6 @@ SECTIONS: Final[Mapping[str, Mapping[str, str]]] = {
     },
 }
 """The sections of `lab --help`, in the order in which new users need the commands."""
-
-UNLISTED: Final = {
-    "report": "check",
-    "scenario": "ci",
-    "suite": "ci",
-    "admin": "exec",
-    "try-system": "new",
-}
-"""The commands that `lab --help` leaves out, each with the listed one whose help names it."""
 
 
 def _print_version(context: click.Context, _: click.Parameter, is_wanted: bool) -> None:
@@ -109,10 +107,10 @@ def main() -> None:
     """Find out which failures make a message broker lose acknowledged messages, and what prevents that.
 
     \b
-    lab new --example nats conf   # or take your own files
+    lab run cut-destroy-promote --set brokerRole=ASYNC_MASTER
+    lab open                           # the report of that run
+    lab new --example rocketmq conf    # or take your own files
     lab audit conf
-    lab assess conf
-    lab drills                    # what if a master or a machine room fails?
 
     `lab COMMAND --help` lists the options of a command.
     """

@@ -48,7 +48,8 @@ COMMAND_SYNONYMS = {
     **dict.fromkeys(("kill", "break", "partition", "pause"), ("inject",)),
     **dict.fromkeys(("repair", "recover", "fix"), ("heal",)),
     **dict.fromkeys(("ssh", "shell", "enter"), ("exec",)),
-    **dict.fromkeys(("diagnose", "doc"), ("doctor",)),
+    "diagnose": ("doctor",),
+    **dict.fromkeys(("doc", "man", "manual"), ("docs",)),
     **dict.fromkeys(("download", "install", "get", "pull"), ("fetch",)),
     **dict.fromkeys(("clear", "cleanup", "prune", "gc"), ("clean",)),
 }

@@ -8,6 +8,7 @@ from lab.reference import (
     audit_rules,
     broker_settings,
     checks,
+    commands,
     defects,
     events,
     faults,
@@ -15,6 +16,7 @@ from lab.reference import (
     monitor,
     nodes,
     plan_keys,
+    python_interface,
     system_files,
     verdicts,
     workloads,
@@ -38,6 +40,8 @@ PAGES: Final[Mapping[str, tuple[str, Callable[[], Iterable[Table | Section]]]]] 
     "requests.md": ("Requests that our nodes serve", nodes.request_tables),
     "node-settings.md": ("Settings of our nodes", nodes.setting_tables),
     "monitor.md": ("Settings, rules and metrics of `lab monitor`", monitor.tables),
+    "commands.md": ("Commands", commands.sections),
+    "python.md": ("The Python interface", python_interface.sections),
 }
 """The title of each page and the function that returns its tables, by the name of its file."""
 

@@ -16,8 +16,7 @@ class Table:
 
     def render(self) -> str:
         """Return the heading and the table as Markdown."""
-        rows = ([cell.replace("|", "\\|") for cell in row] for row in self.rows)
-        return f"## {self.title}\n\n{render_markdown(self.head, rows)}\n"
+        return f"## {self.title}\n\n{table_markdown(self.head, self.rows)}\n"
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +29,14 @@ class Section:
     def render(self) -> str:
         """Return the heading and the text."""
         return f"## {self.title}\n\n{self.text}\n"
+
+
+def table_markdown(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Return a table without a heading. Its cells are Markdown, and may contain `|`."""
+    escaped_rows = []
+    for row in rows:
+        escaped_rows.append([cell.replace("|", "\\|") for cell in row])
+    return render_markdown(head, escaped_rows)
 
 
 def code(text: str) -> str:

@@ -23,7 +23,7 @@ from nodes.commands.run_node import (
 from nodes.config import BrokerConfig, ConfigError, Loaded, NamesrvConfig, load_broker, load_namesrv, properties_of
 from nodes.terminal import protect_terminals
 
-__all__ = ["mqbroker", "mqnamesrv", "mqproxy"]
+__all__ = ["broker_parser", "mqbroker", "mqnamesrv", "mqproxy", "namesrv_parser", "proxy_parser"]
 
 _IMPORTANT = (
     "autoCreateSubscriptionGroup",
@@ -52,8 +52,8 @@ _IMPORTANT = (
 """The settings that `-m` prints."""
 
 
-def mqnamesrv(arguments: Sequence[str] | None = None) -> None:
-    """Run a name server until it is stopped."""
+def namesrv_parser() -> ArgumentParser:
+    """Return the parser for the arguments of mqnamesrv."""
     description = "Run a name server. It listens on all addresses; bindAddress=127.0.0.1 allows local clients only."
     parser = ArgumentParser(prog="mqnamesrv", description=description, add_help=False)
     parser.add_argument("--help", action="help", help="show this and exit")
@@ -71,6 +71,13 @@ def mqnamesrv(arguments: Sequence[str] | None = None) -> None:
         "-h", dest="home", nargs="?", const="", metavar="DIR", help="home folder of this name server; alone: this help"
     )
     parser.add_argument("-n", "--namesrvAddr", metavar="ADDR", help="accepted, as by RocketMQ, and not used")
+    _add_shared_arguments(parser)
+    return parser
+
+
+def mqnamesrv(arguments: Sequence[str] | None = None) -> None:
+    """Run a name server until it is stopped."""
+    parser = namesrv_parser()
     options = _parse_arguments(parser, arguments)
     if options.home == "":
         parser.print_help()
@@ -97,8 +104,8 @@ def mqnamesrv(arguments: Sequence[str] | None = None) -> None:
     sys.exit(exit_code)
 
 
-def mqbroker(arguments: Sequence[str] | None = None) -> None:
-    """Run a broker until it is stopped."""
+def broker_parser() -> ArgumentParser:
+    """Return the parser for the arguments of mqbroker."""
     description = "Run a broker. It listens on all addresses; bindAddress=127.0.0.1 allows local clients only."
     parser = ArgumentParser(prog="mqbroker", description=description, add_help=False)
     parser.add_argument("-h", "--help", action="help", help="show this and exit")
@@ -119,6 +126,13 @@ def mqbroker(arguments: Sequence[str] | None = None) -> None:
     parser.add_argument("--enable-proxy", action="store_true", help="also serve gRPC clients, on port 8081")
     parser.add_argument("-pc", "--proxyConfigPath", type=Path, metavar="FILE", help="JSON file of the proxy")
     parser.add_argument("-pm", "--proxyMode", metavar="MODE", help="accepted, as by RocketMQ, and not used")
+    _add_shared_arguments(parser)
+    return parser
+
+
+def mqbroker(arguments: Sequence[str] | None = None) -> None:
+    """Run a broker until it is stopped."""
+    parser = broker_parser()
     options = _parse_arguments(parser, arguments)
     if options.name_servers:
         options.settings["namesrvAddr"] = options.name_servers
@@ -146,8 +160,8 @@ def mqbroker(arguments: Sequence[str] | None = None) -> None:
     sys.exit(exit_code)
 
 
-def mqproxy(arguments: Sequence[str] | None = None) -> None:
-    """Run a proxy until it is stopped."""
+def proxy_parser() -> ArgumentParser:
+    """Return the parser for the arguments of mqproxy."""
     description = (
         "Run a proxy for gRPC clients on port 8081 (grpcServerPort), with and without TLS. It listens on all "
         "addresses; bindAddress=127.0.0.1 allows local clients only."
@@ -158,6 +172,13 @@ def mqproxy(arguments: Sequence[str] | None = None) -> None:
     )
     parser.add_argument("-pc", "--proxyConfigPath", dest="config", type=Path, metavar="FILE", help="JSON file")
     parser.add_argument("-pm", "--proxyMode", default="cluster", metavar="MODE", help="cluster, the only mode")
+    _add_shared_arguments(parser)
+    return parser
+
+
+def mqproxy(arguments: Sequence[str] | None = None) -> None:
+    """Run a proxy until it is stopped."""
+    parser = proxy_parser()
     options = _parse_arguments(parser, arguments)
     if options.proxyMode.lower() != "cluster":
         parser.error("the only mode is cluster; mqbroker --enable-proxy runs a broker and a proxy in one process")
@@ -176,16 +197,19 @@ def mqproxy(arguments: Sequence[str] | None = None) -> None:
     sys.exit(exit_code)
 
 
-def _parse_arguments(parser: ArgumentParser, arguments: Sequence[str] | None) -> Namespace:
-    """Parse the arguments, including the options that all programs share.
-
-    Ends the program for wrong arguments, and if Python runs without assertions."""
-    protect_terminals()
+def _add_shared_arguments(parser: ArgumentParser) -> None:
     parser.add_argument(
-        "-m", "--printImportantConfig", dest="important", action="store_true", help="the main ones only"
+        "-m", "--printImportantConfig", dest="important", action="store_true", help="print the main settings and exit"
     )
     parser.add_argument("--log", type=Path, metavar="FILE", help="append events to FILE as JSON lines")
     parser.add_argument("words", nargs="*", metavar="KEY=VALUE", help="settings that override those of the file")
+
+
+def _parse_arguments(parser: ArgumentParser, arguments: Sequence[str] | None) -> Namespace:
+    """Parse the arguments, and collect those of the form KEY=VALUE as `settings`.
+
+    Ends the program for wrong arguments, and if Python runs without assertions."""
+    protect_terminals()
     options = parser.parse_intermixed_args(arguments)
     options.settings = {}
     for word in options.words:

@@ -18,7 +18,7 @@ from lab.campaigns.leaks import MachineResources
 from lab.cluster.privileges import abilities
 from lab.cluster.privileges.userns import NoPrivilegeError
 from lab.commands import background_cluster
-from lab.commands.cli import SECTIONS, UNLISTED, main
+from lab.commands.cli import SECTIONS, main
 from lab.commands.console import COMMAND_SYNONYMS
 from lab.commands.run_and_judge import check_history, doctor_text, report_again
 from lab.commands.scenarios import list_text, plans_folder, read_scenarios
@@ -157,17 +157,11 @@ def test_a_fault_by_hand_that_is_not_proven_shows_in_the_exit_code(
 
 def test_the_overview_has_every_command_and_cuts_no_words() -> None:
     told = [name for commands in SECTIONS.values() for name in commands]
-    assert len(told) <= 31
-    assert sorted([*told, *UNLISTED]) == sorted(name for name, command in main.commands.items() if not command.hidden)
+    assert sorted(told) == sorted(name for name, command in main.commands.items() if not command.hidden)
     lines = CliRunner().invoke(main, ["--help"]).output.splitlines()
     assert not [line for line in lines if "..." in line.replace("[ARGS]...", "") or len(line) > 80]
     assert [words for commands in SECTIONS.values() for words in commands.values() if not any(
         line.endswith(words) for line in lines)] == []  # fmt: skip
-
-
-@pytest.mark.parametrize(("unlisted", "listed"), UNLISTED.items())
-def test_the_help_of_a_listed_command_names_each_unlisted_one(unlisted: str, listed: str) -> None:
-    assert f"`lab {unlisted}`" in " ".join(CliRunner().invoke(main, [listed, "--help"]).output.split())
 
 
 @pytest.mark.parametrize("help_option", ["-h", "--help"])

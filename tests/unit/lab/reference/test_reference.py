@@ -48,7 +48,7 @@ def test_make_reference_changes_nothing(name):
 
 def test_the_reference_has_generated_tables_only():
     assert sorted(path.name for path in FOLDER.iterdir()) == sorted(PAGES)
-    for name in set(PAGES) - {"defects.md"}:  # that page has an entry in prose for each defect
+    for name in set(PAGES) - {"defects.md", "commands.md", "python.md"}:  # these pages have entries in prose
         lines = (FOLDER / name).read_text().splitlines()
         assert [line for line in lines if line not in ("", MARK) and line[0] not in "#|"] == []
 

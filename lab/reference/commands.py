@@ -1,0 +1,97 @@
+"""The reference of all installed commands, from the same definitions as their `--help`."""
+
+from argparse import ArgumentParser
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+import click
+
+from lab.commands.cli import SECTIONS, main
+from lab.reference.docstrings import docstring_markdown, escaped_prose
+from lab.reference.table import Section, code, table_markdown
+from nodes.commands.admin import mqadmin
+from nodes.commands.servers import broker_parser, namesrv_parser, proxy_parser
+from nodes.commands.shutdown import mqshutdown
+
+_INTRODUCTION: Final = """\
+`lab COMMAND --help` prints the same text as this page, and `lab --version` prints the version and the commit.
+The commands of `lab` share their [exit codes](../exit-codes.md). The package also installs
+[programs with RocketMQ's names](#programs-of-our-nodes), including [`mqadmin`](#mqadmin)."""
+
+
+class MarkdownHelp(click.HelpFormatter):
+    """Collects the help that Click writes as blocks of Markdown, so that sections which a command adds appear, too."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.blocks: list[str] = []
+        self._heading = ""
+
+    def write_usage(self, prog: str, args: str = "", prefix: str | None = None) -> None:
+        """Add the command's syntax as a block of code."""
+        self.blocks.append(f"```text\n{prog} {args}\n```")
+
+    def write_heading(self, heading: str) -> None:
+        """Keep a heading such as "Options" for the head of the next table."""
+        self._heading = heading
+
+    def write_text(self, text: str) -> None:
+        """Add the paragraphs of a description."""
+        self.blocks.append(docstring_markdown(text))
+
+    def write_dl(self, rows: Iterable[tuple[str, str]], col_max: int = 30, col_spacing: int = 2) -> None:
+        """Add a table of terms and their meanings."""
+        cells = [(code(term), escaped_prose(meaning)) for term, meaning in rows]
+        head = (self._heading.lower().removesuffix("s"), "meaning")
+        self.blocks.append(table_markdown(head, cells))
+
+
+def sections() -> Iterator[Section]:
+    """Yield an overview, the commands of `lab` in the order of its help, and then the programs of our nodes."""
+    yield Section("Overview", f"{_INTRODUCTION}\n\n{_overview_table()}")
+    for title, names in SECTIONS.items():
+        entries = [command_entry(f"lab {name}", main.commands[name]) for name in names]
+        yield Section(title, "\n\n".join(entries))
+    programs = [_server_entry(parser) for parser in (namesrv_parser(), broker_parser(), proxy_parser())]
+    programs.append(command_entry("mqshutdown", mqshutdown))
+    programs.append(command_entry("mqadmin", mqadmin))
+    yield Section("Programs of our nodes", "\n\n".join(programs))
+
+
+def _overview_table() -> str:
+    rows = []
+    for summaries in SECTIONS.values():
+        rows += [(f"[`lab {name}`](#lab-{name})", summary) for name, summary in summaries.items()]
+    return table_markdown(("command", "purpose"), rows)
+
+
+def command_entry(name: str, command: click.Command, level: int = 3) -> str:
+    """Return the Markdown for a command and its subcommands. `name` is what users type, and `level` is the depth of
+    the heading."""
+    context = click.Context(command, info_name=name, help_option_names=[])
+    formatter = MarkdownHelp()
+    command.format_usage(context, formatter)
+    command.format_help_text(context, formatter)
+    click.Command.format_options(command, context, formatter)  # a group's method would also list its subcommands
+    command.format_epilog(context, formatter)
+    blocks = [f"{'#' * level} {code(name)}", *formatter.blocks]
+    if isinstance(command, click.Group):
+        for word, subcommand in sorted(command.commands.items()):
+            if not subcommand.hidden:
+                blocks.append(command_entry(f"{name} {word}", subcommand, level + 1))
+    return "\n\n".join(blocks)
+
+
+def _server_entry(parser: ArgumentParser) -> str:
+    """Return the Markdown for a server program. These use argparse, whose own help differs between Python versions."""
+    options = []
+    for action in parser._actions:
+        if action.dest != "help":
+            term = f"{', '.join(action.option_strings)} {action.metavar or ''}"
+            options.append((term.strip(), action.help or ""))
+    formatter = MarkdownHelp()
+    formatter.write_usage(parser.prog, "[OPTIONS] [KEY=VALUE]...")
+    formatter.write_text(parser.description or "")
+    formatter.write_heading("Options")
+    formatter.write_dl(options)
+    return "\n\n".join([f"### {code(parser.prog)}", *formatter.blocks])

@@ -1,0 +1,36 @@
+"""Turns docstrings and help texts into Markdown."""
+
+import re
+import textwrap
+from typing import Final
+
+_CODE_OR_MARKUP: Final = re.compile(r"(?P<code>`[^`]+`)|(?P<option>(?<![\w-])--[a-z][\w-]*)|[\\*<~$]")
+_UNWRAPPED: Final = "\b\n"
+"""Click's mark for a paragraph that keeps its line breaks."""
+
+
+def docstring_markdown(text: str) -> str:
+    """Return the paragraphs of a dedented docstring as Markdown. Examples become blocks of code."""
+    blocks = []
+    for paragraph in text.split("\n\n"):
+        if paragraph.startswith((_UNWRAPPED, "    ")):
+            example = textwrap.dedent(paragraph.removeprefix(_UNWRAPPED))
+            blocks.append(f"```text\n{example.rstrip()}\n```")
+        else:
+            blocks.append(escaped_prose(paragraph))
+    return "\n\n".join(blocks)
+
+
+def escaped_prose(text: str) -> str:
+    """Return a text as one line of Markdown in which only backticks are markup. Options are marked as code, since the
+    site would otherwise print their two hyphens as a dash."""
+    line = " ".join(text.replace("``", "`").split())
+    return _CODE_OR_MARKUP.sub(_escaped_match, line)
+
+
+def _escaped_match(match: re.Match[str]) -> str:
+    if match["code"]:
+        return match[0]
+    if match["option"]:
+        return f"`{match[0]}`"
+    return f"\\{match[0]}"

@@ -1,0 +1,97 @@
+"""The reference of the Python interface: which names it has, and in which order."""
+
+import inspect
+import pkgutil
+from collections.abc import Iterator
+from typing import Final
+
+from lab.reference.table import Section, code, codes, table_markdown
+
+SECTIONS: Final = {
+    "Runs and assessments": """
+        brokerlab:run brokerlab:Verdict brokerlab:assess brokerlab:Assessment
+    """,
+    "Clusters and faults": """
+        brokerlab:cluster brokerlab:Cluster brokerlab:Fault lab.cluster_server.single_fault:ArmedFault
+        lab.cluster_server.driven_load:Load lab.cluster_server.node_logs:Node lab.cluster_server.node_logs:NodeLog
+        lab.cluster_server.node_logs:ExpectedLine
+    """,
+    "Programs and their messages": """
+        brokerlab:Program brokerlab:Messages brokerlab:Lost
+        lab.cluster_server.blocking_clients:BlockingProducer lab.cluster_server.blocking_clients:BlockingConsumer
+        lab.cluster_server.system_clients:SystemProducer lab.cluster_server.system_clients:SystemConsumer
+    """,
+    "Histories": """
+        brokerlab:check brokerlab:History brokerlab:Model checkers:MODELS checkers:Operation checkers:Budget
+        checkers:Decision checkers:minimal checkers:Minimal checkers:witness_operations checkers:picture_of
+        checkers:write_report
+    """,
+    "Errors and warnings": """
+        brokerlab:LabError brokerlab:PlanError brokerlab:SetupError brokerlab:UnprovenError brokerlab:ProgramError
+        brokerlab:CompatibilityWarning checkers:FormatError checkers:HistoryError
+    """,
+    "The asyncio client for RocketMQ": """
+        brokerlab:Client brokerlab:ClientConfig brokerlab:Message brokerlab:Producer brokerlab:SendResult
+        brokerlab:SendStatus brokerlab:SendFailed brokerlab:PullConsumer brokerlab:PushConsumer brokerlab:PushConfig
+        brokerlab:ConsumeResult brokerlab:StartFrom brokerlab:AdminClient
+    """,
+}
+"""The entries of each section as MODULE:NAME. A test compares them with `__all__` of the public modules."""
+PUBLIC_MODULES: Final = ("brokerlab", "checkers")
+_CREATED_BY_USERS: Final = (
+    "Operation", "Budget", "Client", "ClientConfig", "Message", "Producer", "PullConsumer", "PushConsumer",
+    "PushConfig", "AdminClient",
+)  # fmt: skip
+_INTERNAL_MEMBERS: Final = {
+    "Cluster": """
+        losses play store_doubts new_differences habits handling_advice note note_handling explain_failure
+        refuse_unnoticed
+    """,
+    "Program": """
+        is_consumer is_producer times acknowledged_ns handled_ns handled_times last_key_seen_ns keys_of_processes
+        has_handled_since_start has_unawaited_keys unnoticed forget note_kill note_healing observations
+    """,
+    "Messages": """
+        is_never_complete missing_and_checked last_copies last_seen last_reading counting_reading has_any last_stored
+        were_passed last_keys are_shared
+    """,
+    "Lost": "looked_at",
+    "Fault": "times",
+    "History": "for_engine decide most_permissive judged least",
+    "Client": "add_consumer add_producer remove_consumer remove_producer heartbeat_soon note_unreachable spawn",
+}
+"""By class, the members without an underscore that only brokerlab itself uses."""
+_INTRODUCTION: Final = """\
+Import each name from the package in its heading. A class without a package is only returned by other calls.
+[Experiments](../experiments.md#in-python) and [histories](../histories.md) have examples. The pytest fixture
+`brokerlab` has a method `cluster` that works like [`brokerlab.cluster`](#brokerlabcluster);
+[application tests](../your-tests.md) describes the fixture, and `pytest --help` lists its options.
+
+[`brokerlab.system`](system-files.md) and [`brokerlab.workload`](workload-tables.md) have their own pages.
+[CONTRIBUTING](../../CONTRIBUTING.md) shows how to add a fault with the package `nemesis`."""
+
+
+def sections() -> Iterator[Section]:
+    """Yield an overview, and then a section for each subject."""
+    rows = []
+    for title, paths in SECTIONS.items():
+        link = f"[{title}](#{title.lower().replace(' ', '-')})"
+        rows.append((link, codes(path.partition(":")[2] for path in paths.split())))
+    yield Section("Overview", f"{_INTRODUCTION}\n\n{table_markdown(('section', 'names'), rows)}")
+    for title, paths in SECTIONS.items():
+        yield Section(title, "\n\n".join(map(_entry, paths.split())))
+
+
+def _entry(path: str) -> str:
+    """Return the Markdown for the class, function or collection of names at MODULE:NAME."""
+    from lab.reference.python_entries import class_entry, function_entry  # needs Griffe, from the extra `dev`
+
+    module, _, name = path.partition(":")
+    heading = f"{module}.{name}" if module in PUBLIC_MODULES else name
+    value = pkgutil.resolve_name(path)
+    if inspect.isclass(value):
+        internal = _INTERNAL_MEMBERS.get(name, "").split()
+        return class_entry(heading, value, internal=internal, has_constructor=name in _CREATED_BY_USERS)
+    if callable(value):
+        return function_entry(heading, value)
+    return f"### {code(heading)}\n\nContains {codes(value)}."

@@ -1,0 +1,103 @@
+"""The references of the commands and of the Python interface are complete, and `lab docs` opens the manual."""
+
+import importlib
+import pkgutil
+import re
+import runpy
+import tomllib
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from checkers.check_descriptions import DESCRIPTIONS
+from lab.commands import docs
+from lab.commands.cli import main
+from lab.reference import python_interface
+from lab.reference.commands import command_entry
+from lab.reference.docstrings import docstring_markdown
+from lab.reference.pages import FOLDER
+
+ROOT = FOLDER.parents[1]
+
+
+def lab(*arguments):
+    return CliRunner().invoke(main, arguments)
+
+
+def test_the_reference_has_every_installed_program():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    documented = re.findall(r"(?m)^### `(\w+)", (FOLDER / "commands.md").read_text())
+    assert set(documented) == set(project["scripts"])
+
+
+def test_an_entry_has_subcommands_and_visible_options():
+    mode = click.Option(["--mode"], type=click.Choice(["a", "b"]), help="The mode.")
+    secret = click.Option(["--secret"], hidden=True)
+    entry = command_entry("tool", click.Group(commands=[click.Command("go", params=[mode, secret])]))
+    assert "#### `tool go`" in entry
+    assert "| `--mode [a\\|b]` | The mode. |" in entry
+    assert "--secret" not in entry
+
+
+def test_a_docstring_keeps_its_examples_and_has_no_accidental_markup():
+    markdown = docstring_markdown("With --all, <b>\nand ``a*b``.\n\n\b\nlab run\nlab open")
+    assert markdown == "With `--all`, \\<b> and `a*b`.\n\n```text\nlab run\nlab open\n```"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("package", python_interface.PUBLIC_MODULES)
+def test_the_reference_has_every_exported_name(package):
+    paths = " ".join(python_interface.SECTIONS.values()).split()
+    documented = [pkgutil.resolve_name(path) for path in paths]
+    module = importlib.import_module(package)
+    assert [name for name in module.__all__ if getattr(module, name) not in documented] == []
+
+
+def test_the_help_begins_with_the_first_experiment_of_the_readme():
+    in_readme = re.search(r"(?m)^\S*lab (run [^#\n]+)", (ROOT / "README.md").read_text())
+    in_help = re.search(r"(?m)^ +lab (.+)", lab("--help").output)
+    assert in_help[1] == in_readme[1].strip()
+
+
+def test_troubleshooting_names_only_findings_and_options_that_exist():
+    text = (ROOT / "docs/troubleshooting.md").read_text()
+    first_cells = " ".join(re.findall(r"(?m)^\|[^|]+", text))
+    findings = set(re.findall(r"`([a-z-]+)`", first_cells))
+    assert findings
+    assert findings <= {*DESCRIPTIONS["history-sound"].findings, *DESCRIPTIONS["faults-proven"].findings}
+    option = re.compile(r"--[a-z][a-z-]+")
+    assert set(option.findall(text)) <= set(option.findall((FOLDER / "commands.md").read_text()))
+
+
+@pytest.mark.parametrize("name", ["rocketmq", "RocketMQ", "docs/rocketmq.md", "../rocketmq.md#producers"])
+def test_a_chapter_opens_by_its_name_or_by_a_link(name):
+    assert lab("docs", name).output == (ROOT / "docs/rocketmq.md").read_text()
+
+
+@pytest.mark.parametrize("name", ["rocketmg", "../setup.py"])
+def test_an_unknown_chapter_is_a_usage_error(name):
+    result = lab("docs", name)
+    assert result.exit_code == 2
+    assert "rocketmq" in result.output
+
+
+@pytest.mark.slow
+def test_every_chapter_that_the_source_names_exists():
+    named = set()
+    for path in (ROOT / "lab").rglob("*.py"):
+        named.update(re.findall(r"(?:`lab docs |\bdocs/(?=[\w-]+\.md))([\w-]+)", path.read_text()))
+    assert "rocketmq" in named
+    assert named <= docs.chapter_files().keys()
+
+
+@pytest.mark.slow
+def test_a_built_package_has_all_chapters(tmp_path, monkeypatch):
+    contents = lab("docs").output
+    monkeypatch.chdir(ROOT)
+    monkeypatch.setattr("setuptools.setup", lambda **_: None)
+    monkeypatch.setattr("setuptools.command.build.build.sub_commands", [])
+    runpy.run_path("setup.py")["copy_manual"](tmp_path)
+    monkeypatch.setattr(docs, "PACKAGED", tmp_path / docs.PACKAGED.relative_to(ROOT))
+    assert lab("docs").output == contents
+    assert lab("docs", "checks", "--path").output.startswith(str(tmp_path))
