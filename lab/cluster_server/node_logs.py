@@ -130,7 +130,7 @@ def node_roles(
 
 
 class ExpectedLine:
-    """The first line that matches since `expected_line` was entered. It is known after the end of that block."""
+    """The first matching line in a `with cluster.expect_log(…)` block. It is known after the end of that block."""
 
     def __init__(self, on_use: Callable[[str], None]) -> None:
         self._on_use = on_use

@@ -59,12 +59,11 @@ class Fault:
 
 
 class ArmedFault:
-    """A fault that waits for its moment while the test goes on. The end of its `with` block waits for it, and heals it.
-
-    ``await_injection`` returns the fault when it has struck.
-    """
+    """A fault that waits for its moment while the test goes on. The end of its `with` block waits for the fault,
+    and heals it."""
 
     def __init__(self, await_injection: Callable[[], Fault]) -> None:
+        """``await_injection`` returns the fault when it has struck."""
         self._await_injection = await_injection
         self._fault: Fault | None = None
         self._error: UnprovenError | None = None

@@ -22,7 +22,7 @@ WHOSE_VERDICTS: Final = """\
 "Our nodes" are brokerlab's own RocketMQ-compatible brokers. Their verdicts say
 nothing about Apache RocketMQ, for which only known differences are listed.
 Apache's DLedger acknowledges before it syncs, and has lost messages after kills
-and power cuts (docs/rocketmq.md). To test it: lab assess, or
+and power cuts (`lab docs rocketmq`). To test it: lab assess, or
 lab suite --system rocketmq --version VERSION."""
 DEFAULT: Final = "sync"
 AS_PLANNED: Final = RunOptions()

@@ -12,7 +12,7 @@ class Judge(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
 
     add: Annotated[
         tuple[str, ...],
-        key_doc("further checks that must hold (docs/reference/checks.md)", ["acknowledgement-levels-hold"]),
+        key_doc("further checks that must hold (`lab docs checks`)", ["acknowledgement-levels-hold"]),
     ] = ()
     remove: Annotated[
         tuple[str, ...],

@@ -105,7 +105,7 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     system: Annotated[
         str,
         key_doc(
-            f"the nodes under test: {names_text()}; see docs/your-system.md and docs/compose.md",
+            f"the nodes under test: {names_text()}; see `lab docs your-system` and `lab docs compose`",
             ROCKETMQ,
         ),
     ] = OWN_NODES
@@ -120,7 +120,7 @@ class ClusterTable(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True
     mode: Annotated[
         str,
         key_doc(
-            "the topology, one of the system's modes (docs/settings.md); RocketMQ has master-slave, dledger and "
+            "the topology, one of the system's modes (`lab docs settings`); RocketMQ has master-slave, dledger and "
             "controller",
             DLEDGER,
         ),
@@ -365,7 +365,7 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         ),
     ] = False
     simulated: Annotated[
-        bool, key_doc("run in one process and in virtual time, without namespaces (docs/simulation.md)", True)
+        bool, key_doc("run in one process and in virtual time, without namespaces (`lab docs simulation`)", True)
     ] = False
     cluster: ClusterTable = ClusterTable()
     load: Load = Load()
@@ -403,7 +403,7 @@ class Plan(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     monitor: Monitor = Monitor()
     simulation: Simulation = Simulation()
     flaws: Annotated[
-        tuple[str, ...], key_doc("planted flaws of our nodes (docs/reference/flaws.md)", ["reply-before-fsync"])
+        tuple[str, ...], key_doc("planted flaws of our nodes (`lab docs flaws`)", ["reply-before-fsync"])
     ] = ()
     lever_flaws: Annotated[tuple[str, ...], key_doc("planted flaws of the fault injection", ["no-cut"])] = ()
     client_flaws: Annotated[tuple[str, ...], key_doc("planted flaws of the clients", ["overlook"])] = ()

@@ -66,13 +66,7 @@ def messages_in(topic: str, answer: TopicRead) -> list[Message]:
 
 
 class Messages:
-    """The messages of one topic. They are read again at each use. ``wires`` is not used.
-
-    ``handled`` returns the keys that consumers have handled. ``standstill`` takes the name of a program, and says why
-    it is not shown to go on after a fault, or returns an empty string. ``habits`` takes a topic, and returns what the
-    programs' connections show about it. ``sent`` takes a topic, and returns the keys, ids and bodies that the test's
-    own producer has sent there.
-    """
+    """The messages of one topic. They are read again at each use."""
 
     def __init__(
         self,
@@ -87,6 +81,10 @@ class Messages:
         habits: Callable[[str], Mapping[str, Sequence[str]]] = lambda topic: {},
         sent: Callable[[str], Collection[str]] = lambda topic: (),
     ) -> None:
+        """``wires`` is not used. ``handled`` returns the keys that consumers have handled. ``standstill`` takes the
+        name of a program, and says why it is not shown to go on after a fault, or returns an empty string. ``habits``
+        takes a topic, and returns what the programs' connections show about it. ``sent`` takes a topic, and returns the
+        keys, ids and bodies that the test's own producer has sent there."""
         self._key = compiled("key", key)
         self._handled = handled
         self._standstill = standstill

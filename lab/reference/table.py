@@ -33,10 +33,11 @@ class Section:
 
 def table_markdown(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Return a table without a heading. Its cells are Markdown, and may contain `|`."""
-    escaped_rows = []
-    for row in rows:
-        escaped_rows.append([cell.replace("|", "\\|") for cell in row])
-    return render_markdown(head, escaped_rows)
+    return render_markdown(head, map(_escaped_cells, rows))
+
+
+def _escaped_cells(row: Sequence[str]) -> list[str]:
+    return [cell.replace("|", "\\|") for cell in row]
 
 
 def code(text: str) -> str:

@@ -33,12 +33,12 @@ FIXED_MEMBERS: Final = "the lab cannot change the members of a group of Apache's
 EMPTIED: Final = (
     "The lab emptied the old master's store before it returned as a slave, since the end of its log may differ from "
     "the new master's. That is safe only while the commit log has one file, so copy the store in production "
-    '(docs/rocketmq.md, "Failover and failback by hand").'
+    '(`lab docs rocketmq`, "Failover and failback by hand").'
 )
 
 COPIED_STORE: Final = (
     "Each former master returned with a copy of the promoted slave's store "
-    '(docs/rocketmq.md, "Failover and failback by hand").'
+    '(`lab docs rocketmq`, "Failover and failback by hand").'
 )
 RISK_OF_OWN_STORE: Final = (
     "A former master that returns with its own store or an empty one can lose messages with any settings, by the known "

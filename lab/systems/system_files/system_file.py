@@ -157,7 +157,7 @@ class SystemFile(FileSource):
         """Execute the file, and return an instance of its class ``System``. Raises PlanError."""
         kind: Any = getattr(executed_module(self), "System", None)
         if not callable(kind):
-            raise PlanError(f"{self.path}: it defines no class System (docs/your-system.md)")
+            raise PlanError(f"{self.path}: it defines no class System (`lab docs your-system`)")
         return self.call_now("System", kind)
 
     def has(self, method: str, instance: object = None) -> bool:

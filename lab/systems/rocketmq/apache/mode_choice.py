@@ -14,7 +14,7 @@ MODE_CHOICE: Final = ModeChoice(
     "Master and slave, DLedger or controllers?",
     "If you must lose nothing, run two master-slave pairs with `SYNC_MASTER`, `inSyncReplicas=2` and `SYNC_FLUSH`, and "
     "never let a former master return with its own store or an empty one, nor promote a slave with its copied progress "
-    "of delays and transactions, since each loses messages (docs/rocketmq.md, "
+    "of delays and transactions, since each loses messages (`lab docs rocketmq`, "
     '"Failover and failback by hand"): in '
     f"the lab's assessment of {MEASURED_VERSION} such pairs lost plain messages only on a suddenly full disk, and "
     f"retrying producers used the other pair within {TO_OTHER_PAIR_S} s of a master's kill, but the failed pair takes "

@@ -88,7 +88,7 @@ _DELAYS: Final = KnownLoss(
     "rocketmq/delays-after-lag",
     seen_in=("4.9.7", "5.5.1"),
     affects=UNBOUNDED,
-    procedure='reset a slave\'s progress before you promote it (docs/rocketmq.md, "Failover and failback by hand"); '
+    procedure='reset a slave\'s progress before you promote it (`lab docs rocketmq`, "Failover and failback by hand"); '
     "with controllers, no remedy is known",
     least_replicas=2,
     source=UNREPORTED,
