@@ -21,10 +21,12 @@ from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
 from checkers.facts.leaderships import failovers_s
+from checkers.fault_row import UNKNOWN_OUTCOME, FaultRow, Period, Proof
 from checkers.history.columns import History
 from checkers.history.meta import ODD_SETTING
 from checkers.programs.result import parse_programs_result
 from checkers.reasons import Sentence, SentenceKind, check_sentence, distinct_sentences
+from checkers.risk import RiskGap
 from checkers.text.crashes import crash_text
 from checkers.verdict import Record, Validity, Verdict, worst
 from checkers.words import Words
@@ -95,7 +97,7 @@ def verdict_of(facts: Facts, records: Sequence[Record], required: tuple[str, ...
         why=plain.why,
         records=tuple(records),
         promise=weakest_promise_text(facts),
-        faults=tuple(fault_table(facts, records)),
+        faults=tuple(row.to_json() for row in fault_table(facts, records)),
         seed=history.meta.seed,
         run=history.meta.run,
         headline=_headline(records, valid) + (" (simulated)" if history.meta.simulated else ""),
@@ -227,7 +229,7 @@ def _details_of(records: Sequence[Record], code: str) -> Mapping[str, Any]:
     return {} if record is None else record.details
 
 
-def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, Any]]:
+def fault_table(facts: Facts, records: Sequence[Record]) -> list[FaultRow]:
     """Return a row for each fault: what was done, its proofs, its RTO and its RPO."""
     recovery = _details_of(records, CheckCode.RECOVERY_TIME)
     service = recovery.get("service", {})
@@ -237,35 +239,42 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[Mapping[str, An
     meta = facts.history.meta
     waiting = backlogs(facts) if meta.claims.consuming_removes and meta.traits.model is None else {}
     met = fault_sends(facts)
-    gaps = {fault: risk.gap.value for fault, risk in fault_risks(facts).items() if risk.gap}
-    if facts.history.meta.traits.from_programs:
-        flows = parse_programs_result(_details_of(records, CheckCode.PROGRAMS_GO_ON)).flows
-        gaps = {fault: gap.value for flow in flows for fault, gap in flow.gaps.items() if gap}
+    gaps = _risk_gaps(facts, records)
     failovers = failovers_s(facts)
     return [
-        {
-            "id": window.id,
-            "kind": window.kind,
-            "title": window.title,
-            "asked": window.asked,
-            "targets": list(window.targets),
-            "done": window.done,
-            "from": [window.inject_begin / 1e9, window.inject_end / 1e9],
-            "to": [window.heal_begin / 1e9, window.heal_end / 1e9],
-            "healed": window.heal_seen,
-            "permanent": window.permanent,
-            "injection proven": window.injected.value,
-            "healing proven": window.healed.value,
-            "rto": service.get(window.id),
-            "consumer rto": consumers.get(window.id),
-            "rpo": losses.get(window.id),
-            "evidence": dict(window.evidence),
-            "sends": msgspec.to_builtins(met[window.id]),
-            **({"noticed": notices[window.id]} if window.id in notices else {}),
-            **({"backlog": waiting[window.id]} if window.id in waiting else {}),
-            **({"failover_s": failovers[window.id]} if window.id in failovers else {}),
-            **({"no_risk": gaps[window.id]} if window.id in gaps else {}),
-            **({"outcome": "unknown"} if window.has_unknown_outcome else {}),
-        }
+        FaultRow(
+            id=window.id,
+            kind=window.kind,
+            title=window.title,
+            asked=window.asked,
+            targets=window.targets,
+            done=window.done,
+            injection=Period(window.inject_begin / 1e9, window.inject_end / 1e9),
+            healing=Period(window.heal_begin / 1e9, window.heal_end / 1e9),
+            is_healed=window.heal_seen,
+            is_permanent=window.permanent,
+            injection_proof=Proof(window.injected.value),
+            healing_proof=Proof(window.healed.value),
+            rto=service.get(window.id),
+            consumer_rto=consumers.get(window.id),
+            rpo=losses.get(window.id),
+            evidence=dict(window.evidence),
+            sends=msgspec.to_builtins(met[window.id]),
+            noticed=notices.get(window.id),
+            backlog=waiting.get(window.id),
+            failover_s=failovers.get(window.id),
+            no_risk=gaps.get(window.id),
+            outcome=UNKNOWN_OUTCOME if window.has_unknown_outcome else None,
+        )
         for window in facts.windows
     ]
+
+
+def _risk_gaps(facts: Facts, records: Sequence[Record]) -> dict[str, RiskGap]:
+    """Return, by the id of each fault that put no message at risk, the reason for that."""
+    if not facts.history.meta.traits.from_programs:
+        return {fault: risk.gap for fault, risk in fault_risks(facts).items() if risk.gap}
+    gaps: dict[str, RiskGap] = {}
+    for flow in parse_programs_result(_details_of(records, CheckCode.PROGRAMS_GO_ON)).flows:
+        gaps |= {fault: gap for fault, gap in flow.gaps.items() if gap}
+    return gaps

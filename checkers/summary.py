@@ -335,13 +335,13 @@ class Summary:
         }
 
 
-def worst_recovery(faults: Iterable[Mapping[str, Any]], column: str = "rto") -> Interval | None:
-    """Return the longest recovery time in a column of the fault table, as a lower and an upper bound in seconds.
+def worst_recovery(recoveries: Iterable[Mapping[str, Any] | None]) -> Interval | None:
+    """Return the longest of some recovery times of the fault table, as a lower and an upper bound in seconds.
 
     A recovery that was never seen has no upper bound. Nor has one that an earlier release measured only up to the next
     fault, if it is the longest.
     """
-    measured = [row[column] for row in faults if row.get(column) and row[column].get("state") != RecoveryState.NO_DATA]
+    measured = [rto for rto in recoveries if rto and rto.get("state") != RecoveryState.NO_DATA]
     if not measured:
         return None
     away = [time_away(rto) for rto in measured]

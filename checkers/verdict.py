@@ -19,6 +19,7 @@ import msgspec
 from checkers.call_results import CallResult
 from checkers.check_names import code_of, name_of
 from checkers.excuses import Excuse
+from checkers.fault_row import FaultRow, parse_fault_rows
 from checkers.reasons import Reason, ReasonKind, Sentence, json_of, texts_of
 from checkers.summary import (
     VERDICT_EXIT,
@@ -385,6 +386,11 @@ class Verdict:
         return code_of("operations-linearizable") not in self.required
 
     @property
+    def fault_rows(self) -> tuple[FaultRow, ...]:
+        """Return the rows of `faults` as objects with typed attributes."""
+        return parse_fault_rows(self.faults)
+
+    @property
     def excuses(self) -> tuple[Excuse, ...]:
         """Return what the checks have not counted as violations, and why. One that does not hold rules out *valid*."""
         return excuses_of(self.records)
@@ -406,13 +412,15 @@ class Verdict:
         standstill = None if recovery is None else recovery.details.get("standstill")
         programs = self.record("programs-go-on")
         stall = None if programs is None else programs.metrics.get("consumer stall s")
+        faults = self.fault_rows
+        consumer_rto_s = worst_recovery(fault.consumer_rto for fault in faults)
         return Summary(
             verdict=self.valid.word,
             passed=bool(self.valid),
             acknowledged=counts.get("SEND_OK", 0) + (self._total("acknowledged keys") or 0) if sent else None,
             lost=counts.get("lost", 0) + counts.get("vanished", 0) + (self._total("lost keys") or 0) if sent else None,
             undecided=counts.get("lost (undecided)", 0) if sent else None,
-            rto_s=worst_recovery(self.faults),
+            rto_s=worst_recovery(fault.rto for fault in faults),
             why=self.told or self.why,
             advice=self.advice,
             edits=self.edits,
@@ -432,7 +440,7 @@ class Verdict:
             new_clients=self._listed("recovery-time", "new clients", NewClient),
             operations=call_result_of(self.record("operations-linearizable")),
             redelivered=self._total("redelivered"),
-            consumer_rto_s=stall if isinstance(stall, tuple) else worst_recovery(self.faults, "consumer rto"),
+            consumer_rto_s=stall if isinstance(stall, tuple) else consumer_rto_s,
             consumer_standstill_s=tuple(standstill["seconds"]) if standstill else None,
             timer_lateness_s=lateness if isinstance(lateness, tuple) else None,
             second_copies=counts.get("duplicated", 0) + counts.get("retry-duplicate (note)", 0) if sent else None,

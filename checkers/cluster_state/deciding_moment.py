@@ -42,7 +42,7 @@ def deciding_moment(verdict: Verdict, facts: Facts, cluster: ClusterHistory) -> 
     violations = [anomaly for anomaly in anomalies if anomaly.severity is Severity.VIOLATION]
     if violation := next((anomaly for anomaly in violations if anomaly.core or anomaly.ops), None):
         return history.time_of(max(violation.core or violation.ops))
-    outages = {fault["id"]: (worst_recovery([fault]) or (0.0, None))[0] for fault in verdict.faults}
+    outages = {fault.id: (worst_recovery([fault.rto]) or (0.0, None))[0] for fault in verdict.fault_rows}
     if facts.windows:
         longest = max(facts.windows, key=lambda window: outages.get(window.id, 0.0))
         return _worst_instant(cluster, [longest], lost_times, facts.span.end)

@@ -60,7 +60,7 @@ def downtime_of(rto: Mapping[str, Any] | None) -> Downtime | None:
     return msgspec.convert(rto["down"], Downtime) if rto and "down" in rto else None
 
 
-def longest_downtime(faults: Iterable[Mapping[str, Any]]) -> Downtime | None:
-    """Return what was down in the longest outage of a fault table."""
-    measured = [fault["rto"] for fault in faults if fault.get("rto")]
+def longest_downtime(recoveries: Iterable[Mapping[str, Any] | None]) -> Downtime | None:
+    """Return what was down in the longest of some recovery times of the fault table."""
+    measured = [rto for rto in recoveries if rto]
     return downtime_of(max(measured, key=lambda rto: time_away(rto)[0], default=None))

@@ -19,6 +19,7 @@ from checkers.facts.downtime import longest_downtime
 from checkers.facts.drain import excluded_nodes
 from checkers.facts.facts import Facts, gather
 from checkers.facts.text import describe_event
+from checkers.fault_row import FaultRow
 from checkers.history.builder import load_history
 from checkers.history.columns import History
 from checkers.history.meta import Meta, StartedSetting
@@ -246,21 +247,22 @@ def _without_folder(text: str, folder: Path | None) -> str:
     return text if folder is None else text.replace(f"{folder.resolve()}/", "")
 
 
-def _fault(fault: Mapping[str, Any], words: Words, folder: Path | None) -> dict[str, Any]:
+def _fault(fault: FaultRow, words: Words, folder: Path | None) -> dict[str, Any]:
+    """Return the values for the template's row of a fault."""
+    evidence_texts = []
+    for word, evidence in (("injected", fault.injection_evidence), ("healed", fault.healing_evidence)):
+        if evidence:
+            text = _without_folder(msgspec.json.encode(evidence).decode(), folder)
+            evidence_texts.append((word, text[:EVIDENCE_SHOWN]))
+    begin_s = fault.injection.begin_s
     return {
-        **fault,
-        "done": _without_folder(fault["done"], folder),
-        "rto_text": downtime_text(fault["rto"], words),
-        "consumer_text": recovery_text(fault["consumer rto"]),
-        "evidence_texts": [
-            (word, _without_folder(msgspec.json.encode(fault["evidence"][half]).decode(), folder)[:EVIDENCE_SHOWN])
-            for half, word in (("inject", "injected"), ("heal", "healed"))
-            if fault["evidence"].get(half)
-        ],
-        "rpo_text": NO_RISK_CELL if "no_risk" in fault else loss_text(fault["rpo"], words),
-        "when": f"{fault['from'][0]:.2f} – {fault['to'][1]:.2f} s"
-        if fault["healed"]
-        else f"{fault['from'][0]:.2f} s on",
+        "row": fault,
+        "done": _without_folder(fault.done, folder),
+        "rto_text": downtime_text(fault.rto, words),
+        "consumer_text": recovery_text(fault.consumer_rto),
+        "evidence_texts": evidence_texts,
+        "rpo_text": NO_RISK_CELL if fault.no_risk else loss_text(fault.rpo, words),
+        "when": f"{begin_s:.2f} – {fault.healing.end_s:.2f} s" if fault.is_healed else f"{begin_s:.2f} s on",
     }
 
 
@@ -275,7 +277,7 @@ def render_html(
     """
     facts = gather(history, folder, model)
     description = describe_run(history, folder)
-    downtime = longest_downtime(verdict.faults)
+    downtime = longest_downtime(fault.rto for fault in verdict.fault_rows)
     data = _page_data(verdict, facts, folder, description.start)
     return (
         templates()
@@ -292,7 +294,7 @@ def render_html(
             claims=claims_text(verdict),
             summary=first_screen(verdict.summary, folder, downtime.label(verdict.words) if downtime else ""),
             promised=_promised(verdict),
-            faults=[_fault(fault, verdict.words, folder) for fault in verdict.faults],
+            faults=[_fault(fault, verdict.words, folder) for fault in verdict.fault_rows],
             checks=[_check(history, record) for record in verdict.records],
             facts=_run_properties(history, verdict, description, changed),
             plan=description,

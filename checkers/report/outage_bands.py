@@ -30,8 +30,8 @@ class OutageBand(msgspec.Struct, frozen=True):
 def outage_bands(verdict: Verdict) -> list[OutageBand]:
     """Return the longest outage of each fault in the order of time. Faults with the same outage share a band."""
     by_span: dict[tuple[float, float], OutageBand] = {}
-    for fault in verdict.faults:
-        for band in _bands_of(fault.get("rto") or {}):
+    for fault in verdict.fault_rows:
+        for band in _bands_of(fault.rto or {}):
             by_span.setdefault(band.span, band)
     return [by_span[span] for span in sorted(by_span)]
 

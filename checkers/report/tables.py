@@ -199,9 +199,9 @@ def _latency(verdict: Verdict) -> Table:
 
 def fault_names(verdict: Verdict) -> dict[str, str]:
     """Return the title of each fault by its id; if several faults have the same title, with the time of each."""
-    titles = {str(fault["id"]): str(fault["title"]) for fault in verdict.faults}
+    titles = {fault.id: fault.title for fault in verdict.fault_rows}
     often = Counter(titles.values())
-    begins = {str(fault["id"]): fault["from"][0] for fault in verdict.faults}
+    begins = {fault.id: fault.injection.begin_s for fault in verdict.fault_rows}
     return {name: f"{title} at {begins[name]:.1f} s" if often[title] > 1 else title for name, title in titles.items()}
 
 

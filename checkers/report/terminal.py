@@ -11,6 +11,7 @@ from checkers.call_results import CallResult
 from checkers.check_names import CheckCode, name_of
 from checkers.excuses import Excuse
 from checkers.facts.downtime import downtime_of
+from checkers.fault_row import FaultRow, Proof
 from checkers.report.tables import tables
 from checkers.risk import NO_RISK_CELL
 from checkers.summary import IDLE_CELL, RecoveryState, idle_suffix, outage_text, time_away
@@ -137,38 +138,36 @@ def loss_text(row: Mapping[str, Any] | None, words: Words) -> str:
     return "; ".join(parts) + remark
 
 
-def _proof_text(fault: Mapping[str, Any]) -> str:
-    injected = fault["injection proven"]
-    healed = fault["healing proven"]
-    words = {"true": "proven", "false": "DISPROVEN", "missing": "UNPROVEN", "unsupported": "UNPROVEN"}
-    if fault.get("outcome") == "unknown":
+def _proof_text(fault: FaultRow) -> str:
+    if fault.has_unknown_outcome:
         return "outcome unknown"
-    if healed == "not needed":
-        return words.get(str(injected), str(injected))
-    if words.get(injected) == words.get(healed) == "proven":
-        return "proven"
-    return f"{words.get(injected, injected)}, heal {words.get(healed, healed)}"
+    words = {Proof.TRUE: "proven", Proof.FALSE: "DISPROVEN", Proof.NOT_NEEDED: "not needed"}
+    injected = words.get(fault.injection_proof, "UNPROVEN")
+    healed = words.get(fault.healing_proof, "UNPROVEN")
+    are_both_proven = fault.injection_proof is Proof.TRUE and fault.healing_proof is Proof.TRUE
+    if are_both_proven or fault.healing_proof is Proof.NOT_NEEDED:
+        return injected
+    return f"{injected}, heal {healed}"
 
 
 def _render_faults(verdict: Verdict, width: int) -> list[str]:
     if not verdict.faults:
         return ["Faults: none", ""]
     rows = []
-    for fault in verdict.faults:
-        has_failed = fault["injection proven"] in ("false", "unsupported")
-        targets = ", ".join(fault["targets"]) or ("–" if has_failed else "all")
-        begin = fault["from"][0]
-        end = fault["to"][1]
-        duration = f"{begin:.1f}–{end:.1f} s" if fault["healed"] else f"{begin:.1f} s on"
+    for fault in verdict.fault_rows:
+        targets = ", ".join(fault.targets) or ("–" if fault.has_failed else "all")
+        begin = fault.injection.begin_s
+        end = fault.healing.end_s
+        duration = f"{begin:.1f}–{end:.1f} s" if fault.is_healed else f"{begin:.1f} s on"
         targets_width = max(14, width // 5)
         rows.append(
             [
-                str(fault["title"]),
+                fault.title,
                 targets if len(targets) <= targets_width else targets[: targets_width - 1] + "…",
                 duration,
                 _proof_text(fault),
-                downtime_text(fault["rto"], verdict.words),
-                NO_RISK_CELL if "no_risk" in fault else loss_text(fault["rpo"], verdict.words),
+                downtime_text(fault.rto, verdict.words),
+                NO_RISK_CELL if fault.no_risk else loss_text(fault.rpo, verdict.words),
             ]
         )
     head = ["fault", "on", "when", "proof", "outage (RTO)", *(["lost"] if verdict.has_messages else [])]

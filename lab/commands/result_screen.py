@@ -22,6 +22,7 @@ from checkers.facts.downtime import downtime_of
 from checkers.facts.earlier_faults import effects_by_name
 from checkers.facts.fault_effects import TAKES_COPIES
 from checkers.facts.restarts import FAILED_START
+from checkers.fault_row import FaultRow
 from checkers.reasons import SentenceKind, texts_of
 from checkers.report.terminal import (
     JUDGED_NOTHING,
@@ -152,7 +153,7 @@ def render_screen(
         least = max(least, sum(len(_shorten_reason(text, screen)) for text in why[:2]) + 1)
     reasons = list(_reason_lines(why, screen, max(min(WHY_ROWS, free - 1 - table), least)))
     with_losses = _faults_with_losses(verdict)
-    fault_rows = [_fault_row(fault, with_losses, verdict.words) for fault in verdict.faults]
+    fault_rows = [_fault_line(fault, with_losses, verdict.words) for fault in verdict.fault_rows]
     faults = _fault_table(fault_rows, screen, "lost" if verdict.has_messages else "")
     return "\n\n".join("\n".join(part) for part in (head, reasons, evidence, advice, faults, footer) if part)
 
@@ -232,15 +233,15 @@ def _faults_with_losses(verdict: Verdict) -> set[str]:
     record = verdict.record("loss-per-fault")
     changes = record.details.get("taken over", ()) if record is not None else ()
     disk_faults = {
-        fault["id"]
-        for fault in verdict.faults
-        if not effects_by_name(str(fault["kind"]), str(fault.get("asked", ""))).isdisjoint(TAKES_COPIES)
+        fault.id
+        for fault in verdict.fault_rows
+        if not effects_by_name(fault.kind, fault.asked).isdisjoint(TAKES_COPIES)
     }
     likely = disk_faults | {change["fault"] for change in changes}
-    return {fault["id"] for fault in verdict.faults if (fault["rpo"] or {}).get("proven", fault["id"] in likely)}
+    return {fault.id for fault in verdict.fault_rows if (fault.rpo or {}).get("proven", fault.id in likely)}
 
 
-def _fault_table(rows: Sequence["_FaultRow"], screen: Screen, lost_heading: str) -> list[str]:
+def _fault_table(rows: Sequence["_FaultLine"], screen: Screen, lost_heading: str) -> list[str]:
     """Render the faults in the order of time. Of more than FAULTS_SHOWN, those with the greatest weight remain.
 
     The nodes of a fault follow its title, or stand below it if the line would be too long.
@@ -248,7 +249,7 @@ def _fault_table(rows: Sequence["_FaultRow"], screen: Screen, lost_heading: str)
     if not rows:
         return []
     heaviest = sorted(range(len(rows)), key=lambda number: rows[number].weight, reverse=True)[:FAULTS_SHOWN]
-    heading = _FaultRow(("when", "broken", "downtime", lost_heading), "", ())
+    heading = _FaultLine(("when", "broken", "downtime", lost_heading), "", ())
     shown = [heading, *(rows[number] for number in sorted(heaviest))]
     when_width, _, downtime_width, lost_width = column_widths([row.cells for row in shown])
     downtime_width = max(downtime_width, *(len(row.affected) for row in shown))
@@ -277,7 +278,7 @@ def _further_lines(targets: str, affected: str, title_width: int) -> list[str]:
     return [f"{'':{title_width}}  {affected}", targets]
 
 
-def _fault_texts(row: "_FaultRow", room: int) -> tuple[str, str]:
+def _fault_texts(row: "_FaultLine", room: int) -> tuple[str, str]:
     """Return a fault with its nodes in `room` columns, and the text for a second line, which is empty if all fits."""
     title = row.cells[1]
     targets = f"on {row.targets}" if row.targets else ""
@@ -290,34 +291,34 @@ def _cut(text: str, columns: int) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class _FaultRow:
+class _FaultLine:
     cells: tuple[str, str, str, str]
     targets: str
     weight: tuple[float, ...]
     affected: str = ""
 
 
-def _fault_row(fault: Mapping[str, Any], faults_with_losses: Collection[str], words: Words) -> _FaultRow:
-    begin = fault["from"][0]
-    end = fault["to"][1]
-    period = f"{begin:.1f}–{end:.1f} s" if fault["healed"] else f"{begin:.1f} s"
-    recovery, seconds = _recovery_text(fault["rto"])
-    proven = fault["injection proven"] in ("true", "not needed")
-    low, high = fault["rpo"]["rpo_count"] if fault["rpo"] and fault["id"] in faults_with_losses else (0, 0)
+def _fault_line(fault: FaultRow, faults_with_losses: Collection[str], words: Words) -> _FaultLine:
+    begin = fault.injection.begin_s
+    end = fault.healing.end_s
+    period = f"{begin:.1f}–{end:.1f} s" if fault.is_healed else f"{begin:.1f} s"
+    recovery, seconds = _recovery_text(fault.rto)
+    proven = fault.injection_proof.holds
+    low, high = fault.rpo["rpo_count"] if fault.rpo and fault.id in faults_with_losses else (0, 0)
     lost = f"{low:,}" if low == high else f"{low:,}–{high:,}"
-    lost += ", same loss" if high and fault["rpo"].get("shared_with") else ""
-    no_loss = NO_RISK_CELL if "no_risk" in fault else ""
-    title = visible(str(fault["title"])) + (", outcome unknown" if fault.get("outcome") == "unknown" else "")
+    lost += ", same loss" if high and fault.rpo and fault.rpo.get("shared_with") else ""
+    no_loss = NO_RISK_CELL if fault.no_risk else ""
+    title = visible(fault.title) + (", outcome unknown" if fault.has_unknown_outcome else "")
     cells = (period, title, recovery if proven else "not proven", lost if high else no_loss)
-    downtime = downtime_of(fault["rto"])
+    downtime = downtime_of(fault.rto)
     affected = visible_line(downtime.label(words)) if downtime and proven else ""
-    return _FaultRow(cells, _targets_text(fault), (high, not proven, seconds, -begin), affected)
+    return _FaultLine(cells, _targets_text(fault), (high, not proven, seconds, -begin), affected)
 
 
-def _targets_text(fault: Mapping[str, Any]) -> str:
+def _targets_text(fault: FaultRow) -> str:
     """Render the nodes that a fault has hit; empty if its title names them all."""
-    targets = [str(target) for target in fault.get("targets", ())]
-    if set(targets) <= set(re.split(r"[^\w.-]+", str(fault["title"]))):
+    targets = fault.targets
+    if set(targets) <= set(re.split(r"[^\w.-]+", fault.title)):
         return ""
     return visible_line(", ".join(targets)) if len(targets) <= TARGETS_NAMED else many(len(targets), "node")
 

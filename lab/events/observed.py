@@ -10,6 +10,7 @@ from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
 from checkers.checks.soundness.history_sound import NAME as HISTORY_SOUND
 from checkers.facts.fault_sends import FaultSends
 from checkers.facts.group_outages import GroupOutage
+from checkers.fault_row import FaultRow, parse_fault_rows
 from checkers.history.older_verdicts import handover_in
 from checkers.programs.result import parse_programs_result
 from checkers.risk import RiskGap
@@ -118,7 +119,7 @@ def observed_from(verdict: Mapping[str, Any]) -> Observed:
     programs = (record["details"] for record in records if record["checker"] == CheckCode.PROGRAMS_GO_ON)
     flows = parse_programs_result(next(programs, {})).flows
     return Observed(
-        faults={fault["id"]: _fault(fault) for fault in verdict["faults"]},
+        faults={fault.id: _fault(fault) for fault in parse_fault_rows(verdict["faults"])},
         unsupported=" ".join(dict.fromkeys(filter(None, (way["unsupported"] for way in verdict.get("ways", ()))))),
         never_recovered=(NEVER_RECOVERED, "violation") in anomalies,
         failed_sends=counts.get("send fail", 0) + counts.get("send info", 0),
@@ -126,32 +127,32 @@ def observed_from(verdict: Mapping[str, Any]) -> Observed:
     )
 
 
-def _fault(stored: Mapping[str, Any]) -> ObservedFault:
-    injection = stored["evidence"].get("inject") or {}
-    healing = stored["evidence"].get("heal") or {}
-    of_producers = stored["rto"] or {}
-    of_consumers = stored["consumer rto"] or {}
+def _fault(fault: FaultRow) -> ObservedFault:
+    injection = fault.injection_evidence
+    healing = fault.healing_evidence
+    of_producers = fault.rto or {}
+    of_consumers = fault.consumer_rto or {}
     return ObservedFault(
-        kind=stored["kind"],
-        targets=tuple(stored["targets"]),
-        lasted_s=stored["to"][0] - stored["from"][1],
+        kind=fault.kind,
+        targets=fault.targets,
+        lasted_s=fault.healing.begin_s - fault.injection.end_s,
         roll=injection.get("roll"),
         handover=Handover(injection.get("handover", Handover.NONE)),
         is_patient=injection.get("patient", True),
         was_killed=injection.get("overran", False),
-        no_risk=msgspec.convert(stored.get("no_risk"), RiskGap | None),
-        sends=msgspec.convert(stored.get("sends"), FaultSends | None),
+        no_risk=fault.no_risk,
+        sends=msgspec.convert(fault.sends, FaultSends | None),
         before=msgspec.convert(injection.get("service"), Service | None),
         had_recovered=injection.get("recovered"),
         reaction=msgspec.convert(healing.get("reaction") or {}, Reaction),
         producers=of_producers.get("state"),
         consumers=of_consumers.get("state"),
-        span=(stored["from"][1], max(stored["from"][1], stored["to"][0])),
+        span=(fault.injection.end_s, max(fault.injection.end_s, fault.healing.begin_s)),
         producers_span=of_producers.get("certain"),
         consumers_span=of_consumers.get("certain"),
         earlier_standstill_s=tuple(of_consumers["rto"]) if of_consumers.get("began_before") else None,
         groups_down=msgspec.convert(of_producers.get("groups_down", ()), tuple[GroupOutage, ...]),
-        failover_s=stored.get("failover_s"),
+        failover_s=fault.failover_s,
         coordinators=tuple(injection.get("coordinators", ())),
         processor_wait=of_producers.get("processor_wait"),
     )

@@ -136,4 +136,4 @@ def _figures(first: Outcome, second: Outcome) -> Iterator[Figure]:
 
 
 def _recovery(fault: Fault | None) -> Any:
-    return None if fault is None else worst_recovery([{"rto": fault.rto}])
+    return None if fault is None else worst_recovery([fault.rto])

@@ -169,7 +169,7 @@ def decode_outcome(text: bytes) -> Outcome:
         acknowledged=counts.get("SEND_OK", 0) if sent else None,
         lost=counts.get("lost", 0) + counts.get("vanished", 0) if sent else None,
         undecided=counts.get("lost (undecided)", 0) if sent else None,
-        rto_s=worst_recovery({"rto": fault.rto} for fault in outcome.faults),
+        rto_s=worst_recovery(fault.rto for fault in outcome.faults),
     )
 
 

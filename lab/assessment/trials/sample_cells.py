@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Final
 
+from checkers.fault_row import parse_fault_rows
 from lab.assessment.cluster_variant import Variant
 from lab.assessment.trials.shared_clusters import can_follow_others, examine_shared_run, extract_part
 from lab.events import Event, Step, Target
@@ -60,7 +61,7 @@ def examine_repeated_run(outcome: Outcome, verdict: Mapping[str, Any], evidence:
     `verdict` is the content of its verdict.json. `evidence` says what each fault must show to prove that it put
     messages at risk.
     """
-    own_ids = {fault["id"]: fault["id"].rpartition("-")[0] for fault in verdict["faults"]}
+    own_ids = {fault.id: fault.id.rpartition("-")[0] for fault in parse_fault_rows(verdict["faults"])}
     return examine_shared_run(outcome, verdict, own_ids, dict.fromkeys(own_ids, evidence))
 
 

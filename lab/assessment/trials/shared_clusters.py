@@ -11,6 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.fault_row import FaultRow, parse_fault_rows
 from checkers.summary import worst_recovery
 from checkers.text.formatting import many
 from lab.assessment.cluster_variant import Variant
@@ -106,12 +107,12 @@ def examine_shared_run(
     """
     parts = {}
     if not _has_finding(outcome, verdict):
-        for fault in verdict["faults"]:
-            name = fault["id"]
-            single_verdict = {**verdict, "faults": [{**fault, "id": own_ids[name]}]}
+        for fault in parse_fault_rows(verdict["faults"]):
+            name = fault.id
+            renamed = msgspec.structs.replace(fault, id=own_ids[name])
+            single_verdict = {**verdict, "faults": [renamed.to_json()]}
             part = examine_evidence(_narrow_to_fault(outcome, fault), single_verdict, evidence[name])
-            injection = fault["evidence"].get("inject") or {}
-            if part.verdict == VALID and injection.get("recovered", True):
+            if part.verdict == VALID and fault.injection_evidence.get("recovered", True):
                 parts[name] = msgspec.to_builtins(part)
     return replace(outcome, examined={**msgspec.to_builtins(observed_from(verdict)), _PARTS: parts})
 
@@ -144,18 +145,18 @@ def _stalled_before_faults(verdict: Mapping[str, Any]) -> bool:
     standstill = details.get(RECOVERY, {}).get("standstill")
     if standstill is None or standstill["seconds"][1] is None:
         return False
-    return all(standstill["to"] <= fault["from"][0] for fault in verdict["faults"])
+    return all(standstill["to"] <= fault.injection.begin_s for fault in parse_fault_rows(verdict["faults"]))
 
 
-def _narrow_to_fault(outcome: Outcome, fault: Mapping[str, Any]) -> Outcome:
+def _narrow_to_fault(outcome: Outcome, fault: FaultRow) -> Outcome:
     """Return the outcome of a run with several faults as if it had only this one, with the downtimes of that fault.
 
     Duplicates are counted for the whole run, so the result has a figure for them only if there are none.
     """
     return replace(
         outcome,
-        rto_s=worst_recovery([fault]),
-        consumer_rto_s=worst_recovery([fault], "consumer rto"),
+        rto_s=worst_recovery([fault.rto]),
+        consumer_rto_s=worst_recovery([fault.consumer_rto]),
         second_copies=None if outcome.second_copies else outcome.second_copies,
         redelivered=None if outcome.redelivered else outcome.redelivered,
         why=outcome.why[:1],

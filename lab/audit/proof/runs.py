@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from checkers.fault_row import parse_fault_rows
 from checkers.safe_files import read_regular, replace_file
 from checkers.summary import RecoveryState
 from lab.audit.proof.failure_domains import FailureDomain, failure_plan_tables, plan_file_name
@@ -89,5 +90,5 @@ def add_queue_counts(outcome: Outcome) -> Outcome:
     # Of the scopes for which a recovery was measured, only those of single queues have two slashes.
     queues = [scope for scope in scopes if scope["fault"] == FAULT and scope["scope"].count("/") >= 2]
     affected = [scope for scope in queues if scope["state"] not in (RecoveryState.NONE_VISIBLE, RecoveryState.NO_DATA)]
-    noticed = next((fault.get("noticed") for fault in verdict["faults"] if fault["id"] == FAULT), None)
+    noticed = next((fault.noticed for fault in parse_fault_rows(verdict["faults"]) if fault.id == FAULT), None)
     return replace(outcome, examined={"affected": len(affected), "queues": len(queues), "noticed": noticed})

@@ -54,7 +54,7 @@ def figures_of(outcome: Outcome) -> Figures:
         lost=outcome.lost or 0,
         duplicates=outcome.second_copies or 0,
         outage_s=outcome.rto_s,
-        downtime=longest_downtime({"rto": fault.rto} for fault in outcome.faults),
+        downtime=longest_downtime(fault.rto for fault in outcome.faults),
         avoided_outage=max(avoided, key=lambda outage: outage.seconds, default=None),
         new_clients_sent=tuple(client.has_sent for client in outcome.new_clients),
         noticed_after_s=_detection_times(outcome),

@@ -9,6 +9,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from checkers.fault_row import FaultRow
 from checkers.verdict import Verdict
 from lab.batch.process import run
 from lab.campaigns.compared.cells import ROOT, Cell
@@ -75,16 +76,16 @@ def run_cell(cell: Cell, turn: int, out: Path) -> Result:
 
 def with_verdict(result: Result, verdict: Verdict) -> Result:
     """Return the result completed by the verdict and the measurements of its single fault."""
-    fault: Mapping[str, Any] = verdict.faults[0] if verdict.faults else {}
+    fault = verdict.fault_rows[0] if verdict.faults else FaultRow()
     return replace(
         result,
         verdict=verdict.valid.word,
         why=tuple(verdict.why),
         interrupted=verdict.interrupted,
         promise=verdict.promise,
-        rto=fault.get("rto"),
-        consumer_rto=fault.get("consumer rto"),
-        rpo=fault.get("rpo"),
+        rto=fault.rto,
+        consumer_rto=fault.consumer_rto,
+        rpo=fault.rpo,
     )
 
 

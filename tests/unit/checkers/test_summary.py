@@ -52,9 +52,9 @@ def test_what_does_not_apply_is_none() -> None:
 
 def test_the_worst_recovery_is_the_one_that_never_came() -> None:
     def fault(state: str, *span: float | None) -> dict[str, object]:
-        return {"rto": {"state": state, "rto": list(span)}}
+        return {"state": state, "rto": list(span)}
 
-    rows = [fault("recovered", 1.0, 9.0), fault("never", 4.0, None), fault("no data", 0.0, None), {"rto": None}]
+    rows = [fault("recovered", 1.0, 9.0), fault("never", 4.0, None), fault("no data", 0.0, None), None]
     assert worst_recovery(rows) == (4.0, None)
     assert worst_recovery(rows[:1]) == (1.0, 9.0)
     assert worst_recovery(rows[2:]) is None

@@ -97,7 +97,7 @@ def test_times_terms_and_lists_in_words():
 )
 def test_the_longest_outage_says_what_was_down(affected, group_count, label):
     down = Downtime(Affected(affected), (1, 5), (1, 5), ("a",), group_count)
-    short = {"rto": {"rto": [1, 9], "state": "recovered"}}
-    long = {"rto": {"rto": [4, 5], "state": "recovered", "down": down.to_json()}}
-    assert longest_downtime([{"rto": None}, short, long]).label(Words()) == label
+    short = {"rto": [1, 9], "state": "recovered"}
+    long = {"rto": [4, 5], "state": "recovered", "down": down.to_json()}
+    assert longest_downtime([None, short, long]).label(Words()) == label
     assert longest_downtime([short]) is longest_downtime([]) is None
