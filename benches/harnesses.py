@@ -47,9 +47,11 @@ def keyed(n: int, clients: int) -> tuple[Generated, list[int]]:
         key = keys[row]
         if writes[row] or key not in state:
             state[key] = values[row]
-            calls[row], steps[row] = ("write", values[row], None), [[WRITE, 0, values[row] + 1]]
+            calls[row] = ("write", values[row], None)
+            steps[row] = [[WRITE, 0, values[row] + 1]]
         else:
-            calls[row], steps[row] = ("read", None, state[key]), [[COMPARE, 0, (state[key] or 0) + 1]]
+            calls[row] = ("read", None, state[key])
+            steps[row] = [[COMPARE, 0, (state[key] or 0) + 1]]
     return (_operations(run, calls, keys), steps), keys
 
 

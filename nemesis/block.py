@@ -49,7 +49,8 @@ class Block:
         ports = _filter(world)
         roles = await roles_for(self._word, world)
         hosts = self.hosts_among(world, roles, world.rng)
-        self._fault_id, self._pairs = fault_id, frozenset(permutations(hosts, 2))
+        self._fault_id = fault_id
+        self._pairs = frozenset(permutations(hosts, 2))
         begun_ns = world.now_ns()
         lever = await ports.block(fault_id, self._pairs, self._port)
         what = f"{', '.join(hosts)} do not reach port {self._port} of each other"

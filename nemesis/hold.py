@@ -71,7 +71,8 @@ class Hold:
         self._probes = {pair: probe for pair, probe in zip(probed, probes, strict=True) if probe is not None}
         if not self._probes:
             raise MissedError(f"other faults cut all links of {', '.join(targets)}")
-        self._fault_id, begun_ns = fault_id, world.now_ns()
+        self._fault_id = fault_id
+        begun_ns = world.now_ns()
         count = await holds.hold(fault_id, frozenset(pairs))
         what = f"{count} open connection{'' if count == 1 else 's'} of {', '.join(targets)} deliver nothing"
         producers = {report.host for report in roles.values() if PRODUCER in report.clients}

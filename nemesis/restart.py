@@ -59,9 +59,11 @@ class Restart:
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Hand over, and ask the node to end. A handover that fails does not stop an operator."""
-        self._fault_id, begun_ns = fault_id, world.now_ns()
+        self._fault_id = fault_id
+        begun_ns = world.now_ns()
         handover, request = await self._hand_over(world)
-        self._pid, self._incarnation = world.processes.pid(self.node), world.processes.incarnation(self.node)
+        self._pid = world.processes.pid(self.node)
+        self._incarnation = world.processes.incarnation(self.node)
         world.ledger.add_nodes(fault_id, [self.node])
         asked_ns = world.now_ns()
         grace_s = world.patience.end_s if self._grace_s is None else self._grace_s
@@ -121,7 +123,8 @@ class Restart:
                 return Done((node,), f"{node} is {world.processes.state(node).value}", world.now_ns())
             if self._change:
                 restarts.change(node, self._change)
-                self._is_changed, self.version = True, restarts.version(node)
+                self.version = restarts.version(node)
+                self._is_changed = True
             started = await world.processes.start(node)
         finally:
             world.ledger.remove_nodes(self._fault_id)

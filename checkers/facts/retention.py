@@ -237,7 +237,8 @@ class _Queue(StoredMessages):
             np.minimum.at(began, rank, self.sent)
             began = np.maximum.accumulate(began)  # a position is filled after all earlier ones
         else:
-            began, rank = np.sort(self.sent), np.searchsorted(np.sort(self.last_place), self.place)
+            began = np.sort(self.sent)
+            rank = np.searchsorted(np.sort(self.last_place), self.place)
         least = rank + max(0, newer - self.unknown_sends)
         if self.has_positions and not self.logs.rewound[self.number]:  # each unknown message needs a free position
             by_position = np.searchsorted(places, self.place + newer, side="right") - 1

@@ -108,7 +108,8 @@ def sweep(ops: Operations) -> Log:
     is_late = ret[judged] < append[b[judged]]
     is_stale = ~is_late & (ret[judged] < end[b[judged]])
     is_append = f[judged] == Code.APPEND
-    log_history.owner, log_history.value = owner[:length], value[:length]
+    log_history.owner = owner[:length]
+    log_history.value = value[:length]
     log_history.spare = np.array(sorted(spare.values(), key=lambda row: int(call[row])), dtype=np.int64)
     log_history.rows = {
         "clash": placed[clash],

@@ -182,10 +182,8 @@ class _Search:
         """Push the configuration on the stack, unless it is dead."""
         p = self.part
         if p.at > p.furthest:
-            p.furthest, p.last_linearized = (
-                p.at,
-                p.linearized[-1][0] if p.linearized and not p.linearized[-1][1] else -1,
-            )
+            p.furthest = p.at
+            p.last_linearized = p.linearized[-1][0] if p.linearized and not p.linearized[-1][1] else -1
         p.nodes += 1
         if self.is_dead():
             return

@@ -248,7 +248,8 @@ def _empty(queue: Queue, row: int) -> tuple[tuple[int, ...], str]:
     stop = int(ranks.ret[row])
     drains = np.flatnonzero((ops.f == Code.DRAIN) & (ops.ret == NEVER) & (ops.call <= ops.ret[row]))
     if not len(drains) and np.count_nonzero(ranks.ret[missing] < instant) > len(takers):
-        instant, missing_count = stop, len(takers) + 1  # values that never came out are proof enough
+        instant = stop
+        missing_count = len(takers) + 1  # values that never came out are proof enough
     while instant < stop:  # the instant after event `at`
         covering = np.flatnonzero((begin <= instant) & (end > instant))
         if len(covering):

@@ -81,7 +81,9 @@ def sweep(ops: Operations, init: int, *, null_unknown: bool) -> Zones:
     kept = ~is_ambiguous[written // span]
     written = written[kept]
     rows = rows[kept]
-    zones.key, zones.value, zones.write = written // span, values[written % span], rows
+    zones.key = written // span
+    zones.value = values[written % span]
+    zones.write = rows
     zones.first = np.where(rows < 0, begin, ret[rows] if n else begin)
     zones.last = np.where(rows < 0, begin, call[rows] if n else begin)
     reads = np.flatnonzero((f == Code.READ) & ~zones.ambiguous & (ret != NEVER))

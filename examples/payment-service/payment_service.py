@@ -47,7 +47,9 @@ class Ledger(TransactionChecker):
 def pay(producer: Producer, ledger: Ledger, attempt: str, *, forgets: bool) -> bool:
     """Make one attempt to pay an order, and return whether it is paid."""
     message = Message()
-    message.topic, message.keys, message.body = TOPIC, attempt, attempt.encode()
+    message.topic = TOPIC
+    message.keys = attempt
+    message.body = attempt.encode()
     transaction = producer.begin_transaction()
     try:
         producer.send(message, transaction)

@@ -70,7 +70,8 @@ def tables_of_arguments(
         if key != key.lower():  # RocketMQ's properties are in camelCase, keys of a plan in lower case
             raise PlanError(f"{key} is a property of RocketMQ's: settings={{{key!r}: {value!r}}}")
     if plan is not None and stands_for_a_plan(Path(plan)):
-        plan, options = None, {**options, "system": str(plan)}
+        options = {**options, "system": str(plan)}
+        plan = None
     source = Source("cluster(…)") if plan is None else read_source(find_plan(Path(plan)))
     tables: dict[str, Any] = {
         key: dict(part) if isinstance(part, Mapping) else part for key, part in source.tables.items()

@@ -26,7 +26,8 @@ class KnownTopics:
 
     def follow_first(self) -> None:
         """Let the faults go by the plan's topic again."""
-        self._awaited, self._cluster.roles.topic = "", self._cluster.plan.load.topic
+        self._awaited = ""
+        self._cluster.roles.topic = self._cluster.plan.load.topic
 
     async def follow(self, topic: str) -> bool:
         """Let the faults go by the leaders of a topic from when it exists; return whether it does."""

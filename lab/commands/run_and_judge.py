@@ -256,7 +256,8 @@ def parse_show_arguments(run: str | None, check: str | None) -> tuple[Path, str 
     from lab.commands.console import RUNS, RunPath
 
     if check is None and run in known_words():
-        run, check = None, run
+        check = run
+        run = None
     if check is not None and check not in known_words():
         raise PlanError(f"unknown checker {check!r}{nearest(check, known_words(), ', '.join(NAMES.values()))}")
     name = run or "latest"

@@ -103,7 +103,8 @@ def tables_to_search(path: Path | None, overrides: RunOptions) -> tuple[dict[str
     Without a plan they have the default cluster of `lab run`, and leave faults and times to the search.
     """
     if path is not None and stands_for_default_plan(path) and overrides.system is None:
-        path, overrides = None, replace(overrides, system=str(path))
+        overrides = replace(overrides, system=str(path))
+        path = None
     if path is not None:
         return tables_of(path, overrides)
     name = Path(overrides.system or ClusterTable().system).stem

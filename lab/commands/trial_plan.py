@@ -32,7 +32,8 @@ def tables_of_trial(path: Path | None, options: RunOptions, application: Applica
         tables, source = tables_to_run(path, options)
         if path is None and not options.nemesis:  # those of `lab run` cut off the clients, too
             tables.pop("nemesis", None)
-    tables, nemesis = with_proxy(tables), tables.get("nemesis", {})
+    nemesis = tables.get("nemesis", {})
+    tables = with_proxy(tables)
     if tables.get("fault") or nemesis:
         return tables, source
     has_time_limit = bool(options.time_limit or source.tables.get("time_limit"))

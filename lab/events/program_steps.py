@@ -32,8 +32,10 @@ KILLS_TIME_LIMIT: Final = "60s"
 """The time limit of a plan with all kills of a consumer. Its run ends with the last kill that is needed."""
 AWAY_AGAIN: Final = "1s"
 """So long a consumer stays dead after each kill but the first."""
-BACKLOG_BEFORE_S, BACKLOG_S = 2.0, 6.0
-"""Consumers that would empty the queue are frozen from so long before a fault, for so long in all."""
+BACKLOG_BEFORE_S = 2.0
+"""Consumers that would empty the queue are frozen so long before a fault."""
+BACKLOG_S = 6.0
+"""How long these consumers stay frozen."""
 
 
 def program_steps(event: Event, target: Target) -> list[Step]:

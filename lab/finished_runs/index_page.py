@@ -24,7 +24,8 @@ def write_index(runs: Path) -> list[StoredRun]:
     with contextlib.suppress(OSError):
         for _ in range(TRIES if stored_runs and can_replace(runs / INDEX) else 0):
             replace_file(runs / INDEX, render_page("index.html.j2", runs=stored_runs, settings_text=settings_text))
-            listed_runs, stored_runs = stored_runs, list_runs(runs)
+            listed_runs = stored_runs
+            stored_runs = list_runs(runs)
             if stored_runs == listed_runs:
                 break
     return stored_runs

@@ -124,10 +124,8 @@ class ClusterMonitor:
     _settings_read_from: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        self._name_server_rounds, self._broker_rounds = (
-            PollRounds(self.settings.every.s),
-            PollRounds(self.settings.every.s),
-        )
+        self._name_server_rounds = PollRounds(self.settings.every.s)
+        self._broker_rounds = PollRounds(self.settings.every.s)
         self._details = Survey(self.settings.details_every.s)
         self._comparisons = Survey(self.settings.compare_every.s)
 

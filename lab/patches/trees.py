@@ -87,7 +87,8 @@ class Tree:
                 raise NotEditableError
             node = Node(start + event.start_mark.index, start + event.end_mark.index, parent)
             if not isinstance(event, yaml.CollectionStartEvent):
-                node.text, node.style = getattr(event, "value", ""), getattr(event, "style", "") or ""
+                node.text = getattr(event, "value", "")
+                node.style = getattr(event, "style", "") or ""
                 node.end = node.start + len(self.source(node).rstrip())
                 if node.style == '"' and SURROGATES.search(self.source(node)):
                     with contextlib.suppress(ValueError):

@@ -23,7 +23,8 @@ class HostClock:
 
     def go_wrong(self, wrong: WrongTime) -> None:
         """Let the wall clock be wrong in this way from now on."""
-        self._wrong, self._since_s = wrong, self._scheduler.now
+        self._wrong = wrong
+        self._since_s = self._scheduler.now
 
     def offset_s(self) -> float:
         """Return by how much the wall clock is wrong."""

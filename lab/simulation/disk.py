@@ -62,7 +62,8 @@ class Inode:
         """Return an independent file in the same state."""
         copy = Inode(self.stable)
         if self.changes:
-            copy.seen, copy.changes = self.seen.copy(), self.changes.copy()
+            copy.seen = self.seen.copy()
+            copy.changes = self.changes.copy()
         return copy
 
     def change(self, offset: int, data: bytes | None) -> None:

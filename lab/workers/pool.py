@@ -258,7 +258,8 @@ class WorkerPool:
         if host in self._pipes:
             loop.remove_reader(self._pipes[host].fileno())
             self._pipes[host].close()
-        self._pipes[host], self.processes[host] = lab_end, ProcessTree(pid)
+        self.processes[host] = ProcessTree(pid)
+        self._pipes[host] = lab_end
         loop.add_reader(lab_end.fileno(), self._receive, host, lab_end)
 
     # --- inside

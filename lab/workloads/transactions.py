@@ -242,7 +242,8 @@ class TransactionLoop:
             is_refusal = failure.is_refusal
             self._start_anew()
         except BaseException:
-            kind, error = "info" if asked_commit else "fail", fault_text("CANCELLED", "lab", "the load has ended")
+            kind = "info" if asked_commit else "fail"
+            error = fault_text("CANCELLED", "lab", "the load has ended")
             raise
         finally:
             self._count += 1

@@ -429,7 +429,8 @@ class Producer:
                 await self.client.queries.refresh(topic, use_default=self._config.auto_create_topics)
             return None
         except CommandFailed as error:
-            code, reason = error.code, error.reason
+            code = error.code
+            reason = error.reason
             if code not in (LocalCode.NO_NAME_SERVER, LocalCode.CLOSED):
                 code = LocalCode.NO_ROUTE
         except TimeoutError:

@@ -279,10 +279,8 @@ async def _group_row(admin: AdminClient, group: str) -> tables.GroupRow:
                     kind = {"CONSUME_PASSIVELY": "PUSH", "CONSUME_ACTIVELY": "PULL"}.get(
                         connections.get("consumeType", ""), ""
                     )
-                    model, version = (
-                        str(connections.get("messageModel", "")),
-                        min(int(member.get("version", 0)) for member in members),
-                    )
+                    model = str(connections.get("messageModel", ""))
+                    version = min(int(member.get("version", 0)) for member in members)
                     group_row = tables.GroupRow(group, len(members), version, kind, model, lag=lag)
     except CommandFailed:
         pass

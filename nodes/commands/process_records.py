@@ -130,7 +130,8 @@ def running_processes(program: str, home: Path | None = None) -> list[ProcessRec
     for path in sorted(((home or home_folder()) / "run").glob(f"{program}-*.json")):
         try:
             with path.open(encoding="utf-8") as file:
-                record, writer = ProcessRecord(**json.loads(file.read())), os.fstat(file.fileno()).st_uid
+                record = ProcessRecord(**json.loads(file.read()))
+                writer = os.fstat(file.fileno()).st_uid
         except (OSError, ValueError, TypeError):
             continue
         if record.alive():

@@ -128,7 +128,8 @@ def _prepare_member(parser: SettingsParser) -> None:
     for attribute, key in (("broker_role", "brokerRole"), ("broker_id", "brokerId")):
         if values.pop(attribute, 0):
             warnings.append(f"{key} has no effect: in DLedger mode the group elects who is master")
-    values["broker_role"], values["broker_id"] = BrokerRole.SLAVE, member_number(self_id) + 1
+    values["broker_role"] = BrokerRole.SLAVE
+    values["broker_id"] = member_number(self_id) + 1
     values.setdefault("flush_disk_type", FlushDiskType.SYNC_FLUSH)
     if values["flush_disk_type"] is FlushDiskType.ASYNC_FLUSH:
         warnings.append(

@@ -193,7 +193,8 @@ class CheckBacks:
             self._log.warning("check-back-unreadable", broker=broker_name, reason=error)
             return
         topic = stored.properties.get(PGROUP, stored.topic)
-        self._asking[broker_name], now_s = connection, time.monotonic()
+        self._asking[broker_name] = connection
+        now_s = time.monotonic()
         producers = [session for session in self.sessions.values() if topic in session.topics]
         if any(session.checks.is_behind_others(transaction_id, now_s, _ANSWER_S) for session in producers):
             self._return(transaction_id)

@@ -107,7 +107,8 @@ class _Parser:
             self._kind = match.lastgroup or ""
             self._token = match.group(self._kind)
         elif self._text[self._pos :].strip(" \t\r\n"):
-            self._kind, self._token = "other", self._text[self._pos : self._pos + 1]
+            self._kind = "other"
+            self._token = self._text[self._pos : self._pos + 1]
             raise self._error(f"unexpected {self._text[self._pos : self._pos + 10]!r}")
         else:
             self._kind = "end"

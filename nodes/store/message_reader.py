@@ -154,9 +154,11 @@ class MessageReader:
             reason = "it has another size"
         except UnexpectedMessage as unexpected:
             assert expected_message is not None
-            missing, reason = f"no message {expected_message[2]} of the queue that leads there", str(unexpected)
+            missing = f"no message {expected_message[2]} of the queue that leads there"
+            reason = str(unexpected)
         except RecordError as error:
-            missing, reason = f"no record of {size} bytes", str(error)
+            missing = f"no record of {size} bytes"
+            reason = str(error)
         raise self._damage(offset_log, missing, reason, expected_message)
 
     def _damage(

@@ -286,7 +286,8 @@ class _GroupQueue:
             self._rebase(0, operation)
         elif value < committed:
             lost = committed - max(value, 0)
-            self.largest, self.taken_back = max(self.largest, lost), self.taken_back + lost
+            self.largest = max(self.largest, lost)
+            self.taken_back += lost
             severity = self._severity(lost, commit, operation)
             if value in self.unsure:  # a commit without an answer, or beside another, may have taken effect late
                 severity = Severity.NOTE

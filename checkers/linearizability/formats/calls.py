@@ -154,7 +154,8 @@ class RawHistory:
         call.result = value
         call.completed_line = line
         call.key = key
-        call.completed_time, call.batch = time, (call.line, position)
+        call.completed_time = time
+        call.batch = (call.line, position)
 
     def all_notes(self) -> list[str]:
         """Return the notes of the reader, and one about ignored members that had more than one value."""
@@ -209,7 +210,8 @@ class RawHistory:
             return
         call = stack.pop()
         if (call.f, f) == ("drain", "dequeue") and not call.inner_calls:  # a step of a drain that takes one value
-            call.f, self.drain_steps[process] = f, call
+            call.f = f
+            self.drain_steps[process] = call
         if call.f != f:
             self.problems.add(line, f"completes {f}, but process {process} invoked {call.f} in line {call.line}")
             return

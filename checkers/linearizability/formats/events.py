@@ -114,10 +114,8 @@ class _Reader:
                 call.time = _nanoseconds(call.time)
                 call.completed_time = _nanoseconds(call.completed_time)
                 if raw_history.timed:
-                    call.invoked, call.completed = (
-                        call.time or 0,
-                        -1 if call.completed < 0 else call.completed_time or 0,
-                    )
+                    call.invoked = call.time or 0
+                    call.completed = -1 if call.completed < 0 else call.completed_time or 0
         raw_history.usual_names = all(self.names.members.get(name, name) == name for name in ("process", "type", "f"))
         raw_history.indexed = self.index is not None
         raw_history.objects = self.names.objects

@@ -55,7 +55,8 @@ def with_plain_values(raw_history: RawHistory) -> None:
             edn.names_in(value, keywords, texts)
     both = keywords & texts
     for call in calls:
-        call.argument, call.result = edn.plain(call.argument, both), edn.plain(call.result, both)
+        call.argument = edn.plain(call.argument, both)
+        call.result = edn.plain(call.result, both)
         call.key = edn.plain(call.key, both)
         if call.error is not None:
             call.error = edn.plain(call.error)

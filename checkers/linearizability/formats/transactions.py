@@ -137,7 +137,9 @@ def named(raw_history: RawHistory, calls: Sequence[Call], model: str) -> list[Ca
                 '["r", key, null]; if it changes nothing, --skip leaves it out',
             )
             continue
-        call.f, call.argument, call.result = "txn", plain(call.argument), plain(call.result)
+        call.f = "txn"
+        call.argument = plain(call.argument)
+        call.result = plain(call.result)
         transactions.append(call)
     return transactions
 

@@ -137,7 +137,8 @@ class Values:
             if self.pairs:
                 self.one.add(self.tolist())
                 self.pairs = False
-                self.first, self.second = Column(), Column()
+                self.first = Column()
+                self.second = Column()
             self.one.add(values, kinds)
         self.count += len(values)
 

@@ -139,7 +139,8 @@ class PartialOrders:
         for _, action in self.seed:
             states.append(states[-1].copy())
             states[-1].apply(action)
-        self.tries_left, self.deadline = tries, monotonic() + seconds
+        self.tries_left = tries
+        self.deadline = monotonic() + seconds
         for length in range(len(self.seed), -1, -1):
             self._search(self.seed[:length], states[length])
         main = self._order(self.best.steps, 0)

@@ -362,7 +362,8 @@ class Bank(State):
                 self.balances[account] = held
                 self.lowest[account] = min(held, self.lowest.get(account, 0))
         elif not is_pending(op):
-            self.known, self.balances = True, balances_of(op.result)
+            self.balances = balances_of(op.result)
+            self.known = True
 
     def text(self, op: Operation, size: int) -> str:
         return shown(self.balances, size) if self.known else f"not read yet; changes {shown(self.balances, size)}"

@@ -247,7 +247,8 @@ def _look(path: Path) -> DiskProbe:
         fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
         try:
             os.write(fd, bytes(BLOCK))
-            step, began = "sync", time.monotonic()
+            step = "sync"
+            began = time.monotonic()
             os.fdatasync(fd)
             took_ms = (time.monotonic() - began) * 1000
         finally:

@@ -144,7 +144,9 @@ class LabHeldConnections:
         if hold is None or not hold.table:
             return "no rule to delete"
         self._run(f"delete table ip {hold.table}\n")
-        table, hold.table, hold.lasted_s = hold.table, "", time.monotonic() - hold.began_s
+        table = hold.table
+        hold.table = ""
+        hold.lasted_s = time.monotonic() - hold.began_s
         return f"deleted the nft table {table} in the switch"
 
     def retransmission_s(self, fault_id: str) -> float:

@@ -405,7 +405,8 @@ class Supervisor(NodeTable[NodeProcess]):
         cwd = spec.cwd
         env = dict(spec.env) if spec.whole_env else {**os.environ, **spec.env, **self.environment(spec)}
         if spec.uid:
-            (argv, env), cwd = other_user.command(spec.uid, spec.folder, argv, env), Path("/")
+            argv, env = other_user.command(spec.uid, spec.folder, argv, env)
+            cwd = Path("/")
         descriptors: tuple[int, ...] = ()
         if self.file_gate is not None:
             argv, env, descriptors = self.file_gate.filtered_command(spec, self.incarnation(spec.name) + 1, argv, env)

@@ -272,6 +272,7 @@ def _windows(begin: int, end: int, *files: int) -> list[int]:
         at = begin
         with contextlib.suppress(OSError):  # no more data
             while (at := os.lseek(file, at, os.SEEK_DATA)) < end:
-                first, at = at - (at - begin) % WINDOW, os.lseek(file, at, os.SEEK_HOLE)
+                first = at - (at - begin) % WINDOW
+                at = os.lseek(file, at, os.SEEK_HOLE)
                 windows.update(range(first, min(at, end), WINDOW))
     return sorted(windows)

@@ -51,7 +51,8 @@ def add_gradle_file(folders: dict[str, GradleFolder], file: TextFile) -> None:
     folder.variables |= {key.removeprefix("ext."): value for key, value in _VARIABLE.findall(text)}
     folder.overruled += _BOOT_PROPERTY.findall(text)
     if base in SCRIPTS:
-        folder.script, folder.lines = file, text.split("\n")
+        folder.script = file
+        folder.lines = text.split("\n")
 
 
 def gradle_builds(folders: Mapping[str, GradleFolder]) -> Iterator[Build]:

@@ -127,7 +127,8 @@ def split_words(text: Placed) -> list[Placed]:
     position = 0
     number = 0
     for found in re.finditer(r"""(?:'[^']*+'|"(?:\\.|[^"\\])*+"|\\.|\S)++""", script, re.DOTALL):
-        position, number = found.start(), number + script.count("\n", position, found.start())
+        number += script.count("\n", position, found.start())
+        position = found.start()
         plain = re.sub(r"""'([^']*+)'|"((?:\\.|[^"\\])*+)"|\\(.)""", _unquoted, found[0], flags=re.DOTALL)
         if found[0] != "\\\n":
             words.append(Placed(plain, lines[number].place, text.is_block))

@@ -78,7 +78,8 @@ class RaftGroup:
             entry.membership_end = record.end
             self._unchecked_changes.append((node, before, entry))
         elif control:
-            entry.term, entry.earlier_terms = control["term"], {**before.earlier_terms, before.term: before.end}
+            entry.earlier_terms = {**before.earlier_terms, before.term: before.end}
+            entry.term = control["term"]
             self._no_ops[entry.term] = entry
         self._entries[record] = entry
 

@@ -35,7 +35,8 @@ def compose_file_at(path: Path, *, may_start: bool) -> tuple["ComposeFile", list
     if findings is None and not may_start:
         raise NotSurveyedError(path.name, [*announcement, *project.remarks])
     if findings is None:
-        findings, announcement = surveyed(project), []  # the survey prints it
+        findings = surveyed(project)
+        announcement = []  # the survey prints it
     file = loaded[path, project.digest] = ComposeFile(project, findings)
     return file, [*announcement, *findings.sentences(project), *project.remarks]
 

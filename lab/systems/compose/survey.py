@@ -107,7 +107,8 @@ class Surveyor:
                 continue
             except NotReadyError as error:
                 if str(error) != complaint:
-                    complaint, complained = str(error), time.monotonic()
+                    complaint = str(error)
+                    complained = time.monotonic()
             except UnsupportedError as error:
                 raise PlanError(self._message(str(error))) from None
             has_silent = any(not one.ports for one in running.values())

@@ -124,8 +124,10 @@ class Reading:
     ) -> None:
         self._given_guesses = guesses or {}  # they replace the reader's own
         self._with_clients: Callable[[tuple[Client, ...]], Reading] | None = None
-        self._modes, self.wanted_mode = modes, wanted_mode  # the latter is what --mode says
-        self.replicas, self._scaled_to = replicas, scaled_to  # what --replicas says, and the size for a large cluster
+        self._modes = modes
+        self.wanted_mode = wanted_mode  # what --mode says
+        self.replicas = replicas  # what --replicas says
+        self._scaled_to = scaled_to  # the size for a large cluster
         self.builds = builds  # False for an audit, which also judges what the lab cannot build
         places = (place for file in files for place in (file.place(), *file.places))
         self.inventory = Inventory(paths={place.name: place.path for place in places})
@@ -137,7 +139,8 @@ class Reading:
         self.files = files
         self.version = version or default_version
         self.has_version = bool(version)
-        self.topic, self.overruled = topic, overruled  # what --topic and --set say, if anything
+        self.topic = topic  # what --topic says, if anything
+        self.overruled = overruled  # what --set says, if anything
         self.tables: dict[str, dict[str, Any]] = {"cluster": {}}
         self.roles: Mapping[str, int] = {}  # as in `Context`, for a system whose roles are not those of [cluster]
         self.origins: dict[str, list[Location]] = {}

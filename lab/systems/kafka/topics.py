@@ -72,7 +72,8 @@ def delete_topics(node: Node) -> None:
 
 def status(node: Node, topic: str) -> list[Status]:
     """Return what this broker knows of each partition. One that is out of sync names no leader."""
-    names, statuses = node.access.get("names") or names_by_id(node), []  # by node id
+    names = node.access.get("names") or names_by_id(node)  # by node id
+    statuses = []
     partitions = metadata(node, topic)
     for partition, end in zip(partitions, own_offsets(node, topic, range(len(partitions)), LATEST), strict=True):
         is_behind = node_id(node) in set(partition.replicas) - set(partition.in_sync)

@@ -47,7 +47,8 @@ class Client:
 
     async def _leave_lame_duck(self) -> None:
         if self._connector and (other := await self._connector.replacement(self.connection)):
-            self.connection, self.jetstream = other, other.jetstream(timeout=5)
+            self.jetstream = other.jetstream(timeout=5)
+            self.connection = other
 
     async def send(self, topic: str, body: bytes, timeout_s: float) -> int:
         await self._leave_lame_duck()

@@ -133,7 +133,8 @@ def _answers(dump: Dump, output: Output) -> Iterator[Answer]:
                 elif "config" in value:  # of `nats stream info --json`
                     dump.add_topics("stream.json", output.lines(document.start, document.end))
                     if "stream_name" not in value:
-                        name, leader = _object(value, "config").get("name"), _object(value, "cluster").get("leader")
+                        name = _object(value, "config").get("name")
+                        leader = _object(value, "cluster").get("leader")
                         _note_replicas(dump, str(name), value, str(leader or ""), answer.place("cluster"))
                     break
     except ValueError as error:

@@ -58,7 +58,8 @@ def queues_of_policies(objects: Objects) -> dict[str, tuple[JsonObject, TextFile
             queue = QueueOfPolicy(name=f"({policy.kind} {host}{policy.name})", vhost=policy.virtual_host)
             if target.endswith("_queues"):
                 queue["type"] = target.removesuffix("_queues")
-            queue.policy, queue.lines = policy.body, dict.fromkeys(queue, min(policy.body.lines.values(), default=1))
+            queue.lines = dict.fromkeys(queue, min(policy.body.lines.values(), default=1))
+            queue.policy = policy.body
             queue.has_mirrors = "ha-mode" in policy.definition
             queues[queue["name"]] = (queue, policy.file)
     return queues

@@ -61,6 +61,14 @@ def guide(urls: Sequence[str], changed_settings: dict[str, str]) -> ProgramGuide
     return ProgramGuide(environment, waits_for, LATE, changed_settings=changed_settings)
 
 
+def _has_automatic_acknowledgement(fields: io.BytesIO, *, is_consume: bool) -> bool:
+    """Read the flag no-ack from the fields of basic.consume or basic.get that follow the queue's name."""
+    if is_consume:
+        _short_text(fields)  # skips the consumer tag
+    no_ack = 2 if is_consume else 1
+    return bool(fields.read(1)[0] & no_ack)
+
+
 def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]:
     """Yield what the beginning of a connection shows. ``is_classic`` says whether the lab's own queue is a classic
     one."""
@@ -79,14 +87,17 @@ def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]
             if method in (CONFIRM, TRANSACTION):
                 confirming.add(channel)
             elif method == PUBLISH:
-                exchange, routing_key = _short_text(fields), _short_text(fields)
+                exchange = _short_text(fields)
+                routing_key = _short_text(fields)
                 publishing[channel] = f"the exchange {exchange}" if exchange else routing_key, b""
             elif method in (CONSUME, GET):
-                queue, _ = _short_text(fields), method == CONSUME and _short_text(fields)
-                if fields.read(1)[0] & (2 if method == CONSUME else 1):
+                queue = _short_text(fields)
+                if _has_automatic_acknowledgement(fields, is_consume=method == CONSUME):
                     yield Habit("receives", f"A program consumed {queue} with automatic acknowledgement.", queue)
             elif method == DECLARE:
-                queue, flags, arguments = _short_text(fields), fields.read(1)[0], fields.read()
+                queue = _short_text(fields)
+                flags = fields.read(1)[0]
+                arguments = fields.read()
                 if not flags & PASSIVE and b"x-queue-typeS\0\0\0\6quorum" not in arguments:
                     is_classic = True
                     if not flags & DURABLE:
@@ -95,7 +106,8 @@ def habits(sent: bytes, received: bytes, *, is_classic: bool) -> Iterator[Habit]
                 publishing[channel] = publishing[channel][0], payload
             elif kind == BODY and channel in publishing:
                 place, properties = publishing.pop(channel)
-                did, message = f"A program published to {place}", properties + b" " + payload
+                did = f"A program published to {place}"
+                message = properties + b" " + payload
                 yield Habit("bypasses", f"a program published to {place}, {UNROUTED}", message=message)
                 if channel not in confirming:
                     yield Habit("sends", f"{did} without publisher confirms: switch them on.", message=message)
@@ -109,7 +121,8 @@ def _places(sent: bytes) -> Iterator[Habit]:
     emptied: set[str] = set()  # a program that publishes afterwards has only cleaned up before its work
     with contextlib.suppress(IndexError, struct.error):
         for payload in (payload for kind, _, payload in _frames(sent) if kind == METHOD):
-            method, fields = struct.unpack_from(">HH", payload), io.BytesIO(payload[6:])
+            method = struct.unpack_from(">HH", payload)
+            fields = io.BytesIO(payload[6:])
             if method == PUBLISH:
                 emptied.clear()
                 if not _short_text(fields) and (queue := _short_text(fields)):  # through the default exchange

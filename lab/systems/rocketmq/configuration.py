@@ -149,7 +149,8 @@ def _add_settings_of_samples(reading: Reading) -> None:
     of_brokers = reading.tables.setdefault("broker", {})
     for key, value in OF_CONTROLLERS_SAMPLES.items():
         if key not in of_brokers:
-            of_brokers[key], reading.value_origins["broker", key] = value, Origin(Layer.LAB)
+            of_brokers[key] = value
+            reading.value_origins["broker", key] = Origin(Layer.LAB)
             reading.assumed.append(f"The brokers get {key}={value}, as in Apache's sample files for controllers.")
 
 

@@ -311,7 +311,8 @@ class SystemOfFile:
         deadline = began + self.declaration.recover_s
         try:
             while True:
-                count, entries = len(entries), await self.replica(view.node, group.partition, group.further_topic)
+                count = len(entries)
+                entries = await self.replica(view.node, group.partition, group.further_topic)
                 grown = loop.time() if len(entries) > count else grown
                 if set(sentinels) <= {value_in(body) for _, body in entries}:
                     break
@@ -321,7 +322,8 @@ class SystemOfFile:
                     break
                 await asyncio.sleep(POLL_S)
         except CallFailedError as failure:
-            entries, problem = [], str(failure)
+            entries = []
+            problem = str(failure)
         queue = str(Queue(group.further_topic or self._plan.load.topic, group.name, 0))
         return await asyncio.to_thread(write_messages, entries, queue, self._plan.load.message_bytes, path, problem)
 
@@ -500,7 +502,8 @@ class SystemOfFile:
     def _view(self, node: str, status: Status, is_ready: bool = False) -> View:
         leader = "" if status.leader is None else self._name_of(status.leader)
         if leader:
-            self._has_named_leader, self._is_leaderless = True, not self.file.has_leaders
+            self._has_named_leader = True
+            self._is_leaderless = not self.file.has_leaders
         leads = leader == node
         groups = status.consumer_groups if type(status.consumer_groups) is int else None
         event = {

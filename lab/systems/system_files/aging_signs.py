@@ -16,7 +16,8 @@ def aging_signs(file: SystemFile, plan: Plan) -> AgingSigns:
     """
     if not file.has("aging_signs"):
         return {}
-    method, settings = getattr(file.system, "aging_signs"), file.settings(plan)  # noqa: B009 - it is optional
+    method = getattr(file.system, "aging_signs")  # noqa: B009 - it is optional
+    settings = file.settings(plan)
     signs: object = file.call_now("aging_signs", lambda: with_plain_numbers(method(settings)))
     if not isinstance(signs, Mapping) or not all(word in MILESTONES and _is_sign(signs[word]) for word in signs):
         raise PlanError(

@@ -56,7 +56,8 @@ def with_declared_roles(plan: Plan, source: Source) -> Plan:
         return replace(plan, versions={})
     plan = with_default_workload(plan, file)
     (broker_role, _), *others = file.role_counts(plan).items()
-    plan, mode = with_mode_defaults(plan, file.mode), named_mode(plan)
+    mode = named_mode(plan)
+    plan = with_mode_defaults(plan, file.mode)
     cluster = replace(plan.cluster, mode=mode, broker_role=broker_role, roles=plan.cluster.roles | dict(others))
     return with_masked_settings(replace(plan, cluster=cluster, versions={DIGEST_KEY: file.digest}), file.declared)
 

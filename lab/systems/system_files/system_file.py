@@ -261,8 +261,10 @@ class SystemFile(FileSource):
         values = {key: resolved.value(key, role) for key in keys}
         settings = Settings.of({key: value.text for key, value in values.items() if value is not None}, resolved)
         self.note_secrets(secrets_in(settings))
-        settings.version, settings.roles = plan.cluster.version, self.role_counts(plan)
-        settings.partitions, settings.given = plan.load.queues, frozenset(settings.keys() & given)
+        settings.version = plan.cluster.version
+        settings.roles = self.role_counts(plan)
+        settings.partitions = plan.load.queues
+        settings.given = frozenset(settings.keys() & given)
         settings.topic = plan.load.topic
         settings.group = plan.load.group if plan.load.consumes else ""
         settings.labels = {topic.name: topic.labels for topic in routes_of(plan.load).topics}

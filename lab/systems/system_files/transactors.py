@@ -112,7 +112,8 @@ class FileTransactor:
             try:
                 await self.open()
                 if self._context.plan.load.traits.processes_inputs:
-                    position, inputs = await self.progress(), await self.inputs(0)
+                    position = await self.progress()
+                    inputs = await self.inputs(0)
                     while inputs and inputs[-1] + 1 < position and (further := await self.inputs(inputs[-1] + 1)):
                         inputs += further
                     progress = {"name": self.name, "inputs": [one for one in inputs if one < position]}

@@ -158,7 +158,8 @@ class DledgerRoles:
     async def start(self, registrar: Registrar) -> None:
         """Join the group and start `registrar`. Raises ListenError."""
         core = self._core
-        core.serving.role, core.serving.broker_id = BrokerRole.SLAVE, member_number(self._member.name) + 1
+        core.serving.role = BrokerRole.SLAVE
+        core.serving.broker_id = member_number(self._member.name) + 1
         core.serving.ready = True
         self.port = await self._member.start()
         core.log.event(
@@ -327,7 +328,8 @@ class DledgerRoles:
             return
         core = self._core
         self._master_term = 0
-        core.serving.role, core.serving.broker_id = BrokerRole.SLAVE, member_number(self._member.name) + 1
+        core.serving.role = BrokerRole.SLAVE
+        core.serving.broker_id = member_number(self._member.name) + 1
         core.generation += 1
         self._delivery.stop()
         core.pipeline.halt()

@@ -187,7 +187,8 @@ class ReplicatedTables(BrokerTables):
         """Begin to lead: records from the log offset `own_from` on are this node's own."""
         self.append = append
         self._own_records_from = own_from
-        self._logged_topics, self._logged_groups = _Logged(self._committed_topics), _Logged(self._committed_groups)
+        self._logged_topics = _Logged(self._committed_topics)
+        self._logged_groups = _Logged(self._committed_groups)
         if Flaw.DROP_OFFSETS_ON_SWITCH in self._flaws:
             self.offsets.load(OffsetsDocument())  # planted: DROP_OFFSETS_ON_SWITCH
         if Flaw.OLD_OFFSETS_ON_SWITCH in self._flaws:

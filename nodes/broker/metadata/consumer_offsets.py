@@ -191,6 +191,7 @@ class ConsumerOffsets:
     def load(self, document: OffsetsDocument) -> None:
         """Replace the whole table. It takes over the content of the document, which nobody else may change."""
         self._table = document.offset_table
-        self._index, self._unindexed = _Index(), iter(list(self._table))
+        self._index = _Index()
+        self._unindexed = iter(list(self._table))
         self._count = sum(map(len, self._table.values()))
         self.changes += 1

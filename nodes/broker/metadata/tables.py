@@ -246,7 +246,8 @@ class BrokerTables:
         self._saving = True
         try:
             for kind in _PROGRESS:
-                version, blocking_saves = self.version(kind), self._blocking_saves
+                version = self.version(kind)
+                blocking_saves = self._blocking_saves
                 if self._saved.get(kind) == version:
                     continue
                 content = await run_in_slices(self._file_content(kind))

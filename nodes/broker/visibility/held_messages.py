@@ -164,7 +164,9 @@ class HeldMessages(ABC):
         self.journal.unload()
         if self._timer is not None:
             self._timer.cancel()
-        self._timer, self._unfinished, self._schedule = None, {}, _Schedule()
+        self._timer = None
+        self._unfinished = {}
+        self._schedule = _Schedule()
 
     def _find_unfinished(self, end: int) -> Steps[None]:
         """Read the journal from the newest list of unfinished messages on, or from the oldest one if that is later."""

@@ -36,7 +36,8 @@ class SentTable:
     def advance(self, now: float) -> None:
         """Make the table as it is now the newest state."""
         if self.is_outdated():
-            self._version_before, self._version = self._version, self._tables.version(self.kind)
+            self._version_before = self._version
+            self._version = self._tables.version(self.kind)
             self.sequence += 1
             self.at = now
             self._frames = {}

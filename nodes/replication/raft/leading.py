@@ -56,7 +56,8 @@ class Leading:
         """This node has won an election: it writes its no-op entry and probes where each follower's log agrees with its
         own."""
         state = self._state
-        state.role, state.leader = Role.LEADER, state.name
+        state.role = Role.LEADER
+        state.leader = state.name
         state.attempts = 0
         self.peers = {}
         self.term_start = state.log.end

@@ -53,7 +53,8 @@ def _read(server: Server) -> None:
         lines += _of_unknown_image(server, is_sentinel=is_sentinel)
     lines = [*_with_includes(server, [*lines, *of_arguments(arguments)], [])]
     if is_sentinel:
-        server.roles, lines = (SENTINEL,), _with_monitor(server, lines)
+        lines = _with_monitor(server, lines)
+        server.roles = (SENTINEL,)
         server.mistakes += () if is_bitnami else _read_only_file(server, arguments)
     text = text_of(lines)
     server.link = [*MASTER.findall(text), ""][0].strip("\"'")
