@@ -59,9 +59,9 @@ class ExcuseKind(StrEnum):
 
 
 _DECIDING_RUNS: Final = {
-    ExcuseKind.MAY_REMOVE: "A run without that command decides.",
-    ExcuseKind.RETENTION: "A run without that limit decides.",
-    ExcuseKind.COMMAND: "A run without that command decides.",
+    ExcuseKind.MAY_REMOVE: "Run again without that command.",
+    ExcuseKind.RETENTION: "Run again without that limit.",
+    ExcuseKind.COMMAND: "Run again without that command.",
 }
 
 
@@ -88,7 +88,7 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
         """What the excuse covers. If it does not hold, the text also says why, and what would decide the run."""
         if self.holds:
             return f"{self.source} excuses {self.harm}"
-        remedy = _DECIDING_RUNS.get(self.kind, "Another run may decide.")
+        remedy = _DECIDING_RUNS.get(self.kind, "Repeat the run.")
         if not self.rivals:
             return f"Only {self.source} could excuse {self.harm}, and nothing shows that it was the cause. {remedy}"
         rivals = f"{'step' if len(self.rivals) == 1 else 'steps'} {joined(list(self.rivals), 3)}"

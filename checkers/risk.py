@@ -87,12 +87,12 @@ _CLAUSES: Final = {
 _REMEDIES: Final = {
     RiskGap.NOTHING_SENT: "Let the fault begin later.",
     RiskGap.NO_REPLICA: "Aim at the leader or at a follower.",
-    RiskGap.IDLE_WINDOW: "More sends decide: --rate.",
-    RiskGap.STUCK_WINDOW: "Fewer sends decide: --rate.",
-    RiskGap.NO_SEND_HELD: "A run whose producers keep their connections decides.",
+    RiskGap.IDLE_WINDOW: "Raise --rate.",
+    RiskGap.STUCK_WINDOW: "Lower --rate.",
+    RiskGap.NO_SEND_HELD: "Use producers that keep their connections open.",
     RiskGap.NO_SPACE_NEEDED: 'Keep the disk full for longer, with until = "no-space", or send more: --rate.',
-    RiskGap.ALL_EXCUSED: "A run with messages that must stay decides.",
-    RiskGap.ALL_EXPIRED: "A run with a higher limit decides.",
+    RiskGap.ALL_EXCUSED: "Send messages that no command may remove.",
+    RiskGap.ALL_EXPIRED: "Run again with a higher limit.",
 }
 
 

@@ -220,7 +220,7 @@ def _parse_deploy(request: Request) -> FaultSpec:
 DEPLOY_KIND: Final = Kind(
     word=DEPLOY,
     says="the lab's consumers change, as the word behind the colon says. stop: one finishes its messages and leaves "
-    "its groups until the healing; remove: it leaves for good; add: a further one joins; roll: each leaves and joins "
+    "its groups until the healing; remove: one leaves permanently; add: another joins; roll: each leaves and joins "
     "again in turn",
     healing="",
     proven="a member that leaves has closed its client, and a broker has answered a new one; during another fault, "

@@ -286,7 +286,7 @@ def _idle_power_cut_text(facts: Facts, valid: Validity) -> str:
     acknowledged = history.events.time[history.sends.returned[facts.promised]]
     if any(((cut.inject_begin - FRESH_NS < acknowledged) & (acknowledged < cut.inject_end)).any() for cut in cuts):
         return ""
-    return "Nothing was acknowledged in the second before the power went, so unsynced messages were not tested."
+    return "Nothing was acknowledged in the second before the power cut, so unsynced messages were not tested."
 
 
 def _machine_pause_text(facts: Facts) -> str:

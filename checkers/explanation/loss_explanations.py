@@ -284,7 +284,7 @@ def power_lost(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | 
     times = joined([at(cut.inject_end) for cut in cuts])
     may_lag = _is_deposed(loss) and weaknesses.to_copy is not None and not afterword
     state = "not yet replicated or not yet synced" if may_lag else "not yet synced"
-    story = f"{sent_text(loss)}, and {state} to disk when the power{whose} went at {times}."
+    story = f"{sent_text(loss)}, and {state} to disk when the power{whose} was cut at {times}."
     reason = f"{meta.words.acknowledged} without waiting for the disk{weaknesses.to_sync.because}"
     return LossExplanation("power-lost", (story, *afterword), change, tuple(cuts), reason)
 
@@ -488,7 +488,7 @@ def corrupted(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | N
     others = f"No other fault damaged a store, and {promise}."
     if cuts:
         cut_times = joined([at(cut.inject_end) for cut in cuts])
-        others = f"The power also went at {cut_times}, but {promise}, all synced to disk."
+        others = f"The power was also cut at {cut_times}, but {promise}, all synced to disk."
     story = f"{sent_text(loss)}, and a bit was flipped in the store of {joined(nodes)} at {times}."
     return LossExplanation("corrupted", (story, others), faults=tuple(flips))
 

@@ -26,7 +26,7 @@ def riskless_fault_sentences(facts: Facts) -> list[Sentence]:
     remedies = {
         RiskGap.EMPTY_QUEUE: slower,
         RiskGap.IDLE_CONSUMER: slower,
-        RiskGap.REMOVED_BY_DELIVERY: f"A run with {late} or without consumers decides.",
+        RiskGap.REMOVED_BY_DELIVERY: f"Run again with {late}, or without consumers.",
     }
     return [Sentence(SentenceKind.NO_RISK, text) for pair in risk_sentences(riskless, remedies) for text in pair]
 

@@ -60,19 +60,19 @@ def unknown_reasons(facts: Facts, records: Sequence[Record], missing: Sequence[s
     sentences = [sentence for find_reasons in UNKNOWN_REASONS for sentence in find_reasons(facts, records)]
     if missing:
         sentences.append(
-            f"{joined([name_of(name) for name in missing])} did not run, and no run can be signed for without."
+            f"{joined([name_of(name) for name in missing])} did not run, and a valid run needs all required checks."
         )
     return sentences
 
 
 def _cut_short(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     if facts.span.interrupted:
-        yield "The run was interrupted. One that runs to its end decides."
+        yield "The run was interrupted. Repeat it, and let it finish."
     elif not facts.span.drained:
-        yield "The recording ends before the cluster was read back. A run that reaches its end decides."
+        yield "The recording ends before the cluster was read back. Repeat the run, and let it finish."
 
 
-_NO_END: Final = ("Nothing confirms that ", " was over at the end. A run in which it is healed decides.")
+_NO_END: Final = ("Nothing confirms that ", " was over at the end. A valid run needs a proven healing.")
 
 
 def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
@@ -80,7 +80,7 @@ def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
     evidence = window.evidence.get("inject")
     is_simulated = facts.history.meta.simulated
     if window.injected.holds:
-        return "", " hit nothing. A run with a target for it decides."
+        return "", " hit nothing. Choose a target that exists at that time."
     if window.injected is not Proof.FALSE:
         if not window.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
             return "The fault ", f" did not take effect: {reason}."
@@ -89,9 +89,9 @@ def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
     if window.is_command:
         return "The ", failure_text(window)
     if not window.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
-        return "", f" could not be injected: {reason}. A run in which it can be decides."
+        return "", f" could not be injected: {reason}. Remove that cause, and repeat the run."
     doctor = "" if is_simulated else "; see `lab doctor`"
-    return "", f" had no effect, as probes show. A run in which it has one decides{doctor}."
+    return "", f" had no effect, as probes show. Repeat the run{doctor}."
 
 
 def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
@@ -109,7 +109,7 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     for ((before, after), title), times in doubts.items():
         yield f"{before}{title} ({joined(times)}){after}"
     if facts.history.meta.skip_missed and not doubts and _lacks_faults(facts, records) and not facts.span.interrupted:
-        yield "No fault came, or each was skipped. A run in which one has an effect decides."
+        yield "No fault took effect. Try another seed, or other faults."
     ended = rolls(facts.history)
     if not all(roll.is_complete or roll.skipped for roll in ended):
         return  # that is why later faults did not come
@@ -118,7 +118,7 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
         count = sum(1 for window in steps if kind in (window.kind, window.family) and not window.roll)
         count += sum(roll.kind == kind for roll in ended)
         if count < expected and not facts.span.interrupted:
-            yield f"The plan has {expected} × {kind}, of which {count or 'none'} came. A run that lasts longer decides."
+            yield f"The plan has {expected} × {kind}, of which {count or 'none'} occurred. Raise --time-limit."
 
 
 def _lacks_faults(facts: Facts, records: Sequence[Record]) -> bool:
@@ -151,9 +151,9 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
     undecided = undecided[~facts.retention.contested[undecided]]
     if limits := facts.retention.settings(facts.history, undecided[~facts.retention.beyond_limits(undecided)]):
         if doubtful := int(facts.retention.doubtful[undecided].sum()):
-            yield f"{joined(limits)} may have removed {many(doubtful, 'message')}. A run without that limit decides."
+            yield f"{joined(limits)} may have removed {many(doubtful, 'message')}. Run again without that limit."
         elif not meta.consumer_groups:
-            yield "No consumer shows that they were kept until then. A run with consumers or no limit decides."
+            yield "No consumer shows that the messages were kept until then. Add consumers, or remove the limit."
     elif trimmed:
         why = possible_cleanup(facts.history, facts.windows, facts.observed.of_group(split_queue(trimmed[0])[1]))
         yield f"Retention may have deleted what is missing from {joined(trimmed, 3)}{why and f', since {why}'}."
@@ -172,7 +172,7 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
 def _not_ready_sentences(facts: Facts, reasons: Mapping[str, str]) -> Iterator[Sentence]:
     """Yield a sentence for each of these groups that more time might have made ready."""
     without_leader = {lost.group for lost in recorded_values(facts.history, LOST_LEADER, LostLeader)}
-    remedy = "More time would show whether it recovers: recover_within in the plan's [drain]."
+    remedy = "To see whether it recovers, raise recover_within in the plan's [drain]."
     for group, why in reasons.items():
         if group not in without_leader:
             state = f"{group or 'The cluster'} was not ready again when the run ended ({why})."
@@ -187,10 +187,10 @@ def _unread_text(facts: Facts, unread: Sequence[tuple[str, str]]) -> str:
     reported = {rule for rule, _ in facts.drain.steps}
     is_given_up = DrainRule.READ_BACK in reported and DrainRule.END_MARKER not in reported
     if is_given_up and facts.history.meta.claims.consuming_removes:
-        remedy = "More time may decide: consume_within in the plan's [drain]."
+        remedy = "Try a higher consume_within in the plan's [drain]."
         return f"Nothing was read back, since the consumers were still emptying the queue. {remedy}"
     names = joined([name for name, _ in unread], 3)
-    return f"{names} could not be read back ({unread[0][1]}). More time may decide: budget in the plan's [drain]."
+    return f"{names} could not be read back ({unread[0][1]}). Try a higher budget in the plan's [drain]."
 
 
 def _short_drain(facts: Facts, queue: int) -> tuple[int, int] | None:
@@ -216,7 +216,7 @@ def _judging(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
             continue
         kinds = {reason.kind for reason in record.typed_reasons}
         if ReasonKind.OVER_BUDGET in kinds:
-            yield f"{record.name} gave up for lack of time or memory. Judging on a machine with more decides."
+            yield f"{record.name} gave up for lack of time or memory. Judge the run on a larger machine."
         elif ReasonKind.CRASHED in kinds:
             yield f"{record.name} crashed, which is a defect of brokerlab: please report it."
 

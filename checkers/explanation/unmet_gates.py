@@ -33,8 +33,8 @@ BUSY: Final = 0.75
 MOST: Final = 0.9
 """The share that counts as nearly all: of the sends, or of the time limit of an operation."""
 
-_MORE_CLIENTS: Final = ("The clients spent their time waiting for answers.", "More clients decide: --clients.")
-_LONGER_RUN: Final = "A longer run decides: --time-limit."
+_MORE_CLIENTS: Final = ("The clients spent their time waiting for answers.", "Raise --clients.")
+_LONGER_RUN: Final = "Raise --time-limit."
 
 _REQUIREMENTS: Final[Mapping[str, str]] = {
     "send_ok": "sends must be acknowledged",
@@ -63,7 +63,7 @@ def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]
             yield _call_gate_text(facts, gate)
         elif name == "deliveries" and not gate["actual"] and not (facts.history.reads.kind != DRAIN).any():
             readers = "consumers" if facts.history.meta.abilities.consumers_read_in_order else "readers"
-            remedy = f"A load with {readers} decides: load.{readers}."
+            remedy = f"Set load.{readers} to 1 or more."
             yield f"The load had no {readers}, so no delivery was checked. {remedy}"
         elif name in _REQUIREMENTS:
             scope_text = f" ({scope})" if scope else ""
@@ -89,7 +89,7 @@ def _call_gate_text(facts: Facts, gate: Gate) -> str:
     missing = f"The run needs {gate['required']:g} {counted}, and had {gate['actual']:g}."
     if name == "deliveries":
         return f"{missing} The history has the errors of the others."
-    return f"{missing} {_usual_outcome(facts, '', span, gate['required']) or 'More load or more time decides.'}"
+    return f"{missing} {_usual_outcome(facts, '', span, gate['required']) or 'Raise --time-limit or --rate.'}"
 
 
 def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, str]:
@@ -104,14 +104,14 @@ def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, 
     is_warm_up = gate == "warm_send_ok"
     end = min(warm_up_end(facts), span.load_end) if is_warm_up else span.load_end
     if outcome := _usual_outcome(facts, scope, (0, end), required):
-        return outcome, "A run in which the brokers acknowledge them decides."
+        return outcome, "Remove the cause of that outcome, and repeat the run."
     if is_warm_up and end < span.load_end:
-        return "", "A fault that comes later decides."
+        return "", "Let the first fault begin later."
     acknowledged = int(np.count_nonzero(facts.promised & (facts.history.sends.sentinel == 0)))
     if gate == "deliveries" and acknowledged >= required:
-        return f"{acknowledged:,} were acknowledged.", "A run in which the consumers reach them decides."
+        return f"{acknowledged:,} were acknowledged.", "Check why the consumers did not receive them."
     if not shortfall_text(facts):
-        return "", "More load decides: --time-limit or --rate."
+        return "", "Raise --time-limit or --rate."
     return _MORE_CLIENTS if waits.busy_share((span.load_begin, waits.load_end)) >= BUSY else ("", _LONGER_RUN)
 
 
@@ -122,8 +122,8 @@ def _fault_advice(facts: Facts, waits: ClientWaits, window: Window, required: fl
     if were_due and waits.busy_share((begin, end)) >= BUSY:
         return _MORE_CLIENTS
     if not were_due and window.heal_begin >= facts.span.load_end:
-        return f"The load ended at {at(waits.load_end)}.", "An earlier fault or a longer run decides: --time-limit."
-    return "", "A longer fault decides." if shortfall_text(facts) else "A longer fault or more load decides: --rate."
+        return f"The load ended at {at(waits.load_end)}.", "Begin the fault earlier, or raise --time-limit."
+    return "", "Lengthen the fault." if shortfall_text(facts) else "Lengthen the fault, or raise --rate."
 
 
 def _usual_outcome(facts: Facts, group: str, span: Span, required: float) -> str:
@@ -163,7 +163,7 @@ def _unanswered_reasons(facts: Facts, gate: Gate) -> Iterator[str]:
     requests = joined([f"{count:,} × {name}" for name, count in kinds.most_common()], 3)
     when = f", made {between(int(begun.min()), int(begun.max()))}" if len(rows) else ""
     yield (
-        f"{gate['actual']:.1%} of the requests outside all faults got no answer, and {gate['required']:.0%} may: "
+        f"{gate['actual']:.1%} of the requests outside all faults got no answer (limit {gate['required']:.0%}): "
         f"{requests}{when}."
     )
     recovering = np.zeros(len(rows), dtype=bool)
@@ -174,8 +174,8 @@ def _unanswered_reasons(facts: Facts, gate: Gate) -> Iterator[str]:
     if np.count_nonzero(recovering) > len(rows) / 2:
         yield f"Most were made while the cluster recovered from a fault. {_LONGER_RUN}"
     elif not history.meta.simulated and (shortfall_text(facts) or machine_pauses(facts)):
-        yield "A machine that keeps up decides, or less load: --rate."
+        yield "The machine did not keep up. Lower --rate, or use a less busy machine."
     elif np.count_nonzero(waited >= MOST * history.meta.operation_timeout_ns) > len(rows) / 2:
-        yield "Most of them timed out. More time may decide: load.operation_timeout."
+        yield "Most of them timed out. Try a higher load.operation_timeout."
     else:
-        yield "The history has their errors. A run in which they are answered decides."
+        yield "The history has their errors. Remove the cause, and repeat the run."

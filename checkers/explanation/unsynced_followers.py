@@ -48,7 +48,7 @@ def successor_lost_power(facts: Facts, loss: Loss, group: GroupMeta) -> LossExpl
     whose = "all nodes" if len(nodes) == len(group.nodes) else joined(nodes)
     lacked = "synced" if to_copy is None else "received or not yet synced"
     story = (
-        f"{sent_text(loss)}, just before the power of {whose} went at {at(cut.inject_end)}.",
+        f"{sent_text(loss)}, just before the power of {whose} was cut at {at(cut.inject_end)}.",
         f"{capitalized(takeover_text(next_leader))}, which had not yet {lacked} {pronoun(loss)}.",
     )
     reason = f"{meta.words.acknowledged} without waiting for the disk of a {meta.words.follower}"

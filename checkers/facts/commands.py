@@ -70,7 +70,7 @@ def failure_text(command: Window) -> str:
     recorded = recorded_command(command)
     reason = visible_line(str(evidence.get("reason", "failed"))) if isinstance(evidence, Mapping) else "failed"
     if not recorded.argv:
-        return f" could not be started: {reason}. A run in which it can be decides."
+        return f" could not be started: {reason}. Correct it, and repeat the run."
     return f"{recorded.failure_text(reason)}."
 
 

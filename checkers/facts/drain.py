@@ -208,9 +208,7 @@ def _fault_doubts(windows: Sequence[Window], excluded: frozenset[str]) -> list[D
     destroyed = {name for window in removers if window.permanent or not window.heal_seen for name in window.targets}
     if stray := sorted(excluded - destroyed):
         doubts.append(
-            Doubt(
-                DrainRule.ALL_RUNNING, f"{', '.join(stray)} left out, though no fault of the plan destroyed it for good"
-            )
+            Doubt(DrainRule.ALL_RUNNING, f"{', '.join(stray)} left out, though no fault destroyed it permanently")
         )
     return doubts
 

@@ -40,9 +40,7 @@ def features() -> list[tuple[Feature, str]]:
         Feature("syncs by the kernel", "our nodes' disks at full speed", ("kernel-sync",), is_optional=True),
         Feature("quick reconnection", "TCP goes on within a second of a cut's end", ("fast-heal",), is_optional=True),
         Feature("exact delays", "fault line and --latency, under load", ("realtime",), is_optional=True),
-        Feature(
-            "control groups", "all processes of a node are paused and killed at once", ("cgroup2",), is_optional=True
-        ),
+        Feature("cgroups", "all processes of a node are paused and killed at once", ("cgroup2",), is_optional=True),
     )
     return [(feature, _lacking(feature)) for feature in all_features]
 

@@ -27,7 +27,7 @@ def wrong_sites(plan: Plan) -> Iterator[Mistake]:
         place = ("sites", "hosts", site)
         if not SITE_NAME.fullmatch(site):
             yield Mistake(
-                f"{site}: a site's name is site- and lower-case letters, digits or '-', such as site-b", place
+                f"{site}: a zone's name is site- and lower-case letters, digits or '-', such as site-b", place
             )
         for number, host in enumerate(hosts):
             if host not in topology.hosts and product_of(plan).knows_nodes(plan):
@@ -38,14 +38,14 @@ def wrong_sites(plan: Plan) -> Iterator[Mistake]:
                 yield Mistake(f"{host} is in {site_of[host]} and in {site}", (*place, number))
             site_of[host] = site
     if plan.sites.latency.ns and len(rooms) < 2:
-        mistake = f"sites.latency = {plan.sites.latency} is between sites, and sites.hosts names {len(rooms) or 'none'}"
+        mistake = f"sites.latency = {plan.sites.latency} is between zones, and sites.hosts names {len(rooms) or 'none'}"
         yield Mistake(f"{mistake}; the plan three-rooms has some", ("sites", "latency"), (("sites", "hosts"),))
     for pair, latency in plan.sites.latencies.items():
         names = pair.split()
         place = ("sites", "latencies", pair)
         if len(set(names)) != 2 or not set(names) <= set(rooms):
             mistake = (
-                f"{pair!r}: two sites with a blank between them, of {', '.join(rooms) or 'sites.hosts, which is empty'}"
+                f"{pair!r}: two zones with a blank between them, of {', '.join(rooms) or 'sites.hosts, which is empty'}"
             )
             yield Mistake(mistake, place, (("sites", "hosts"),))
         if not 0 <= latency.ns <= FARTHEST.ns:

@@ -31,7 +31,7 @@ def refuse_weakening_rolls(plan: Plan, steps: Sequence[FaultStep]) -> None:
     if _is_weakened(calm, replace(calm, fault=tuple(steps))):
         raise PlanError(
             "a roll that weakens what an acknowledgement promises cannot be combined with the lab's load here, which "
-            "is judged by the settings of the start: write it in a plan for `lab run`"
+            "is judged by the cluster's initial settings: put the roll into a plan for `lab run`"
         )
 
 

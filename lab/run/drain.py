@@ -42,7 +42,7 @@ _LATE_CONSUMERS: Final = "the consumers still took messages out of the queue aft
 STEPS: Final[Mapping[str, str]] = {
     DrainRule.LOAD_STOPPED: "end of load",
     DrainRule.HEALED: "healing",
-    DrainRule.ALL_RUNNING: "start of what is down",
+    DrainRule.ALL_RUNNING: "restarting stopped nodes",
     DrainRule.READY: "waiting until ready",
     DrainRule.END_MARKER: "sending a last message",
     DrainRule.READ_BACK: "reading everything twice",

@@ -68,7 +68,7 @@ class Interruption:
             self._give_up("interrupted before the load")
             return
         load.show.line(
-            f"interrupted: healing and draining for up to {INTERRUPTED_DRAIN_S:g} s, then judging what there is "
+            f"interrupted: healing and draining for up to {INTERRUPTED_DRAIN_S:g} s, then judging the run so far "
             "(again to stop at once)"
         )
         asyncio.get_running_loop().call_later(INTERRUPTED_DRAIN_S, self._give_up, "the drain is not over")

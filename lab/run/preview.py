@@ -136,7 +136,7 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
     permanent_ids = {fault.id for fault in faults if parse(fault.spec).permanent}
     for fault in faults:
         is_permanent = fault.id in permanent_ids
-        end = "for good" if is_permanent else "to the end" if fault.heal_ns is None else f"to {_seconds(fault.heal_ns)}"
+        end = "once" if is_permanent else "to the end" if fault.heal_ns is None else f"to {_seconds(fault.heal_ns)}"
         waits = _render_wait(fault, permanent_ids) + _render_service_waits(fault)
         yield f"{_seconds(fault.at_ns):>8} {end:<9} {masked_text(fault.spec)} ({fault.id}){waits}"
     if plan.nemesis.situations:

@@ -81,7 +81,7 @@ def test_a_power_cut_shows_unsynced_messages_and_the_users_things_are_safe(shop)
     assert "left out: dashboard" in before_start
     assert judged.verdict["why"][1].startswith("They were sent")
     assert "The cluster ran without dashboard." in judged.verdict["why"][2:]
-    assert "when the power of store went" in " ".join(judged.verdict["why"])
+    assert "when the power of store was cut" in " ".join(judged.verdict["why"])
     assert judged.verdict["edits"] == ["Change `--appendfsync` to `--appendfsync always` in the command of store."]
     assert "`--appendfsync always`" in judged.out
     assert "<code>--appendfsync always</code>" in (judged.run / "report.html").read_text()

@@ -104,7 +104,7 @@ def test_nats_as_shipped_loses_messages_with_its_power(tmp_path):
     server_or_skip("nats", "2.12.1")
     judged = lab(tmp_path, "run", "nats-power", "--time-limit", "10s")
     assert judged.code == 1, str(judged)
-    assert "not yet synced to disk when the power of all nodes went" in " ".join(judged.verdict["why"]), str(judged)
+    assert "not yet synced to disk when the power of all nodes was cut" in " ".join(judged.verdict["why"]), str(judged)
     assert "SEND_OK" not in judged.out
 
 

@@ -38,7 +38,7 @@ def rebalance_text(facts: Facts, group: str, consumer_group: str, stall: Span) -
     spans += [(one.begin, one.end) for one in _vacancies_during(facts, group, consumer_group, stall)]
     if not consumer_group or not _explain(facts, spans, stall):
         return ""
-    return f"; but the consumers may have rebalanced after {step}: a run without that step decides"
+    return f"; but the consumers may have rebalanced after {step}: run again without that step"
 
 
 def _vacancies_during(facts: Facts, group: str, consumer_group: str, stall: Span) -> list[Vacancy]:

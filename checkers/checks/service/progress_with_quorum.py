@@ -404,7 +404,7 @@ def _overload_excuse(facts: Facts, stall: Stall) -> str:
         return ""
     shortfall = shortfall_text(facts, stall.begin)
     return (
-        f"; but before that, with nothing broken, the load was too much ({shortfall}): less of it decides"
+        f"; but before that, with nothing broken, the load was too much ({shortfall}): lower the rate"
         if shortfall
         else ""
     )
@@ -563,7 +563,7 @@ def _lost_for_good(facts: Facts, group: str) -> str:
     for nodes, needed in ((roles.voters, roles.quorum), *roles.needed_roles):
         gone = [node for node in nodes if node in destroyed and node in facts.drain.excluded]
         if gone and len(nodes) - len(gone) < needed:
-            return f"{', '.join(gone)} lost their disks for good, and no quorum of {needed} is left to agree on others"
+            return f"{', '.join(gone)} lost their disks, and no quorum of {needed} is left to agree on others"
     if meta.elects(group) in ("by-hand", "never") and (destroyed & set(roles.voters) or promotions(facts, group)):
         return f"a node was destroyed or promoted, and only an operator can give the {meta.words.leader} its role"
     return ""

@@ -134,10 +134,11 @@ def _holds_several_replicas(domain: FailureDomain) -> bool:
 
 
 def _placement_advice(domain: FailureDomain) -> str:
-    """Return the advice to put the replicas into separate domains of this kind, such as hosts or rooms."""
+    """Return the advice to put the replicas into separate domains of this kind, such as hosts or zones."""
+    noun = {"room": "zone", "line": "link"}.get(domain.kind, domain.kind)
     if domain.lab_cluster.mode == DLEDGER:
-        return f"members in three {domain.kind}s: a majority must be left"
-    return f"replicas that do not share a {domain.kind}"
+        return f"members in three {noun}s: a majority must be left"
+    return f"replicas that do not share a {noun}"
 
 
 def _changes_text(changes: Mapping[str, str], cluster: _PlannedCluster) -> str:

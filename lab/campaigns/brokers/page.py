@@ -10,6 +10,8 @@ from lab.campaigns.brokers.clusters import CLUSTERS, ClusterColumn
 from lab.campaigns.brokers.column import Cell, Column
 from lab.campaigns.brokers.stalls import EVENTS, Stall, Stalls
 from lab.campaigns.forecast_fit import Fit
+from lab.events.catalogue import CATALOGUE
+from lab.events.event import Event
 from lab.finished_runs.formatting import NOTHING
 
 HEAD: Final = """# The brokers compared
@@ -43,7 +45,8 @@ step that concerns it. The advice can lengthen stalls: with an fsync for each me
 
 The runs for the verdicts shared their machine, so this page shows none of their stalls. `brokers.json`, beside this
 page, has the date, machine, load and assumptions of each assessment, and the cause of each loss."""
-REPEATED: Final = "With the advice, the cells of {events} show an older form of the event."
+REPEATED: Final = "In *With the advice*, {events} ran with an earlier definition of their faults."
+UNMEASURED: Final = "These events were not measured: {events}."
 OLDER_MARK: Final = "(brokerlab 0.3.0)"
 NOT_ANNOUNCED: Final = "We know of no passage in the manual that announces this loss."
 _MARKS: Final = {Result.PROMISED: "✓", Result.UNPROMISED: "~", Result.AT_RISK: "~ at risk"}
@@ -77,9 +80,19 @@ def _blocks(columns: Mapping[str, Column], stalls: Mapping[str, Stalls]) -> Iter
     for name in shipped:
         yield from _broker(name, columns)
     yield from ("## Method", METHOD)
+    if unmeasured := _unmeasured_events(columns.values()):
+        yield UNMEASURED.format(events=_quoted(unmeasured))
     if repeated := sorted({event for _, column in assessed for event in column.repeated}):
         yield REPEATED.format(events=_quoted(repeated))
     yield from _forecasts(column for _, column in assessed)
+
+
+def _unmeasured_events(columns: Iterable[Column]) -> list[str]:
+    """Return the names of the catalogue's events that none of the columns has."""
+    measured: set[str] = set()
+    for column in columns:
+        measured.update(column.as_shipped)
+    return [event.name for event in CATALOGUE if isinstance(event, Event) and event.name not in measured]
 
 
 def _label(cluster: ClusterColumn, column: Column) -> str:

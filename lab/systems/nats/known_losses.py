@@ -108,7 +108,7 @@ KNOWN_LOSSES: Final = (
         source="nats-server #7564",
     ),
     KnownLoss(
-        "Replicas diverge for good when one node loses power between pauses.",
+        "Replicas diverge permanently when one node loses power between pauses.",
         "nats-power-one",
         seen_in=("2.12.1",),
         affects=UNBOUNDED,

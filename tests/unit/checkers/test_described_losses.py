@@ -53,7 +53,7 @@ def test_positions_may_have_gaps_only_in_such_a_system():
 @pytest.mark.parametrize(("targets", "whose"), [(NODES, "all nodes"), (NODES[:1], "broker-a-0")])
 def test_not_synced_and_the_power_was_cut(targets, whose):
     why, advice = explained(struck(story(), "power", targets))
-    assert f"not yet synced to disk when the power of {whose} went" in why
+    assert f"not yet synced to disk when the power of {whose} was cut" in why
     assert "because sync=2m" in why
     assert advice == "lab run mine.toml --set sync=always --seed 7"
 

@@ -104,7 +104,7 @@ def test_sends_are_held_back_in_a_load_that_goes_on_beyond_its_time_limit():
 
 
 def test_waiting_after_the_end_of_the_load_is_no_load():
-    assert "The load ended at 12.0 s. An earlier fault" in told(run(outage(11.9, 14.5), (11.9,)))
+    assert "The load ended at 12.0 s. Begin the fault earlier" in told(run(outage(11.9, 14.5), (11.9,)))
 
 
 @pytest.mark.parametrize("simulated", [False, True])
@@ -115,7 +115,7 @@ def test_waiting_clients_prove_no_fault(simulated):
 
 
 def test_a_fault_that_is_too_short_for_the_rate_asks_for_more():
-    assert "A longer fault or more load decides: --rate." in told(run(outage(4.9, 5.4), (5, 5.3)))
+    assert "Lengthen the fault, or raise --rate." in told(run(outage(4.9, 5.4), (5, 5.3)))
 
 
 @pytest.mark.parametrize(
@@ -141,7 +141,11 @@ def test_refused_sends_are_named_and_ask_for_no_more_load(gate, since):
 
 @pytest.mark.parametrize(
     ("begin", "wait_s", "advice"),
-    [(8, 0.001, "recovered from a fault. A longer run"), (1, 3, "load.operation_timeout"), (1, 0.001, "their errors")],
+    [
+        (8, 0.001, "recovered from a fault. Raise --time-limit"),
+        (1, 3, "load.operation_timeout"),
+        (1, 0.001, "their errors"),
+    ],
 )
 def test_a_simulated_run_names_unanswered_requests_and_not_the_machine(begin, wait_s, advice):
     def answer(at):
@@ -157,7 +161,7 @@ def test_a_real_run_that_is_overloaded_blames_the_machine():
     story = run(
         lambda at: (at + 0.5, "info" if 1 < at < 3 else "ok"), gates={"info_ratio": 0.05, "attempts_per_fault": 0}
     )
-    assert "A machine that keeps up" in told(story)
+    assert "The machine did not keep up" in told(story)
 
 
 @pytest.mark.parametrize(("start_s", "over_s"), [(30, 10), (0.5, 8.5)])

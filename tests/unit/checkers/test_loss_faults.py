@@ -53,7 +53,7 @@ def test_of_two_power_cuts_each_has_the_messages_before_it() -> None:
         story.at(at).tell(sends).fault(name, "power", targets=NODES[:1])
         story.fault(name, "power", "heal", targets=NODES[:1])
     verdict = judge(story.drain("[]").events)
-    assert "the power of broker-a-0 went at" in " ".join(verdict.summary.why)
+    assert "the power of broker-a-0 was cut at" in " ".join(verdict.summary.why)
     assert lost_by_fault(verdict) == {"pause": 0, "first": 2, "second": 1}
     assert not any(fault["rpo"]["shared_with"] for fault in verdict.faults)
     stored = decode_outcome(verdict.encode()).causes

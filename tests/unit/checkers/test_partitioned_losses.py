@@ -107,7 +107,7 @@ def test_a_deposed_leader_may_acknowledge_just_after_it_has_called_itself_a_foll
 def test_a_new_leader_may_have_lacked_what_the_old_one_had_synced(leader, state):
     story = unsynced(3).load(1, 2, 3).strike("power", BROKERS, 4).heal("power", 5)
     why, _ = explained(story.forget(0, range(2, 3), BROKERS[leader]).load(6))
-    assert f", and {state} to disk when the power of all nodes went" in why
+    assert f", and {state} to disk when the power of all nodes was cut" in why
 
 
 def test_a_takeover_and_a_later_power_cut_each_have_their_own_messages():
@@ -231,7 +231,7 @@ def test_final_reads_that_always_end_early_are_not_blamed_on_the_machine(content
         story.step(rule, rule != "D6")
     why = " ".join(judge(story.finish().history()).told)
     assert ("Every final read of t/partition-0/0 ended at offset 1, but 4 was acknowledged." in why) is is_named
-    assert ("ends() or read() in mine.py" in why, "decide" in why) == (is_named, not is_named)
+    assert ("ends() or read() in mine.py" in why, "Try a higher" in why) == (is_named, not is_named)
 
 
 @pytest.mark.parametrize("is_late", [True, False])

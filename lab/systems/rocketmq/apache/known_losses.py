@@ -125,7 +125,11 @@ KNOWN_LOSSES: Final = (
         "rocketmq/controller-unapproved-shrink",
         seen_in=("5.5.1",),
         affects=Versions(first="5.4.0"),
-        remedies=(Remedy(version="5.3.4", drawback="That version may delete topics on slaves (#9984)."),),
+        remedies=(
+            Remedy(
+                version="5.3.4", drawback="The lab has not run that version, which may delete topics on slaves (#9984)."
+            ),
+        ),
         mode="controller",
         source=f"caused by #9897, which undoes #5663; {UNREPORTED}",
         events=("isolate-leader",),

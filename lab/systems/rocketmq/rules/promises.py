@@ -107,7 +107,7 @@ def async_flush(cluster: DeployedCluster) -> Iterator[Match]:
             yield Match(
                 f"{master.group} {answers} before the message is on disk",
                 master.place("flushDiskType"),
-                amount=" from the master, and for good if its slaves lose power, too" if has_copy else "",
+                amount=" from the master, and permanently if its slaves lose power, too" if has_copy else "",
                 subject=master.group,
                 is_general=True,
                 brief=DEFAULT_FLUSH,

@@ -1,4 +1,4 @@
-"""Rules about a host, disk, link or room that several replicas, or all name servers, share. Pure."""
+"""Rules about a host, disk, link or zone that several replicas, or all name servers, share. Pure."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -95,7 +95,7 @@ ONE_ROOM = Rule(
     severity=Severity.LOSS,
     source=_SOURCE,
     check=_replicas_check(
-        "room", "in one room", "if this room loses power, {group} is unavailable and loses what was not yet on disk"
+        "room", "in one zone", "if this zone loses power, {group} is unavailable and loses what was not yet on disk"
     ),
 )
 NAME_SERVERS_ONE_HOST = _name_servers_rule("host", "on one host", replaces="shared-host")

@@ -129,7 +129,7 @@ def test_what_would_have_helped_fits_what_was_lost() -> None:
     remedies = {title: suggest_remedy(one, lost=False, stays=True) for title, one in by_title.items()}
     assert remedies["broker broker-a/1"] == "a second slave: the master waits for one of them"
     assert remedies["broker broker-a/0"].startswith("the mode dledger with 3 brokers")
-    assert remedies["room a"] == "replicas that do not share a room"
+    assert remedies["room a"] == "replicas that do not share a zone"
 
 
 def domains_of(version: str, role: str = "ASYNC_MASTER", size: int = 2, **more) -> dict[str, FailureDomain]:
@@ -159,7 +159,7 @@ def domains_of(version: str, role: str = "ASYNC_MASTER", size: int = 2, **more) 
         (domains_of("5.3.3"), "room a", "flushDiskType=SYNC_FLUSH"),
         (domains_of("5.3.3", disk="san"), "disk san", "replicas that do not share a disk"),
         # Apache's DLedger ignores flushDiskType.
-        (domains_of("5.3.3", size=3, members=3), "room a", "members in three rooms: a majority must be left"),
+        (domains_of("5.3.3", size=3, members=3), "room a", "members in three zones: a majority must be left"),
     ],
 )
 def test_the_advice_after_a_loss_is_that_for_the_audited_release(domains, title, advice) -> None:
