@@ -168,7 +168,7 @@ def _write_step_patches(
         patch = patch_of(f"To apply the advice {purpose}", outcomes, [*prerequisites, *_topology_steps(step)])
         patch = _write_draft(patch, draft, before, outcomes, paths[0])
         changes = tuple(_attach_patched_lines(change, outcomes, before) for change in step.changes)
-        yield replace(step, changes=changes), patch
+        yield replace(step, changes=changes, patch=patch), patch
         if patch.path:
             paths = paths[1:]
         prerequisites = [ManualStep(StepKind.PREREQUISITE, f"First apply the advice {purpose}.")]

@@ -349,6 +349,7 @@ class AdviceStep:
     needs_application: tuple[str, ...] = ()  # the settings of the producers without which it is not safe
     defects: tuple[Exposure, ...] = ()  # those that it adds, or that break a promise which it adds
     expected_costs: tuple[ExpectedCost, ...] = ()
+    patch: Patch | None = None  # how to apply it to the user's files
 
     @property
     def remedy(self) -> Remedy:

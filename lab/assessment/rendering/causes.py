@@ -8,7 +8,10 @@ from checkers.summary import Cause
 from checkers.text.formatting import listed, many, sentence
 from lab.assessment.conclusions.table import Result, row_result
 from lab.assessment.result import Row
+from lab.events.added_defects import defects_phrase
 from lab.settings.sentences import ShownSetting
+from lab.systems.interface.known_loss_texts import help_text
+from lab.systems.interface.known_losses import KnownLoss
 
 _SHORT_CAUSES: Final = {
     "power-lost": "were acknowledged before they were safe on disk",
@@ -23,12 +26,12 @@ _SHORT_CAUSES: Final = {
 """By the name of a cause. For any other cause, the row has the sentences of its run's verdict."""
 
 
-def cause_line(row: Row, settings: Sequence[ShownSetting] = ()) -> str:
+def cause_line(row: Row, settings: Sequence[ShownSetting] = (), defects: Sequence[KnownLoss] = ()) -> str:
     """Return the sentences below an event in the table, which say why it has not passed; empty if it has. `settings`
-    are those of its run."""
+    are those of its run. A known defect among `defects` is only named with its remedy, and not explained."""
     result = row_result(row)
     if result is Result.LOSS:
-        return " ".join(filter(None, (_loss_causes_text(row, settings), _promotion_text(row))))
+        return " ".join(filter(None, (_loss_causes_text(row, settings, defects), _promotion_text(row))))
     if result is Result.LONG_DOWNTIME:
         return "Producers or consumers stalled for longer than --downtime allows."
     if result is Result.AT_RISK and row.evidence and not row.contradicted_by:
@@ -38,17 +41,19 @@ def cause_line(row: Row, settings: Sequence[ShownSetting] = ()) -> str:
     return sentence(row.reason)
 
 
-def _loss_causes_text(row: Row, settings: Sequence[ShownSetting]) -> str:
+def _loss_causes_text(row: Row, settings: Sequence[ShownSetting], defects: Sequence[KnownLoss]) -> str:
     """Return a short sentence for each cause of an event's lost messages, with the settings that are responsible.
 
     Return the full reason from the run's verdict instead if the causes in `_SHORT_CAUSES` do not explain every lost
-    message, or if a known defect matches the run.
+    message, or if the run matches a known defect that is not among `defects`.
     """
     causes_by_name: dict[str, list[Cause]] = {}
     for cause in row.causes:
         causes_by_name.setdefault(cause.name, []).append(cause)
     explains_all = sum(cause.messages for cause in row.causes) == row.lost
-    if not explains_all or not causes_by_name.keys() <= _SHORT_CAUSES.keys() or row.known_losses:
+    matching = [defect for defect in defects if defect.id in row.known_losses]
+    has_all_defects = {defect.id for defect in matching} == set(row.known_losses)
+    if not (explains_all and has_all_defects and causes_by_name.keys() <= _SHORT_CAUSES.keys()):
         return sentence(row.reason)
     sentences = []
     for name, causes in causes_by_name.items():
@@ -57,6 +62,7 @@ def _loss_causes_text(row: Row, settings: Sequence[ShownSetting]) -> str:
         responsible = listed(dict.fromkeys(_responsible_settings(causes, settings)))
         because = f", because {responsible}" if responsible else ""
         sentences.append(f"{subject} {_SHORT_CAUSES[name]}{because}.")
+    sentences += [f"The evidence matches {defects_phrase([defect])}. {help_text(defect)}" for defect in matching]
     return " ".join(sentences)
 
 

@@ -36,6 +36,15 @@ def recovery_texts(row: Row) -> list[str]:
     ]
 
 
+def longest_recovery_text(rows: Sequence[Row]) -> str:
+    """Return a sentence with the longest time that clients stalled after the end of a fault, in any of these events."""
+    recoveries = []
+    for row in rows:
+        recoveries += [(notable_recovery_s(row, who), row.event) for who in (PRODUCERS, CONSUMERS)]
+    seconds, event = max(recoveries)
+    return f"Recovery after the end of a fault took up to {cell(seconds, ' s')} ({event})."
+
+
 def samples_text(row: Row) -> str:
     """Return a phrase that lists the samples of an event's downtime; empty unless it has several."""
     if row.downtime_samples < 2:

@@ -72,7 +72,7 @@ def folded_rows(rows: Sequence[Row], advised_rows: Sequence[Row] = (), *, can_un
     in one line, and those that do not apply.
 
     An event is shown if it has not passed with the advice (`advised_rows`). One with duplicates is shown, too, unless
-    the reader can expand the summary line (`can_unfold`).
+    the reader gets their number elsewhere, as by expanding the summary line (`can_unfold`).
     """
     ordered = worst_first(rows)
     visible = _events_not_passed(advised_rows)

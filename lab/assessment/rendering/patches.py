@@ -8,9 +8,14 @@ from lab.patches.patch import Patch
 
 
 def patch_lines(patch: Patch, width: int) -> Iterator[str]:
+    """Yield the title of a patch, and then its instructions."""
+    yield f"{patch.title}:"
+    yield from instruction_lines(patch, width)
+
+
+def instruction_lines(patch: Patch, width: int) -> Iterator[str]:
     """Yield the instructions for applying a patch, as a numbered list for a terminal. A command stays in one line, so
     that it can be copied."""
-    yield f"{patch.title}:"
     for number, step in enumerate(patch.instructions(), 1):
         yield from wrapped(visible_line(step.text), width, " " * 5, first=f"{number:3}. ")
         if step.command:

@@ -1,10 +1,9 @@
 """Renders an assessment for a terminal. The three lines and the page's path come last, to stay visible."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from checkers.remedy import ChangeKind
 from checkers.text.escaping import visible_line
 from checkers.text.formatting import joined
 from lab.assessment.conclusions.advice import advice_steps
@@ -15,9 +14,10 @@ from lab.assessment.rendering.comparison import CHOICE, comparison_lists, mode_c
 from lab.assessment.rendering.known_losses import known_loss_sections
 from lab.assessment.rendering.patches import patch_lines
 from lab.assessment.rendering.risk_change_cost import LABELS, three_lines
+from lab.assessment.rendering.screen_advice import advice_lines, brief_advice_lines
 from lab.assessment.rendering.screen_table import events_table
 from lab.assessment.rendering.terminal_text import INDENT, screen_width, table_lines, titled_items, wrapped
-from lab.assessment.result import AdviceStep, Assessment, Candidate, Change, Row
+from lab.assessment.result import Assessment, Candidate, Row
 from lab.events.known_defects import defects_sentence
 
 FILES_NAMED: Final = 6
@@ -37,14 +37,14 @@ def render_text(assessment: Assessment, width: int | None = None, *, verbose: bo
     """Return an assessment for a terminal, in lines that fit `width` apart from commands and paths. The summary and the
     verdict come last, so that they stay visible.
 
-    With `verbose`, all details of the HTML page come first, and the events that have passed are listed in full.
+    With `verbose`, all details of the HTML page come first, and the advice and the events are listed in full.
     """
     width = screen_width(width)
     candidates = assessment.candidates
     blocks = [*_verbose_blocks(assessment, width)] if verbose else []
     if len(candidates) > 1 and (differing := differences.differing_settings(candidates)):
         blocks.append(table_lines(("what differs", *(candidate.name for candidate in candidates)), differing, width))
-    for question, answer in mode_choices(assessment).items():
+    for question, answer in mode_choices(assessment, is_brief=not verbose).items():
         blocks.append([*wrapped(question, width), *wrapped(answer, width, "  ")])
     for candidate in candidates:
         blocks += _candidate_blocks(candidate, width, verbose=verbose)
@@ -60,13 +60,18 @@ def _candidate_blocks(candidate: Candidate, width: int, *, verbose: bool) -> Ite
     """Yield the blocks of lines about one cluster: its heading, the advice, the patches, the tables of the events and
     of the user's programs, and the known defects of its release."""
     yield _heading_lines(candidate, width)
-    yield [*_advice_lines(candidate, width)]
-    for patch in candidate.patches:
-        yield [*patch_lines(patch, width)]
-    yield events_table(candidate.rows, width, candidate.configuration.settings, folds=not verbose)
+    settings = candidate.configuration.settings
+    if verbose:
+        yield [*advice_lines(candidate, width)]
+        for patch in candidate.patches:
+            yield [*patch_lines(patch, width)]
+        yield events_table(candidate.rows, width, settings, folds=False)
+    else:
+        yield [*brief_advice_lines(candidate, width)]
+        defects = [exposure.loss for exposure in candidate.known_defects]
+        table = events_table(candidate.rows, width, settings, folds=True, defects=defects)
+        yield [*table, *wrapped(defects_sentence(candidate.known_defects), width)]
     yield programs.screen_lines(candidate, width, verbose=verbose)
-    if not verbose:
-        yield wrapped(defects_sentence(candidate.known_defects), width)
 
 
 def _heading_lines(candidate: Candidate, width: int) -> Block:
@@ -84,48 +89,6 @@ def _summary_lines(assessment: Assessment, candidate: Candidate, width: int) -> 
     indent = " " * (max(map(len, LABELS)) + len(": "))
     for line in three_lines(assessment, candidate):
         yield from wrapped(line.text, width, indent, first=f"{line.label}:".ljust(len(indent)))
-
-
-def _advice_lines(candidate: Candidate, width: int) -> Iterator[str]:
-    """Yield the section "What to change" for a terminal: each step of the advice with its changes and its effects.
-    Yield nothing without advice."""
-    if not advice_steps(candidate):
-        return
-    yield "What to change:"
-    for step in advice_steps(candidate):
-        yield from wrapped(f"{steps.step_title(candidate, step)}:", width)
-        yield from _change_lines(step, width)
-        for text in (*steps.effect_texts(candidate, step), *steps.step_remarks(candidate, step)):
-            yield from wrapped(text, width, INDENT, first="  * ")
-    for text in steps.closing_remarks(candidate):
-        yield from wrapped(text, width)
-
-
-def _change_lines(step: AdviceStep, width: int) -> Iterator[str]:
-    """Yield the changes in a step of the advice as a diff for a terminal: first those of the cluster, and then those of
-    the application below a heading."""
-    yield from _diff_lines(differences.cluster_changes(step), width)
-    settings = differences.application_changes(step)
-    needs = differences.application_needs(step)
-    if settings or needs:
-        yield f"  {differences.IN_APPLICATION}:"
-    for text in needs:
-        yield from wrapped(text, width, f"{INDENT}  ", first="    + ")
-    yield from (f"  {line}" for line in _diff_lines(settings, width - 2))
-
-
-def _diff_lines(changes: Sequence[Change], width: int) -> Iterator[str]:
-    """Yield changes as a diff for a terminal: those of the topology, then the lines of the settings, and then the edits
-    that no line shows."""
-    for change in changes:
-        if change.kind is ChangeKind.TOPOLOGY:
-            yield from wrapped(change.edit, width, INDENT, first="  + ")
-    for hunk in differences.merged_hunks(changes):
-        yield from wrapped(hunk.where, width, "  ")
-        yield from (f"  {row}" for row in hunk.rows)
-    for change in changes:
-        if change.kind is not ChangeKind.TOPOLOGY:
-            yield from wrapped(change.edit, width, INDENT)
 
 
 def _verbose_blocks(assessment: Assessment, width: int) -> Iterator[Block]:

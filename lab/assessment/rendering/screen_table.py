@@ -7,35 +7,57 @@ from checkers.text.formatting import listed
 from lab.assessment.conclusions.table import Table
 from lab.assessment.rendering import phrases
 from lab.assessment.rendering.causes import cause_line
-from lab.assessment.rendering.downtimes import recovery_texts, samples_legend, samples_text
+from lab.assessment.rendering.downtimes import longest_recovery_text, recovery_texts, samples_legend, samples_text
 from lab.assessment.rendering.folding import Folded, folded_rows, passed_text, worst_first
 from lab.assessment.rendering.terminal_text import INDENT, table_rows, wrapped
 from lab.assessment.result import CONSUMERS, PRODUCERS, Row
 from lab.finished_runs.formatting import NOTHING, cell
 from lab.settings.sentences import ShownSetting
+from lab.systems.interface.known_losses import KnownLoss
 
 HEAD: Final = ("event", "result", "producers down", "consumers down")
 UNTIL_HEALED: Final = "*"
 ONE_GROUP: Final = "†"
+MOST_REPEATED: Final = 3
+"""If more events than this have duplicates, or a recovery time, a folded table has one line for all of them."""
 
 
-def events_table(rows: Sequence[Row], width: int, settings: Sequence[ShownSetting] = (), *, folds: bool) -> list[str]:
+def events_table(
+    rows: Sequence[Row],
+    width: int,
+    settings: Sequence[ShownSetting] = (),
+    *,
+    folds: bool,
+    defects: Sequence[KnownLoss] = (),
+) -> list[str]:
     """Return the lines of the table of events for a terminal. Below each event stand the cause of its failure, the
-    measurements of its downtime, and its duplicates. `settings` are those of the runs, which a cause may name.
+    measurements of its downtime, and its duplicates. A cause may name the `settings` and known `defects`.
 
     With `folds`, the events that have passed or do not apply are only named below the table.
     """
-    parts = folded_rows(rows, can_unfold=False) if folds else Folded(worst_first(rows), passed=[], inapplicable=[])
+    duplicating = [row for row in rows if phrases.duplicates_text(row)]
+    recovering = [row for row in rows if recovery_texts(row)]
+    sums_duplicates = folds and len(duplicating) > MOST_REPEATED
+    sums_recoveries = folds and len(recovering) > MOST_REPEATED
+    if folds:
+        parts = folded_rows(rows, can_unfold=sums_duplicates)
+    else:
+        parts = Folded(worst_first(rows), passed=[], inapplicable=[])
+
     head, *bodies = table_rows(HEAD, [(row.event, *row_cells(row)) for row in parts.shown], width)
     lines = head if bodies else []
     for row, body in zip(parts.shown, bodies, strict=True):
         lines += body
-        cause = cause_line(row, settings) if _is_failure(row) else ""
-        for text in (cause, *recovery_texts(row), samples_text(row), phrases.duplicates_text(row)):
+        cause = cause_line(row, settings, defects) if _is_failure(row) else ""
+        recoveries = [] if sums_recoveries else recovery_texts(row)
+        duplicates = "" if sums_duplicates else phrases.duplicates_text(row)
+        for text in (cause, *recoveries, samples_text(row), duplicates):
             lines += wrapped(text, width, "  ")
 
     below = [
         *_footnotes(parts.shown),
+        longest_recovery_text(recovering) if sums_recoveries else "",
+        _total_duplicates_text(duplicating) if sums_duplicates else "",
         *(f"{', '.join(events)}: {remark}" for remark, events in _events_by_remark(parts.shown, settings).items()),
         *(f"{row.event}: {row.without_procedure.text}" for row in rows if row.without_procedure),
         *_folded_texts(parts),
@@ -44,6 +66,16 @@ def events_table(rows: Sequence[Row], width: int, settings: Sequence[ShownSettin
     for text in below:
         lines += wrapped(text, width, INDENT, first="")
     return lines
+
+
+def _total_duplicates_text(rows: Sequence[Row]) -> str:
+    """Return a sentence with the sums of the duplicates in these events."""
+    totals = {
+        "stored twice": sum(row.second_copies or 0 for row in rows),
+        "delivered again": sum(row.redelivered or 0 for row in rows),
+    }
+    figures = ", ".join(f"{total:,} {kind}" for kind, total in totals.items() if total)
+    return f"Duplicates in {len(rows)} events: {figures}."
 
 
 def row_cells(row: Row) -> tuple[str, str, str]:

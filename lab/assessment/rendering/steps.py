@@ -114,6 +114,11 @@ def _side_effect_texts(candidate: Candidate, step: AdviceStep, effect: AdviceEff
         yield duplicates_text(duplicates)
     if step.latency_cost is not None:
         yield sentence(step.latency_cost.summary)
+    yield from _limit_texts(candidate, step, effect)
+
+
+def _limit_texts(candidate: Candidate, step: AdviceStep, effect: AdviceEffect) -> Iterator[str]:
+    """Yield sentences about a step's failover time, what the step does not guarantee, and the vendor's view of it."""
     if effect.resumed_within_s is not None:
         yield f"While a node was down, sends resumed within {cell(effect.resumed_within_s, ' s')}."
     if step.unpromised:
@@ -143,11 +148,7 @@ def step_remarks(candidate: Candidate, step: AdviceStep) -> list[str]:
     known defects, and the events that were not run with it."""
     texts = [] if step.goal is Goal.SERVERS_ALONE else [*_remaining_problem_texts(candidate, step)]
     texts += step_defect_texts(candidate, step)
-    if step.stops_sends and step.goal is Goal.ONE_NODE:
-        texts.append("With it, sends stop while one replica is down. The lab has no change to try that avoids this.")
-    if step.needs_application and all(other.goal is not Goal.SERVERS_ALONE for other in candidate.steps):
-        keys = listed(f"`{key}`" for key in step.needs_application)
-        texts.append(f"The lab has no change of the servers to try in place of {keys}.")
+    texts += _missing_alternative_texts(candidate, step)
     skipped = [row.event for row in step.rows if row.is_skipped]
     tried = [row.event for row in step.rows if row.verdict != NOT_TRIED]
     if skipped:
@@ -157,16 +158,56 @@ def step_remarks(candidate: Candidate, step: AdviceStep) -> list[str]:
     return texts
 
 
-def closing_remarks(candidate: Candidate) -> list[str]:
-    """Return the sentences that follow the last step of the advice: the losses that no step helps against, and how to
-    compare the cluster with other modes."""
+def _missing_alternative_texts(candidate: Candidate, step: AdviceStep) -> list[str]:
+    """Return a sentence for each drawback of a step to which the lab knows no alternative."""
+    texts = []
+    if step.stops_sends and step.goal is Goal.ONE_NODE:
+        texts.append("With it, sends stop while one replica is down. The lab has no change to try that avoids this.")
+    if step.needs_application and all(other.goal is not Goal.SERVERS_ALONE for other in candidate.steps):
+        keys = listed(f"`{key}`" for key in step.needs_application)
+        texts.append(f"The lab has no change of the servers to try in place of {keys}.")
+    return texts
+
+
+def brief_step_texts(candidate: Candidate, step: AdviceStep) -> list[str]:
+    """Return the sentences about a step that add to the summary lines "Change" and "Cost", without its known defects.
+    Those lines ignore the step for the servers alone, so that step gets all its effects."""
+    if step.goal is Goal.SERVERS_ALONE:
+        return [*effect_texts(candidate, step), *_missing_alternative_texts(candidate, step)]
+    effect = step_effect(candidate, step)
+    texts = []
+    if effect.still_losing or effect.unconfirmed or not effect.valid:
+        texts.append(effect_texts(candidate, step)[0])
+    texts += _worsening_texts(step, effect.worse)
+    texts += _limit_texts(candidate, step, effect)
+    texts += _remaining_problem_texts(candidate, step)
+    texts += _missing_alternative_texts(candidate, step)
+    return texts
+
+
+def _unhelped_rows(candidate: Candidate) -> list[Row]:
+    """Return the events against whose loss the lab has found no change, and that were not run with the advice."""
     advised_events = {row.event for row in candidate.advised_rows if not row.is_skipped}
-    unhelped = [
+    return [
         row
         for row in candidate.rows
         if row.event not in advised_events and row.advice and not row.advice.remedy.changes
     ]
-    texts = [f"No step helps {when_clause(row)}. {sentence(row.reason)} {advice_text(row)}" for row in unhelped]
+
+
+def brief_closing_remarks(candidate: Candidate) -> list[str]:
+    """Return why no step helps against a loss, unless the summary line "Change" says that no known setting does."""
+    rows = [row for row in _unhelped_rows(candidate) if row.advice and not row.advice.is_unavoidable]
+    return [f"No step helps {when_clause(row)}. {advice_text(row)}" for row in rows]
+
+
+def closing_remarks(candidate: Candidate) -> list[str]:
+    """Return the sentences that follow the last step of the advice: the losses that no step helps against, and how to
+    compare the cluster with other modes."""
+    texts = [
+        f"No step helps {when_clause(row)}. {sentence(row.reason)} {advice_text(row)}"
+        for row in _unhelped_rows(candidate)
+    ]
     if modes := candidate.compared_modes:
         texts.append(f"`--mode {','.join(modes)}` compares your cluster with a move to {listed(modes[1:], 'or')}.")
     moves = candidate.added_by_modes.items()

@@ -48,13 +48,17 @@ def remedies_text(loss: KnownLoss, *, as_options: bool = False) -> str:
     return text
 
 
-def naming_sentences(loss: KnownLoss) -> tuple[str, ...]:
-    """Return the sentences of a verdict whose evidence matches a defect: its versions, its cause and its remedy."""
-    about = "; ".join(filter(None, (versions_text(loss), loss.source)))
+def help_text(loss: KnownLoss) -> str:
+    """Return sentences about how to avoid a defect, or else how to limit its harm."""
     has_remedy = bool(loss.remedies or loss.procedure)
     remedy = f"To avoid it: {remedies_text(loss)}." if has_remedy else "No remedy is known."
     drawbacks = [each.drawback for each in loss.remedies]
     mitigation = "" if has_remedy and loss.loses_messages else loss.mitigation  # hidden messages need the repair
-    help_text = " ".join(filter(None, (remedy, *drawbacks, mitigation)))
+    return " ".join(filter(None, (remedy, *drawbacks, mitigation)))
+
+
+def naming_sentences(loss: KnownLoss) -> tuple[str, ...]:
+    """Return the sentences of a verdict whose evidence matches a defect: its versions, its cause and its remedy."""
+    about = "; ".join(filter(None, (versions_text(loss), loss.source)))
     naming = f"The evidence matches the known {category_noun([loss])} {loss.id} ({about})."
-    return naming, f"{loss.mechanism} {help_text}".strip()
+    return naming, f"{loss.mechanism} {help_text(loss)}".strip()

@@ -43,6 +43,7 @@ class ModeChoice:
 
     question: str  # a heading that names the modes
     answer: str  # two sentences: the recommendation with its cost, and what speaks against the other modes
+    brief_answer: str  # for a terminal without --verbose
 
 
 def mode_named(modes: Sequence[Mode], name: str) -> Mode | None:

@@ -21,4 +21,7 @@ MODE_CHOICE: Final = ModeChoice(
     "no sends until an operator acts. "
     f"Controllers and the deprecated DLedger fail over by themselves, in about {AUTOMATIC_FAILOVER_S} s, but known "
     "defects lose acknowledged messages in both, above all from 5.4.0 with controllers and from 5.2.0 with DLedger.",
+    "For the fewest losses, run two master-slave pairs with synchronous replication and flushing. Fail over by hand as "
+    "in `lab docs rocketmq`, since a plain promotion can lose delayed and transactional messages. Controllers and the "
+    "deprecated DLedger have known defects that lose messages.",
 )

@@ -69,7 +69,10 @@ def test_a_step_into_another_mode_names_the_defects_of_that_mode(assessed):
 def test_the_hint_at_another_mode_names_its_defects(assessed):
     candidate = assessed("master-slave", steps={Goal.ONE_NODE: {"slaveReadEnable": "true"}})
     assert SHRINK in [loss.id for loss in candidate.added_by_modes["controller"]]
-    assert SHRINK in forms(candidate)[0]
+    brief, *others = forms(candidate)
+    assert "compares your cluster" not in brief
+    for text in (*others, render_text(assessment(candidate))):
+        assert SHRINK in text.partition("compares your cluster")[2]
 
 
 @pytest.mark.slow
