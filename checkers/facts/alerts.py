@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -43,9 +44,9 @@ class Notice:
         """Return the seconds from the fault to its alert: the least that is proven, and the most that is possible."""
         if self.alert is None:
             return None
-        return max(0, self.alert.begin - self.window.inject_end) / 1e9, (
-            self.alert.begin - self.window.inject_begin
-        ) / 1e9
+        least_ns = max(0, self.alert.begin - self.window.inject_end)
+        most_ns = self.alert.begin - self.window.inject_begin
+        return least_ns / 1e9, most_ns / 1e9
 
     def to_json(self) -> dict[str, Any]:
         """Return plain values."""
@@ -79,28 +80,33 @@ def alerts(history: History) -> tuple[Alert, ...]:
 def notices(all_alerts: Sequence[Alert], windows: Sequence[Window], span: Phases) -> tuple[list[Notice], list[Alert]]:
     """Return how each fault was noticed, and the alerts under load that no fault explains."""
     noticeable = [window for window in windows if not window.has_only(*CHANGES_ROLES) and not window.is_command]
-    result = []
+    fault_notices = []
     for window in noticeable:
-        next_fault = min(
-            (later.inject_begin for later in noticeable if later.inject_begin > window.heal_end), default=None
-        )
-        candidates = [
-            alert
-            for alert in all_alerts
-            if window.inject_begin <= alert.begin <= window.heal_end + SETTLING_NS
-            and (next_fault is None or alert.begin < next_fault)
-        ]
-        first = candidates[0] if candidates else None
-        is_unwatched = window.inject_end < span.load_begin
-        doubt = "it came before the monitoring began" if is_unwatched else _doubt(window, first, noticeable, all_alerts)
-        result.append(Notice(window, first, doubt))
-    causeless = [
-        alert
-        for alert in all_alerts
-        if _under_load(alert, span)
-        and not any(window.inject_begin <= alert.begin <= window.heal_end + AFTERMATH_NS for window in windows)
-    ]
-    return result, causeless
+        first = _first_alert(window, noticeable, all_alerts)
+        if window.inject_end < span.load_begin:
+            doubt = "it came before the monitoring began"
+        else:
+            doubt = _doubt(window, first, noticeable, all_alerts)
+        fault_notices.append(Notice(window, first, doubt))
+    under_load = [alert for alert in all_alerts if _under_load(alert, span)]
+    unexplained = [alert for alert in under_load if not _is_explained(alert, windows)]
+    return fault_notices, unexplained
+
+
+def _first_alert(window: Window, windows: Sequence[Window], all_alerts: Sequence[Alert]) -> Alert | None:
+    """Return the first alert that began during a fault, or soon after its healing and before the next fault."""
+    later_injections = [later.inject_begin for later in windows if later.inject_begin > window.heal_end]
+    next_injection = min(later_injections, default=math.inf)
+    settled = window.heal_end + SETTLING_NS
+    for alert in all_alerts:
+        if window.inject_begin <= alert.begin <= settled and alert.begin < next_injection:
+            return alert
+    return None
+
+
+def _is_explained(alert: Alert, windows: Sequence[Window]) -> bool:
+    """Tell whether an alert began during some fault, or within `AFTERMATH_NS` of its healing."""
+    return any(window.inject_begin <= alert.begin <= window.heal_end + AFTERMATH_NS for window in windows)
 
 
 def _under_load(alert: Alert, span: Phases) -> bool:
@@ -113,17 +119,14 @@ def _under_load(alert: Alert, span: Phases) -> bool:
 
 
 def _doubt(window: Window, first: Alert | None, windows: Sequence[Window], all_alerts: Sequence[Alert]) -> str:
-    """Return why it is not certain whether the fault itself was noticed; empty if it is clear."""
+    """Return why a fault's `first` alert, or the lack of one, is inconclusive; empty if it is conclusive."""
     if first is None:
-        active = (
-            alert
-            for alert in all_alerts
-            if alert.begin < window.inject_begin and (alert.end is None or alert.end > window.inject_begin)
-        )
-        earlier = next(active, None)
-        return "" if earlier is None else f"{earlier.name} had begun before the fault and was still active"
-    overlapping = (
-        other for other in windows if other.id != window.id and other.inject_begin <= first.begin <= other.heal_end
-    )
-    other = next(overlapping, None)
-    return "" if other is None else f"the alert may belong to {other.title} ({other.id})"
+        for alert in all_alerts:
+            had_ended = alert.end is not None and alert.end <= window.inject_begin
+            if alert.begin < window.inject_begin and not had_ended:
+                return f"{alert.name} had begun before the fault and was still active"
+        return ""
+    for other in windows:
+        if other.id != window.id and other.covers(first.begin):
+            return f"the alert may belong to {other.title} ({other.id})"
+    return ""

@@ -34,7 +34,7 @@ def spares_load(history: History, window: Window) -> bool:
 
 
 def absent_hosts(history: History, window: Window) -> list[str]:
-    """Return the client hosts that a fault takes away."""
+    """Return the client hosts that a fault kills, pauses, or cuts off as producers or consumers."""
     if spares_load(history, window):
         return []
     if stops_clients(window) or (window.has(Effect.CUTS_NETWORK) and _CLIENT_WORD.fullmatch(window.asked)):
@@ -56,16 +56,20 @@ def cluster_faults(history: History, windows: Sequence[Window]) -> tuple[Window,
 
 def runs_on(history: History, processes: Int, hosts: Sequence[str]) -> Mask:
     """Mark the processes that run on these hosts; none if the history does not say where they run."""
-    threads = [
-        thread
-        for event in history.lab(EVENT)
-        if isinstance(event.value, Mapping)
-        for host in hosts
-        if isinstance(event.value.get(host), list)
-        for thread in event.value[host]
-        if isinstance(thread, int) and 0 <= thread < history.meta.threads
-    ]
-    return (processes >= 0) & np.isin(processes % max(history.meta.threads, 1), threads)
+    threads = [thread for host in hosts for thread in _threads_on(history, host)]
+    thread_of_process = processes % max(history.meta.threads, 1)
+    return (processes >= 0) & np.isin(thread_of_process, threads)
+
+
+def _threads_on(history: History, host: str) -> Iterator[int]:
+    """Yield the numbers of the client threads that ran on a host, skipping malformed entries."""
+    for event in history.lab(EVENT):
+        threads = event.value.get(host) if isinstance(event.value, Mapping) else None
+        if not isinstance(threads, list):
+            continue
+        for thread in threads:
+            if isinstance(thread, int) and 0 <= thread < history.meta.threads:
+                yield thread
 
 
 def absences(history: History, windows: Sequence[Window], processes: Int) -> Iterator[tuple[Window, Mask]]:

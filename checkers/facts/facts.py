@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -19,14 +20,14 @@ from checkers.facts.fault_windows import Window, phases, windows
 from checkers.facts.hangs import facts_with_restart, history_before
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queue_logs import QueueLogs, queue_logs
-from checkers.facts.replica_dumps import Replicas, load_replicas, values_on_replicas
+from checkers.facts.replica_dumps import Dump, Replicas, load_replicas, values_on_replicas
 from checkers.facts.restarts import recorded_hangs
 from checkers.facts.retention import Retention, judge_retention
 from checkers.facts.run_facts import Facts as Facts
 from checkers.facts.run_facts import Lost as Lost
 from checkers.facts.subscriptions import named_queues
 from checkers.facts.topic_readings import judge_readings
-from checkers.history.columns import OK, History, Int, Mask
+from checkers.history.columns import OK, History, Int, Mask, Sends
 
 
 def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -> dict[int, Mask]:
@@ -53,10 +54,10 @@ def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -
 
 
 def _handed_over(history: History, faults: Sequence[Window], queue: Int, answered: Mask) -> Mask:
-    """Where consuming removes messages, mark the sends for which the consumer group answers in place of the queue.
+    """Mark the sends that may be missing from their queue because consuming removes messages in this system.
 
     Those are the messages that a consumer received. If a delivery counts as the acknowledgement, they are also those
-    that a fault of a consumer's host may have caught on their way. The check "delivery" demands that each was handled.
+    that were on their way to a consumer when a fault hit its host. The check "delivery" demands that each was handled.
     """
     sends = history.sends
     entries = history.entries
@@ -95,6 +96,38 @@ def _overwritten(history: History, drain: Drain, queue: Int) -> Mask:
     return is_overwritten
 
 
+def _decided_by_drain(history: History, drain: Drain, queue: Int) -> Mask:
+    """Mark the sends that are gone if the drain has not read them. `queue` has the queue of each send, or -1."""
+    sends = history.sends
+    has_queue = queue >= 0
+    is_queue_decided = np.full(len(sends), drain.decided.all())  # a send without a known queue may be in any
+    is_queue_decided[has_queue] = drain.decided[queue[has_queue]]
+    sentinel_sent = np.full(len(sends), -1)
+    sentinel_sent[has_queue] = drain.asked[queue[has_queue]]
+    decided = is_queue_decided | _beyond_cleanup(history, drain, queue) | _overwritten(history, drain, queue)
+    # A send that was answered after the sentinel was sent may lie behind it, where the drain stops reading.
+    is_late = (sends.sentinel == 0) & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
+    in_time: Mask = decided & ~is_late
+    return in_time
+
+
+def _decided_by_dumps(history: History, drain: Drain, replicas: Replicas, queue: Int) -> tuple[Mask, Mask]:
+    """Return two masks of sends: those that the dumps of the replicas decide, and those of them that no dump holds."""
+    sends = history.sends
+    decided = np.zeros(len(sends), dtype=bool)
+    absent = np.zeros(len(sends), dtype=bool)
+    for number, held_values in _decidable_by_replicas(history, drain, replicas).items():
+        group = split_queue(history.queues[number])[1]
+        first_dump = min(dump.index for dump in replicas.final[group])
+        is_after_dump = (sends.sentinel == 0) & (sends.returned > first_dump)
+        is_covered = (queue == number) & ~is_after_dump
+        decided |= is_covered
+        absent |= is_covered & ~held_values[sends.value]
+    if history.meta.brokers_store_copies:  # a record in an internal topic may never be released, so it decides nothing
+        decided = absent
+    return decided, absent
+
+
 def _losses(
     history: History,
     drain: Drain,
@@ -105,42 +138,33 @@ def _losses(
     promised: Mask,
     handed_over: Mask,
 ) -> Lost:
-    if history.meta.traits.model is not None:  # its writes are no messages
+    """Sort the acknowledged sends that the drain has not read into lost, undecided and removed by a limit.
+
+    `queue` and the masks have a row for each send.
+    """
+    if history.meta.traits.model is not None:  # this workload sends no messages
         none = np.zeros(0, dtype=np.int64)
         return Lost(lost=none, vanished=none, undecided=none, weak=none, weak_undecided=none, removed=none)
-    sends = history.sends
-    by_replicas = _decidable_by_replicas(history, drain, replicas)
-    seen = logs.seen[sends.value]
-    kept = logs.drained[sends.value] | handed_over
-    known = queue >= 0
-    decided = np.where(known, drain.decided[queue] if len(drain.decided) else False, bool(drain.decided.all()))
-    # A send that was answered only after the sentinel had been sent, or after a dump had been read, may be missing
-    # there without being lost.
-    load = sends.sentinel == 0
-    sentinel_sent = np.where(known, drain.asked[queue] if len(drain.asked) else -1, -1)
-    late = load & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
-    decided = (
-        decided.astype(bool) | _beyond_cleanup(history, drain, queue) | _overwritten(history, drain, queue)
-    ) & ~late
-    gone = ~kept & decided
-    for number, held in by_replicas.items():
-        dump_index = min(dump.index for dump in replicas.final[split_queue(history.queues[number])[1]])
-        decided_by_dumps = (queue == number) & ~decided & ~(load & (sends.returned > dump_index))
-        if history.meta.brokers_store_copies:  # a record in an internal topic may never be released
-            decided_by_dumps &= ~held[sends.value]
-        gone |= decided_by_dumps & ~held[sends.value] & ~kept
-        decided |= decided_by_dumps
-    weak = (sends.type == 1) & ~promised
-    removed = ~logs.drained[sends.value] & retention.removed[sends.value]
-    expired = removed & ~retention.by_commands.excused[sends.value]
-    missing = ~kept & (~decided | retention.doubtful[sends.value]) & ~removed
-    gone &= retention.beyond_limits(sends.value)
+    values = history.sends.value
+    weak = (history.sends.type == OK) & ~promised
+    seen = logs.seen[values]
+    drained = logs.drained[values]
+    missing = ~drained & ~handed_over
+
+    decided_by_drain = _decided_by_drain(history, drain, queue)
+    decided_by_dumps, on_no_replica = _decided_by_dumps(history, drain, replicas, queue)
+    gone = missing & (decided_by_drain | on_no_replica) & retention.beyond_limits(values)
+
+    removed = ~drained & retention.removed[values]
+    expired = removed & ~retention.by_commands.excused[values]
+    decided = (decided_by_drain | decided_by_dumps) & ~retention.doubtful[values]
+    undecided = missing & ~decided & ~removed
     return Lost(
         lost=np.flatnonzero(promised & gone & ~seen),
         vanished=np.flatnonzero(promised & gone & seen),
-        undecided=np.flatnonzero(promised & missing),
+        undecided=np.flatnonzero(promised & undecided),
         weak=np.flatnonzero(weak & gone),
-        weak_undecided=np.flatnonzero(weak & missing),
+        weak_undecided=np.flatnonzero(weak & undecided),
         removed=np.flatnonzero(promised & expired),
     )
 
@@ -199,35 +223,48 @@ def _send_terms(history: History, replicas: Replicas) -> Int:
     """
     sends = history.sends
     term = sends.epoch.astype(np.int64)
-    rows = np.flatnonzero((sends.type == OK) & (term < 0) & (sends.queue >= 0) & (sends.offset >= 0))
     abilities = history.meta.abilities
-    lowest_term = 0 if abilities.commits_by_majority else 1  # 0 marks records before the table's first epoch
-    if abilities.durable_terms and history.meta.brokers_store_copies:
-        is_held = (sends.type == OK) & (term < 0) & (sends.offset < 0) & (sends.node >= 0) & (sends.attempts <= 1)
-        term[is_held] = _terms_of_first_records(history, replicas, lowest_term)[sends.value[is_held]]
-    if not abilities.durable_terms or not len(rows):
+    if not abilities.durable_terms:
         return term
-    disputed = np.zeros(len(sends), dtype=bool)
-    send_keys = _offset_keys(sends.queue[rows].astype(np.int64), sends.offset[rows])
-    for dump in (dump for dumps in replicas.final.values() for dump in dumps):
-        value_rows = np.flatnonzero((dump.queue >= 0) & (dump.queue_offset >= 0) & (dump.value >= 0))
-        if not len(value_rows):
-            continue
-        dump_keys = _offset_keys(dump.queue[value_rows], dump.queue_offset[value_rows])
-        order = np.argsort(dump_keys, kind="stable")
-        position = np.minimum(np.searchsorted(dump_keys[order], send_keys), len(value_rows) - 1)
-        matching_rows = value_rows[order[position]]
-        hit = (
-            (dump_keys[order[position]] == send_keys)
-            & (dump.value[matching_rows] == sends.value[rows])
-            & (dump.epoch[matching_rows] >= lowest_term)
-        )
-        record_terms = dump.epoch[matching_rows[hit]]
-        send_rows = rows[hit]
-        disputed[send_rows] |= (term[send_rows] >= 0) & (term[send_rows] != record_terms)
-        term[send_rows] = record_terms
-    term[disputed] = -1
+    lowest_term = 0 if abilities.commits_by_majority else 1  # 0 marks records before the table's first epoch
+    lacks_term = (sends.type == OK) & (term < 0)
+    if history.meta.brokers_store_copies:
+        is_held = lacks_term & (sends.offset < 0) & (sends.node >= 0) & (sends.attempts <= 1)
+        term[is_held] = _terms_of_first_records(history, replicas, lowest_term)[sends.value[is_held]]
+    rows = np.flatnonzero(lacks_term & (sends.queue >= 0) & (sends.offset >= 0))
+    if len(rows):
+        term[rows] = _terms_at_offsets(sends, rows, replicas, lowest_term)
     return term
+
+
+def _terms_at_offsets(sends: Sends, rows: Int, replicas: Replicas, lowest_term: int) -> Int:
+    """Return the term of the record at the acknowledged offset of each send in `rows`; -1 if replicas disagree."""
+    keys = _offset_keys(sends.queue[rows].astype(np.int64), sends.offset[rows])
+    values = sends.value[rows].astype(np.int64)
+    terms = sends.epoch[rows].astype(np.int64)
+    disputed = np.zeros(len(rows), dtype=bool)
+    for dump in chain.from_iterable(replicas.final.values()):
+        dump_terms = _terms_in_dump(dump, keys, values)
+        is_found = dump_terms >= lowest_term
+        disputed |= is_found & (terms >= 0) & (terms != dump_terms)
+        terms[is_found] = dump_terms[is_found]
+    terms[disputed] = -1
+    return terms
+
+
+def _terms_in_dump(dump: Dump, keys: Int, values: Int) -> Int:
+    """Look up messages in one replica by their `_offset_keys`. Return their terms, or -1 where the value differs or no
+    record exists."""
+    records = np.flatnonzero((dump.queue >= 0) & (dump.queue_offset >= 0) & (dump.value >= 0))
+    if not len(records):
+        return np.full(len(keys), -1, dtype=np.int64)
+    record_keys = _offset_keys(dump.queue[records], dump.queue_offset[records])
+    order = np.argsort(record_keys, kind="stable")
+    positions = np.searchsorted(record_keys[order], keys)
+    nearest = order[np.minimum(positions, len(records) - 1)]
+    candidates = records[nearest]
+    is_match = (record_keys[nearest] == keys) & (dump.value[candidates] == values)
+    return np.where(is_match, dump.epoch[candidates], -1)
 
 
 def _terms_of_first_records(history: History, replicas: Replicas, lowest_term: int) -> Int:

@@ -62,16 +62,17 @@ def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
 
 
 def _countable_window(facts: Facts, fault: Window) -> RiskWindow | None:
+    """Return the window before a proven fault, if the history shows which sends began in it."""
     return fault.risk_window if _knows_beginnings(facts) and fault.injected.holds else None
 
 
 def _knows_beginnings(facts: Facts) -> bool:
-    """A user's program prints only the ends of its sends."""
+    """Tell whether the history records when sends began. A user's program prints only their ends."""
     return not facts.history.meta.traits.from_programs
 
 
 class _Counter:
-    """Has the sends of the load in the order of their beginning, so that a fault looks only at those of its time."""
+    """Counts the sends that a fault has met. It sorts the sends by their beginning once, for all faults."""
 
     def __init__(self, facts: Facts) -> None:
         sends = facts.history.sends
@@ -85,33 +86,45 @@ class _Counter:
         self._sorted_acknowledgements = np.sort(self._acknowledged_at)
 
     def of(self, fault: Window) -> FaultSends:
-        during = self._acknowledged_at[self._begun_in(fault.inject_end, fault.heal_begin)]
+        """Count the sends before and during a fault."""
+        window_sends = None
         window = _countable_window(self._facts, fault)
+        if window is not None and window.groups:
+            window_sends = self.in_window(fault, window)
+        held = None
+        if _knows_beginnings(self._facts) and _holds_producers(fault):
+            held = self._held(fault)
+        acknowledged_before = int(np.searchsorted(self._sorted_acknowledgements, fault.inject_end))
+        during_fault = self._begun_in(fault.inject_end, fault.heal_begin)
+        is_acknowledged = self._acknowledged_at[during_fault] <= fault.heal_begin
         return FaultSends(
-            acknowledged_before=int(np.searchsorted(self._sorted_acknowledgements, fault.inject_end)),
-            begun=len(during),
-            acknowledged=int(np.count_nonzero(during <= fault.heal_begin)),
-            window=self.in_window(fault, window) if window is not None and window.groups else None,
-            held=self._held(fault) if _knows_beginnings(self._facts) and _holds_producers(fault) else None,
+            acknowledged_before=acknowledged_before,
+            begun=len(is_acknowledged),
+            acknowledged=_count(is_acknowledged),
+            window=window_sends,
+            held=held,
         )
 
     def _begun_in(self, begin: int, end: int) -> slice:
+        """Return the slice of the sorted sends that began at `begin` or later, and before `end`."""
         return slice(*np.searchsorted(self._begin, [begin, end]).tolist())
 
     def in_window(self, fault: Window, window: RiskWindow) -> WindowSends:
+        """Count the sends to a fault's targets that began in the window before the fault."""
         inside = self._begun_in(window.begin, window.end)
         is_acknowledged = self._acknowledged_at[inside] <= window.end
-        counts = np.ones_like(is_acknowledged)
+        is_to_targets = np.ones_like(is_acknowledged)
         if window.groups:
-            counts &= self._may_go_to(window.groups, inside, is_acknowledged)
-            counts &= ~(is_acknowledged & self._is_answered_by_others(fault, inside))
+            is_to_targets &= self._may_go_to(window.groups, inside, is_acknowledged)
+            is_to_targets &= ~(is_acknowledged & self._is_answered_by_others(fault, inside))
         had_time = self._begin[inside] + self._usual_ns(window.begin) < window.end
+        is_withheld = is_to_targets & had_time & ~is_acknowledged
         return WindowSends(
             window.stopped,
             length_s=round((window.end - window.begin) / 1e9, 3),
-            begun=int(np.count_nonzero(counts)),
-            acknowledged=int(np.count_nonzero(counts & is_acknowledged)),
-            withheld=0 if window.may_be_stuck else int(np.count_nonzero(counts & ~is_acknowledged & had_time)),
+            begun=_count(is_to_targets),
+            acknowledged=_count(is_to_targets & is_acknowledged),
+            withheld=0 if window.may_be_stuck else _count(is_withheld),
         )
 
     def _may_go_to(self, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
@@ -134,6 +147,7 @@ class _Counter:
         return np.isin(history.sends.node[self._rows[part]], numbers)
 
     def _usual_ns(self, before: int) -> int:
+        """Return the median latency of the last sends that were acknowledged before an instant; 0 without any."""
         recent = np.flatnonzero(self._acknowledged_at[self._begun_in(0, before)] < before)[-RECENT_SENDS:]
         return int(np.median(self._end[recent] - self._begin[recent])) if len(recent) else 0
 
@@ -142,7 +156,11 @@ class _Counter:
         outcome = self._facts.history.sends.type[self._rows]
         waited_ns = np.minimum(self._end, fault.heal_begin) - np.maximum(self._begin, fault.inject_begin)
         is_given_up = (outcome == INFO) & (waited_ns > 0) & (self._end <= fault.heal_begin)
-        return int(np.count_nonzero(is_given_up | (waited_ns >= WAIT_NS)))
+        return _count(is_given_up | (waited_ns >= WAIT_NS))
+
+
+def _count(mask: Mask) -> int:
+    return int(np.count_nonzero(mask))
 
 
 def _holds_producers(fault: Window) -> bool:

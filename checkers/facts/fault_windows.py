@@ -114,7 +114,7 @@ class Window:
 
     @property
     def no_effect(self) -> str:
-        """Return why the fault has tested nothing, as its healing found; empty if that found no such thing."""
+        """Return the reason why the fault has tested nothing, if its healing recorded one; otherwise ""."""
         evidence = self.evidence.get("heal")
         return str(evidence.get("no_effect", "")) if isinstance(evidence, Mapping) else ""
 
@@ -240,32 +240,39 @@ def _cut(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tupl
     if recorded_pairs is None and Effect.CUTS_NETWORK not in effects:
         return frozenset()
     if isinstance(recorded_pairs, Sequence) and not isinstance(recorded_pairs, str):
-        pairs = [tuple(pair) for pair in recorded_pairs if isinstance(pair, Sequence) and len(pair) == 2]
-        if (
-            pairs
-            and len(pairs) == len(recorded_pairs)
-            and all(isinstance(name, str) for pair in pairs for name in pair)
-        ):
-            return frozenset(pairs)
-        return None
-    evidence = value.get("evidence")
-    return frozenset(_marked_pairs(evidence, FLOWS[0], "0")) or None
+        if not all(_is_pair_of_names(pair) for pair in recorded_pairs):
+            return None
+        pairs = [(source, destination) for source, destination in recorded_pairs]
+    else:
+        pairs = _marked_pairs(value.get("evidence"), FLOWS[0], "0")
+    return frozenset(pairs) or None
+
+
+def _is_pair_of_names(value: Any) -> bool:
+    if not isinstance(value, Sequence) or len(value) != 2:
+        return False
+    return all(isinstance(name, str) for name in value)
 
 
 def _marked_pairs(evidence: Any, name: str, mark: str) -> list[tuple[str, str]]:
-    """Return the ordered pairs of hosts that have a certain mark in a connectivity matrix; none if there is no
-    matrix."""
-    hosts = evidence.get("hosts") if isinstance(evidence, Mapping) else None
-    matrix = evidence.get(name) if isinstance(evidence, Mapping) else None
+    """Return each (source, destination) whose cell in the connectivity matrix `name` is `mark`.
+
+    A missing or malformed matrix has no pairs, and a malformed row is skipped.
+    """
+    if not isinstance(evidence, Mapping):
+        return []
+    hosts = evidence.get("hosts")
+    matrix = evidence.get(name)
     if not isinstance(hosts, Sequence) or not isinstance(matrix, Sequence) or len(hosts) != len(matrix):
         return []
-    return [
-        (str(hosts[row]), str(hosts[column]))
-        for row, cells in enumerate(matrix)
-        if isinstance(cells, str) and len(cells) == len(hosts)
-        for column, cell in enumerate(cells)
-        if cell == mark
-    ]
+    pairs = []
+    for source, row in zip(hosts, matrix, strict=True):
+        if not isinstance(row, str) or len(row) != len(hosts):
+            continue
+        for destination, cell in zip(hosts, row, strict=True):
+            if cell == mark:
+                pairs.append((str(source), str(destination)))
+    return pairs
 
 
 def _correct_proofs(window: Window, windows: Iterable[Window], probed_by: int) -> Window:
@@ -299,6 +306,7 @@ def _value(event: Event) -> dict[str, Any]:
 
 
 def _is_end(event: Event) -> bool:
+    """Tell whether an event reports the end of an injection or a healing, as opposed to its request."""
     value = _value(event)
     return any(key in value for key in ("targets", "t_done", "verified", "done"))
 
@@ -407,9 +415,12 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
     asked = str(value.get("asked", ""))
     recorded_effects = _recorded_effects(value)
     effects = effects_by_name(kind, asked) if recorded_effects is None else recorded_effects
-    permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS)) and effects.isdisjoint(NEEDS_HEALING)
-    ends_at_once = Effect.RUNS_COMMAND in effects or (permanent and Effect.CHANGES_CONSUMERS in effects)
-    over = max(end_time if ends_at_once else span.load_end, first_event.time)
+    is_declared_permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS))
+    permanent = is_declared_permanent and effects.isdisjoint(NEEDS_HEALING)
+    changes_consumers_permanently = permanent and Effect.CHANGES_CONSUMERS in effects
+    ends_at_once = Effect.RUNS_COMMAND in effects or changes_consumers_permanently
+    inject_end = max(end_time, first_event.time)
+    fault_end = inject_end if ends_at_once else max(span.load_end, first_event.time)
     return Window(
         id=window_id,
         kind=kind,
@@ -417,9 +428,9 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
         targets=_flat_names(value.get("targets", ())),
         done=str(value.get("done", "")),
         inject_begin=_effect_begin(value, first_event.time, end_time),
-        inject_end=max(end_time, first_event.time),
-        heal_begin=over,
-        heal_end=over,
+        inject_end=inject_end,
+        heal_begin=fault_end,
+        heal_end=fault_end,
         injected=proof,
         healed=Proof.NOT_NEEDED if permanent else Proof.MISSING,
         heal_seen=ends_at_once,
@@ -432,7 +443,7 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
 
 
 def _with_healing(window: Window, first_event: Event, event: Event, span: Phases) -> Window:
-    """Return a window with the healing of which these are the first and the latest event."""
+    """Return the window with its healing added. `first_event` began the healing, and `event` is its latest event."""
     value = _value(event)
     end_time, proof = _end_and_proof(event, span)
     return replace(

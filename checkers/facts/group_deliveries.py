@@ -61,23 +61,34 @@ def occurrences(history: History, group: str, kind: int, outcome: int | None = O
     """Return the messages in a group's reads of one kind that had an outcome, or any outcome if that is None."""
     reads = history.reads
     entries = history.entries
-    mine = reads_of(history, group) & (reads.kind == kind)
-    rows = (mine if outcome is None else mine & (reads.type == outcome))[entries.read] & (entries.value >= 0)
+    is_wanted_read = reads_of(history, group) & (reads.kind == kind)
+    if outcome is not None:
+        is_wanted_read &= reads.type == outcome
+    rows = is_wanted_read[entries.read] & (entries.value >= 0)
     return Occurrences(entries.value[rows], reads.returned[entries.read[rows]])
 
 
 def deliveries_to(history: History, group: str) -> Occurrences:
     """Return each time that a consumer of the group got a message. Without polls, that is each call of a handler."""
     if group == RECEIVERS:
-        rows = [
-            (number, receive.returned.index)
-            for receive in operations_of(history, "receive") if receive.returned is not None and receive.type == "ok"
-            for value, _attempt in receive.result or () if (number := history.value_numbers.get(value, -1)) >= 0
-        ]  # fmt: skip
-        value, event = np.array(rows, dtype=np.int64).reshape(-1, 2).T
-        return Occurrences(value, event)
+        return _grpc_deliveries(history)
     polled = occurrences(history, group, POLL)
     return polled if len(polled.value) else occurrences(history, group, HANDLE, None)
+
+
+def _grpc_deliveries(history: History) -> Occurrences:
+    """Return the messages that successful `receive` operations returned, without values that nobody sent."""
+    values = []
+    events = []
+    for receive in operations_of(history, "receive"):
+        if receive.returned is None or receive.type != "ok":
+            continue
+        for value, _attempt in receive.result or ():
+            number = history.value_numbers.get(value, -1)
+            if number >= 0:
+                values.append(number)
+                events.append(receive.returned.index)
+    return Occurrences(np.array(values, dtype=np.int64), np.array(events, dtype=np.int64))
 
 
 def undelivered_loss_count(facts: Facts) -> int | None:

@@ -13,6 +13,7 @@ topic for 15 s.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import fields, replace
 from typing import Final, TypeVar
 
@@ -21,9 +22,9 @@ import numpy as np
 from checkers.drain_rules import DrainRule
 from checkers.facts.drain import split_queue
 from checkers.facts.restarts import Hang
-from checkers.facts.run_facts import Facts, OperatorRestart
+from checkers.facts.run_facts import Facts, Lost, OperatorRestart
 from checkers.history.columns import Ends, Entries, History, Int, Mask, Reads, Sends
-from checkers.history.event import LAB
+from checkers.history.event import LAB, Event
 
 _STATE_EVENTS: Final = frozenset(
     {"drain-step", "dump", "status", "route", "membership", "group-final", "pipeline-progress"}
@@ -39,19 +40,19 @@ def history_before(history: History, index: int) -> History:
 
     The lab's events about the whole run are kept, and all events keep their numbers.
     """
+    sends = _first_rows(history.sends, int(np.count_nonzero(history.sends.invoked < index)))
     reads = _first_rows(history.reads, int(np.count_nonzero(history.reads.returned < index)))
-    other_events = {
-        name: [event for event in events if event.index < index or (event.process == LAB and name not in _STATE_EVENTS)]
-        for name, events in history.other_events.items()
-    }
-    return replace(
-        history,
-        sends=_first_rows(history.sends, int(np.count_nonzero(history.sends.invoked < index))),
-        reads=reads,
-        entries=_first_rows(history.entries, int(reads.stop.max(initial=0))),
-        ends=_first_rows(history.ends, int(np.count_nonzero(history.ends.returned < index))),
-        other_events=other_events,
-    )
+    ends = _first_rows(history.ends, int(np.count_nonzero(history.ends.returned < index)))
+    entries = _first_rows(history.entries, int(reads.stop.max(initial=0)))
+    other_events = {name: _events_before(name, events, index) for name, events in history.other_events.items()}
+    return replace(history, sends=sends, reads=reads, entries=entries, ends=ends, other_events=other_events)
+
+
+def _events_before(name: str, events: Sequence[Event], index: int) -> list[Event]:
+    """Return the events of one name before the event number `index`, and those that are about the whole run."""
+    if name in _STATE_EVENTS:
+        return [event for event in events if event.index < index]
+    return [event for event in events if event.index < index or event.process == LAB]
 
 
 def _first_rows(table: Table, count: int) -> Table:
@@ -66,19 +67,32 @@ def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> 
     in which each loss that the restart itself may have caused becomes undecided. It is `before` if `after` decides
     less, or lacks a loss that `before` has proven.
     """
-    lost = after.lost
-    proven = _lost_rows(before)
     is_doubtful = ~_unaffected_by_restart(before, after, hangs[0].index)
-    missing = _lost_rows(after)
-    doubtful = missing[is_doubtful[missing]]
+    doubtful_count = int(np.count_nonzero(is_doubtful[_lost_rows(after)]))
     cured = frozenset(hang.group for hang in hangs if _serves(after, hang.group))
-    restart = OperatorRestart(hangs, cured, len(doubtful))
+    restart = OperatorRestart(hangs, cured, doubtful_count)
     before = replace(before, restart=restart)
-    is_less_complete = any(not after.drain.decided[queue] for queue in np.flatnonzero(before.drain.decided))
-    is_less_complete |= len(lost.undecided) > len(before.lost.undecided)
-    if is_less_complete or not np.isin(proven, missing).all():
+    if _decides_less(after, before):
         return before
-    lost = replace(
+    return replace(after, lost=_with_undecided(after, is_doubtful), restart=restart, before_restart=before)
+
+
+def _decides_less(after: Facts, before: Facts) -> bool:
+    """Tell whether `after` leaves more queues or sends undecided than `before`, or lacks one of its losses."""
+    queues_decided_before = np.flatnonzero(before.drain.decided)
+    if not after.drain.decided[queues_decided_before].all():
+        return True
+    if len(after.lost.undecided) > len(before.lost.undecided):
+        return True
+    return not np.isin(_lost_rows(before), _lost_rows(after)).all()
+
+
+def _with_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
+    """Return the losses with the marked sends moved from lost to undecided."""
+    lost = facts.lost
+    missing = _lost_rows(facts)
+    doubtful = missing[is_doubtful[missing]]
+    return replace(
         lost,
         lost=lost.lost[~is_doubtful[lost.lost]],
         vanished=lost.vanished[~is_doubtful[lost.vanished]],
@@ -86,7 +100,6 @@ def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> 
         weak=lost.weak[~is_doubtful[lost.weak]],
         weak_undecided=np.union1d(lost.weak_undecided, lost.weak[is_doubtful[lost.weak]]),
     )
-    return replace(after, lost=lost, restart=restart, before_restart=before)
 
 
 def _lost_rows(facts: Facts) -> Int:

@@ -45,41 +45,65 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
     """
     if not len(rows):
         return []
-    history = facts.history
-    sends = history.sends
-    time = history.events.time
     if facts not in _CHANGES:
         _CHANGES[facts] = _changes(facts)
-    changes = _CHANGES[facts]
-    faults = [window for window in facts.windows if not window.is_command]  # only an explanation blames a command
-    result: list[Cause] = []
-    group_windows: dict[str, list[Window]] = {}
-    indirect_windows: dict[str, list[Window]] = {}
-    cause_by_epoch: dict[tuple[str, int], Cause | None] = {}
+    causes = []
+    suspects_by_group: dict[str, _Suspects] = {}
     for row in rows.tolist():
         group = facts.group_of(int(facts.send_queue[row]))
-        epoch = int(facts.send_term[row])
-        if group not in group_windows:
-            meta = history.meta.groups.get(group)
-            touching = [window for window in faults if window.touches({*(meta.nodes if meta else ()), group})]
-            group_windows[group] = [window for window in touching if not window.has_only(Effect.PROMOTES)] or touching
-            indirect_windows[group] = [
-                window for window in facts.cluster_windows if meta is None or group in groups_hit(history.meta, window)
-            ]
-        if (group, epoch) not in cause_by_epoch:
-            cause_by_epoch[group, epoch] = _cause_by_next_term(group_windows[group], changes.get(group, []), epoch)
-        chosen = cause_by_epoch[group, epoch]
-        if chosen is None:
-            acked = int(time[sends.returned[row]])
-            candidates = [
-                window
-                for window in group_windows[group] or indirect_windows[group]
-                if window.heal_end + GRACE_NS >= acked and not window.is_command
-            ]
-            first = min(candidates, key=lambda window: window.inject_begin, default=None)
-            chosen = Cause(first.id if first is not None else UNATTRIBUTED, group)
-        result.append(chosen)
-    return result
+        if group not in suspects_by_group:
+            suspects_by_group[group] = _Suspects(facts, group, _CHANGES[facts].get(group, []))
+        suspects = suspects_by_group[group]
+        causes.append(suspects.cause_by_term(row) or suspects.cause_by_time(row))
+    return causes
+
+
+class _Suspects:
+    """The faults that may have caused the losses of one group. Commands are left to the explanation of a loss."""
+
+    def __init__(self, facts: Facts, group: str, changes: Sequence[_Change]) -> None:
+        self._facts = facts
+        self._group = group
+        self._changes = changes
+        self._direct_faults = _direct_faults(facts, group)
+        self._faults = self._direct_faults or _indirect_faults(facts, group)
+        self._causes_by_term: dict[int, Cause | None] = {}
+
+    def cause_by_term(self, row: int) -> Cause | None:
+        """Return the fault that ended the term in which a send was acknowledged, or None if that is not known."""
+        term = int(self._facts.send_term[row])
+        if term not in self._causes_by_term:
+            self._causes_by_term[term] = _cause_by_next_term(self._direct_faults, self._changes, term)
+        return self._causes_by_term[term]
+
+    def cause_by_time(self, row: int) -> Cause:
+        """Return the earliest fault that was not over, including `GRACE_NS`, when a send was acknowledged."""
+        history = self._facts.history
+        acknowledged = int(history.events.time[history.sends.returned[row]])
+        candidates = [fault for fault in self._faults if fault.heal_end + GRACE_NS >= acknowledged]
+        if not candidates:
+            return Cause(UNATTRIBUTED, self._group)
+        first = min(candidates, key=lambda fault: fault.inject_begin)
+        return Cause(first.id, self._group)
+
+
+def _direct_faults(facts: Facts, group: str) -> list[Window]:
+    """Return the faults that acted on a group or its nodes. Promotions count only if there is no other fault."""
+    names = {group}
+    if group in facts.history.meta.groups:
+        names.update(facts.history.meta.groups[group].nodes)
+    faults = [window for window in facts.windows if not window.is_command and window.touches(names)]
+    without_promotions = [fault for fault in faults if not fault.has_only(Effect.PROMOTES)]
+    return without_promotions or faults
+
+
+def _indirect_faults(facts: Facts, group: str) -> list[Window]:
+    """Return the faults of the cluster that may affect a group even without acting on its nodes."""
+    meta = facts.history.meta
+    faults = [window for window in facts.cluster_windows if not window.is_command]
+    if group not in meta.groups:
+        return faults
+    return [fault for fault in faults if group in groups_hit(meta, fault)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,6 +136,7 @@ def _changes(facts: Facts) -> dict[str, list[_Change]]:
 
 
 def _change(term: Term) -> _Change:
+    """Return the interval in which a term began. Its lower end is -1 if that is not known."""
     ends = [instant for instant in (term.served, term.first) if instant is not None]
     low = -1 if term.begun is None else term.begun
     return _Change(term.group, term.number, low, min(ends, default=low))

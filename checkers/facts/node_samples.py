@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from typing import Any, Final, TypeAlias, TypeGuard
 
 import numpy as np
 import numpy.typing as npt
@@ -66,30 +66,40 @@ def client_hosts(history: History, processes: Int) -> Int:
     for event in history.lab(EVENT):
         clients = event.value.get("clients") if isinstance(event.value, Mapping) else None
         if _is_number_list(clients):
-            hosts[[int(client) for client in clients or () if client is not None and 0 <= client < len(hosts)]] = (
-                event.index
-            )
+            threads = [int(client) for client in clients if client is not None and 0 <= client < len(hosts)]
+            hosts[threads] = event.index
     host_numbers: Int = hosts[processes % len(hosts)]
     return host_numbers
 
 
 def _parse_samples(index: int, value: Any) -> NodeSamples | None:
-    if not isinstance(value, Mapping) or not isinstance(value.get("node"), str) or not _is_number_list(value.get("t")):
+    """Read the value of a `node-samples` event. Return None if it lacks the node or the times."""
+    if not isinstance(value, Mapping):
         return None
-    count = len(value["t"])
+    node = value.get("node")
+    times = value.get("t")
+    if not isinstance(node, str) or not _is_number_list(times):
+        return None
     incarnation = value.get("incarnation")
-    figures = {
-        str(name): np.array([np.nan if figure is None else figure for figure in row], dtype=np.float64)
-        for name, row in value.items()
-        if name not in ("t", "clients") and _is_number_list(row) and len(row) == count
-    }
-    number = incarnation if isinstance(incarnation, int) else 0
-    return NodeSamples(index, value["node"], number, np.array(value["t"], dtype=np.int64), figures)
+    if not isinstance(incarnation, int):
+        incarnation = 0
+    return NodeSamples(index, node, incarnation, np.array(times, dtype=np.int64), _parse_figures(value, len(times)))
 
 
-def _is_number_list(row: Any) -> bool:
-    return (
-        isinstance(row, Sequence)
-        and not isinstance(row, str)
-        and all(item is None or (isinstance(item, (int, float)) and abs(item) < 2**62) for item in row)
-    )
+def _parse_figures(value: Mapping[Any, Any], sample_count: int) -> dict[str, Float]:
+    """Return by name the lists of an event that have a figure for each sample. A null becomes NaN."""
+    figures = {}
+    for name, row in value.items():
+        if name in ("t", "clients"):
+            continue
+        if _is_number_list(row) and len(row) == sample_count:
+            figures[str(name)] = np.array(row, dtype=np.float64)
+    return figures
+
+
+def _is_number_list(row: Any) -> TypeGuard[Sequence[float | None]]:
+    """Tell whether a value is a list of nulls and of numbers that fit into a 64-bit column."""
+    if isinstance(row, str) or not isinstance(row, Sequence):
+        return False
+    items = (item for item in row if item is not None)
+    return all(isinstance(item, (int, float)) and abs(item) < 2**62 for item in items)

@@ -6,13 +6,15 @@ left out, so that a check that needs them can say so; no strange value raises an
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from itertools import pairwise
 from typing import Any, Final, TypeVar
 
 from checkers.history.columns import History
 from checkers.history.event import Event
+from checkers.history.meta import GroupMeta
 
 SIDE_CHANNEL: Final = "lab"
 """The `source` of questions that the lab asked through its side channel, which no fault cuts. All other questions came
@@ -158,6 +160,14 @@ def as_text(value: Any) -> str | None:
     return None if number is None else str(number)
 
 
+def _as_boolean(value: Any) -> bool | None:
+    return value if isinstance(value, bool) else None
+
+
+def _as_number(value: Any) -> float | None:
+    return value if isinstance(value, int | float) else None
+
+
 def _asked_time(value: Mapping[str, Any], event: Event) -> int:
     """Return when a question was asked. Without that information it may have been asked at any time before: 0."""
     asked = as_integer(value.get("t_asked"))
@@ -183,42 +193,67 @@ def _log_bounds(value: Mapping[str, Any]) -> tuple[int, int] | None:
     return None if begin is None or end is None else (begin, end)
 
 
+def _group_name(history: History, value: Mapping[str, Any]) -> str:
+    """Return the group that a node's report names, or else the node's configured group, or else ""."""
+    return as_text(value.get("group")) or history.meta.group_of_node(value["node"]) or ""
+
+
+def _vote(value: Mapping[str, Any]) -> str | None:
+    """Return the node for which a node has voted: "" if it has not voted, and None if it does not report votes."""
+    if "vote" not in value:
+        return None
+    return "" if value["vote"] is None else as_text(value["vote"])
+
+
+def _is_ready(history: History, answer: Mapping[str, Any]) -> bool:
+    """Tell whether a status answer shows that the node has finished its start."""
+    if history.meta.abilities.ready_when_answering:
+        return True
+    if "ready" in answer:
+        return bool(answer["ready"])
+    # In older recordings a node that replays its log behind an open port could only say that it knows no leader.
+    return answer["role"] != "follower" or bool(answer.get("leader"))
+
+
 def _status(history: History, event: Event) -> Status | None:
+    """Read a `status` event. Return None if it lacks the node, or has an answer without a role."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("node"), str):
         return None
-    node = value["node"]
-    group = as_text(value.get("group")) or history.meta.group_of_node(node) or ""
-    asked = _asked_time(value, event)
-    incarnation = as_text(value.get("incarnation"))
+    make_status = partial(
+        Status,
+        event.index,
+        value["node"],
+        _group_name(history, value),
+        as_text(value.get("incarnation")),
+        _asked_time(value, event),
+        event.time,
+    )
     starved = as_integer(value.get("starved_ns"))
     used = as_integer(value.get("used_ns"))
     if value.get("answered") is False:
-        return Status(event.index, node, group, incarnation, asked, event.time, False, starved, used=used)
+        return make_status(answered=False, starved=starved, used=used)
     role = value.get("role")
     if not isinstance(role, str):
         return None
-    serving = value.get("serving")
-    disk_used = value.get("disk_used")
-    # In older recordings a node that replays its log behind an open port could only say that it knows no leader.
-    ready = history.meta.abilities.ready_when_answering or value.get("ready", role != "follower" or value.get("leader"))
-    return Status(
-        event.index, node, group, incarnation, asked, event.time, True, starved,
+    return make_status(
+        answered=True,
+        starved=starved,
         used=used,
         role=role.lower(),
-        serving=serving if isinstance(serving, bool) else None,
+        serving=_as_boolean(value.get("serving")),
         term=as_integer(value.get("term")),
         leader=as_text(value.get("leader")),
-        vote="" if "vote" in value and value["vote"] is None else as_text(value.get("vote")),
+        vote=_vote(value),
         begin=as_integer(value.get("begin")),
         end=as_integer(value.get("end")),
         durable=as_integer(value.get("durable")),
         commit=as_integer(value.get("commit")),
         queues=_queue_ranges(value.get("queues")),
-        ready=bool(ready),
+        ready=_is_ready(history, value),
         log_bounds=_log_bounds(value),
-        disk_used=disk_used if isinstance(disk_used, int | float) else None,
-    )  # fmt: skip
+        disk_used=_as_number(value.get("disk_used")),
+    )
 
 
 def _master_status(history: History, event: Event) -> Status | None:
@@ -237,6 +272,7 @@ def _master_status(history: History, event: Event) -> Status | None:
 
 
 def _election_event(history: History, event: Event) -> ElectionEvent | None:
+    """Read an `election` event. Return None if it lacks the node, the term or what happened."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("node"), str):
         return None
@@ -244,12 +280,17 @@ def _election_event(history: History, event: Event) -> ElectionEvent | None:
     event_name = value.get("event")
     if term is None or not isinstance(event_name, str):
         return None
-    node = value["node"]
-    group = as_text(value.get("group")) or history.meta.group_of_node(node) or ""
     return ElectionEvent(
-        event.index, node, group, as_text(value.get("incarnation")), event_name, term, as_text(value.get("to")),
-        as_text(value.get("leader")), as_integer(value.get("t")),
-    )  # fmt: skip
+        index=event.index,
+        node=value["node"],
+        group=_group_name(history, value),
+        incarnation=as_text(value.get("incarnation")),
+        event=event_name,
+        term=term,
+        to=as_text(value.get("to")),
+        leader=as_text(value.get("leader")),
+        time=as_integer(value.get("t")),
+    )
 
 
 def as_strings(value: Any) -> tuple[str, ...]:
@@ -258,6 +299,7 @@ def as_strings(value: Any) -> tuple[str, ...]:
 
 
 def _membership(history: History, event: Event) -> Membership | None:
+    """Read a `membership` event. Return None if it lacks the group or the voters."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("group"), str):
         return None
@@ -265,14 +307,17 @@ def _membership(history: History, event: Event) -> Membership | None:
     if not voters:
         return None
     quorum = as_integer(value.get("quorum"))
-    when = as_integer(value.get("t"))
-    return Membership(
-        event.index, value["group"], voters, as_strings(value.get("learners")),
-        len(voters) // 2 + 1 if quorum is None else quorum, event.time if when is None else when,
-    )  # fmt: skip
+    if quorum is None:
+        quorum = len(voters) // 2 + 1
+    time = as_integer(value.get("t"))
+    if time is None:
+        time = event.time
+    learners = as_strings(value.get("learners"))
+    return Membership(event.index, value["group"], voters, learners, quorum, time)
 
 
 def _listing(history: History, value: Any) -> Listing | None:
+    """Read one group of a route, with node names in place of known addresses. Return None if it is malformed."""
     if not isinstance(value, Mapping) or not isinstance(value.get("brokers"), Mapping):
         return None
     named = {str(number): str(node) for number, node in value["brokers"].items() if node is not None}
@@ -280,22 +325,33 @@ def _listing(history: History, value: Any) -> Listing | None:
     return Listing(brokers, as_integer(value.get("term")), as_integer(value.get("queues")))
 
 
+def _listings(history: History, groups: Any) -> dict[str, Listing] | None:
+    """Read all groups of a route, by name. Return None if one of them is malformed."""
+    if not isinstance(groups, Mapping):
+        return None
+    listings = {}
+    for name, value in groups.items():
+        listing = _listing(history, value)
+        if listing is None:
+            return None
+        listings[str(name)] = listing
+    return listings
+
+
 def _route(history: History, event: Event) -> Route | None:
+    """Read a `route` event. Return None if it lacks the name server, or its answer is malformed."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("ns"), str):
         return None
     answered = value.get("answered") is not False
-    groups = value.get("groups", {})
-    if answered and not isinstance(groups, Mapping):
+    listings = _listings(history, value.get("groups", {})) if answered else {}
+    if listings is None:
         return None
-    listings = {str(name): _listing(history, listing) for name, listing in groups.items()} if answered else {}
-    if any(listing is None for listing in listings.values()):
-        return None
-    return Route(
-        event.index, value["ns"], as_text(value.get("incarnation")) or "", as_text(value.get("from")) or "lab",
-        _asked_time(value, event), event.time, answered, as_text(value.get("topic")) or "",
-        {name: listing for name, listing in listings.items() if listing is not None},
-    )  # fmt: skip
+    incarnation = as_text(value.get("incarnation")) or ""
+    source = as_text(value.get("from")) or SIDE_CHANNEL
+    topic = as_text(value.get("topic")) or ""
+    asked = _asked_time(value, event)
+    return Route(event.index, value["ns"], incarnation, source, asked, event.time, answered, topic, listings)
 
 
 Kind = TypeVar("Kind")
@@ -304,6 +360,7 @@ Kind = TypeVar("Kind")
 def _read(
     history: History, name: str, read: Callable[[History, Event], Kind | None], unreadable: dict[str, int]
 ) -> list[Kind]:
+    """Parse the lab's events of one name with `read`. Those that it rejects are counted in `unreadable`."""
     observations: list[Kind] = []
     for event in history.lab(name):
         if isinstance(event.process, int):  # a client's own operation of that name is no observation
@@ -334,36 +391,49 @@ def observe(history: History) -> Observed:
 
 
 def status_gap_texts(history: History, observed: Observed, excluded: frozenset[str], begin: int, end: int) -> list[str]:
-    """Return, as texts, why the status answers do not show what every voter of every group did during the load; empty
-    if they do."""
+    """Return the reasons why the status answers may not show what every voter did between `begin` and `end`."""
     doubts = [] if history.meta.groups else ["the run names no broker group"]
-    for group, configured in sorted(history.meta.groups.items()):
-        voters = configured.electors
-        if not voters:
-            doubts.append(f"{group}: the run names no voters")
-        elif not len(voters) // 2 < configured.votes <= len(voters):
-            doubts.append(f"{group}: {configured.votes} votes are not a majority of {len(voters)} voters")
-        wanted = [node for node in voters if node not in excluded]
-        statuses = observed.of_group(group)
-        doubts += [
-            f"{group}: {node} was not asked for its status between {low / 1e9:.3f} s and {high / 1e9:.3f} s"
-            for node, low, high in sampling_gaps(statuses, wanted, begin, end)
-        ]
-        answering_nodes = {status.node for status in statuses if status.answered}
-        changes = [change for change in observed.memberships if change.group == group]
-        doubts += [
-            f"{group}: a configuration counts {change.quorum} of {len(change.voters)} voters as a quorum"
-            for change in changes if not len(change.voters) // 2 < change.quorum <= len(change.voters)
-        ]  # fmt: skip
-        joined = {voter for change in changes for voter in change.voters} - set(voters) - excluded
-        if silent_nodes := [node for node in (*wanted, *sorted(joined)) if node not in answering_nodes]:
-            doubts.append(f"{group}: {', '.join(silent_nodes)} never reported a status")
-    doubts += [
-        f"{count} {kind} events could not be read"
-        for kind, count in sorted(observed.unreadable.items())
-        if kind in ("status", "membership")
-    ]
+    for name, group in sorted(history.meta.groups.items()):
+        changes = [change for change in observed.memberships if change.group == name]
+        group_doubts = _group_doubts(group, observed.of_group(name), changes, excluded, begin, end)
+        doubts += [f"{name}: {doubt}" for doubt in group_doubts]
+    for kind, count in sorted(observed.unreadable.items()):
+        if kind in ("status", "membership"):
+            doubts.append(f"{count} {kind} events could not be read")
     return doubts
+
+
+def _group_doubts(
+    group: GroupMeta,
+    statuses: Sequence[Status],
+    changes: Sequence[Membership],
+    excluded: frozenset[str],
+    begin: int,
+    end: int,
+) -> Iterator[str]:
+    """Yield a text for each quorum of a group that is no majority, and for voters that were not observed enough."""
+    voters = group.electors
+    if not voters:
+        yield "the run names no voters"
+    elif not _is_majority(group.votes, voters):
+        yield f"{group.votes} votes are not a majority of {len(voters)} voters"
+    watched = [node for node in voters if node not in excluded]
+    for node, low, high in sampling_gaps(statuses, watched, begin, end):
+        yield f"{node} was not asked for its status between {low / 1e9:.3f} s and {high / 1e9:.3f} s"
+    later_voters: set[str] = set()
+    for change in changes:
+        later_voters.update(change.voters)
+        if not _is_majority(change.quorum, change.voters):
+            yield f"a configuration counts {change.quorum} of {len(change.voters)} voters as a quorum"
+    joined = sorted(later_voters.difference(voters, excluded))
+    answering = {status.node for status in statuses if status.answered}
+    silent = [node for node in watched + joined if node not in answering]
+    if silent:
+        yield f"{', '.join(silent)} never reported a status"
+
+
+def _is_majority(votes: int, voters: Sequence[str]) -> bool:
+    return len(voters) // 2 < votes <= len(voters)
 
 
 def sampling_gaps(

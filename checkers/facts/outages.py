@@ -36,7 +36,7 @@ overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes thes
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import accumulate
@@ -171,39 +171,78 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
     faults = disruptions(windows)
     scope = _without_risk_windows(scope, faults)
     injections = np.array([fault.inject_begin for fault in faults], dtype=np.int64)
-    edges = np.concatenate([[min(load[0], int(scope.begin.min(initial=NEVER)))], scope.done, [NEVER]])
-    gap = scope.gap_number
-    wait_end = np.minimum(np.minimum(scope.end, edges[gap + 1]), load[1])
+    unserved = _unserved_operations(scope, faults, injections, load)
+    latest_fault_ends = list(accumulate(map(_fault_end, faults), max, initial=-1))  # at n: of the first n faults
+    found = []
+    for outage in _observed_outages(unserved, injections):
+        last_success = outage.possible[0]
+        first_unserved = outage.certain[0]
+        low, high = np.searchsorted(injections, [last_success, first_unserved + 1]).tolist()
+        causes = [fault for fault in faults[low:high] if fault.id not in scope.harmless]
+        if causes:
+            outage = _counted_from_faults(outage, scope, causes, are_only_causes=latest_fault_ends[low] < last_success)
+        found.append(outage)
+    return found
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Unserved:
+    """The operations that failed or waited, in the order of their beginning."""
+
+    begin: Int
+    until: Int  # the end of its wait; `begin` if it failed without waiting
+    failed: Mask
+    gap: Int  # the number of the gap between two successes in which it began
+    gap_begin: Int
+    gap_end: Int
+
+
+def _unserved_operations(scope: Scope, faults: Sequence[Window], injections: Int, load: Span) -> _Unserved:
+    """Return the operations that show an outage: they failed, or waited for `WAIT_NS` while nothing succeeded."""
+    load_begin, load_end = load
+    first_instant = min(load_begin, int(scope.begin.min(initial=NEVER)))
+    gap_edges = np.concatenate([[first_instant], scope.done, [NEVER]])
+    next_success = gap_edges[scope.gap_number + 1]
+    wait_end = np.minimum(np.minimum(scope.end, next_success), load_end)
     waited = (wait_end - scope.begin >= WAIT_NS) & (not scope.may_wait)
-    unserved_until = np.where(waited, wait_end, scope.begin)
+    until = np.where(waited, wait_end, scope.begin)
+
     # A fault or the end of the load may fail an operation that began while the service was there.
-    failed = scope.failed & (scope.end <= load[1]) & ~_any_within(injections, scope.begin, scope.end)
+    is_interrupted = (scope.end > load_end) | _any_within(injections, scope.begin, scope.end)
+    failed = scope.failed & ~is_interrupted
+
     rows = np.flatnonzero((failed | waited) & ~_is_lone_last(scope, faults))
-    if not len(rows):
-        return []
     rows = rows[np.argsort(scope.begin[rows], kind="stable")]
-    begin = scope.begin[rows]
-    gap = gap[rows]
-    failed = failed[rows]
-    firsts = _first_rows(begin, gap, failed, edges[gap + 1], injections)
-    lasting_until = list(accumulate(map(_fault_end, faults), max, initial=-1))
-    result = []
-    for first, first_gap, last_gap, end, noticed in zip(
-        begin[firsts].tolist(),
-        gap[firsts].tolist(),
-        np.maximum.reduceat(gap, firsts).tolist(),
-        np.maximum.reduceat(unserved_until[rows], firsts).tolist(),
-        np.minimum.reduceat(np.where(failed, begin, begin + WAIT_NS), firsts).tolist(),
-        strict=True,
-    ):
-        last_success = int(edges[first_gap])
-        earlier, until_first = np.searchsorted(injections, [last_success, first + 1]).tolist()
-        struck = [fault for fault in faults[earlier:until_first] if fault.id not in scope.harmless]
-        certain = min(first, scope.idle.next_load(struck[-1].inject_end)) if struck and not scope.is_complete else first
-        is_only_cause = struck and lasting_until[earlier] < last_success
-        possible = struck[0].inject_begin if is_only_cause else last_success
-        result.append(Outage((certain, end), (possible, int(edges[last_gap + 1])), noticed))
-    return result
+    gap = scope.gap_number[rows]
+    return _Unserved(scope.begin[rows], until[rows], failed[rows], gap, gap_edges[gap], next_success[rows])
+
+
+def _observed_outages(unserved: _Unserved, injections: Int) -> Iterator[Outage]:
+    """Group unserved operations into outages. Each certainly lasts from its first operation to its last, and possibly
+    from the success before them to the one after."""
+    if not len(unserved.begin):
+        return
+    firsts = _first_rows(unserved.begin, unserved.gap, unserved.failed, unserved.gap_end, injections)
+    evident_at = np.where(unserved.failed, unserved.begin, unserved.begin + WAIT_NS)
+    certain_ends = np.maximum.reduceat(unserved.until, firsts).tolist()
+    possible_ends = np.maximum.reduceat(unserved.gap_end, firsts).tolist()
+    noticed = np.minimum.reduceat(evident_at, firsts).tolist()
+    for number, first in enumerate(firsts.tolist()):
+        certain = (int(unserved.begin[first]), certain_ends[number])
+        possible = (int(unserved.gap_begin[first]), possible_ends[number])
+        yield Outage(certain, possible, noticed[number])
+
+
+def _counted_from_faults(outage: Outage, scope: Scope, causes: Sequence[Window], *, are_only_causes: bool) -> Outage:
+    """Move the beginning of an outage to its `causes`: the faults between the last success and the first unserved
+    operation. With `are_only_causes` no earlier fault was active, so the outage cannot have begun before them."""
+    certain_begin, certain_end = outage.certain
+    possible_begin, possible_end = outage.possible
+    if not scope.is_complete:
+        certain_begin = min(certain_begin, scope.idle.next_load(causes[-1].inject_end))
+    if are_only_causes:
+        possible_begin = causes[0].inject_begin
+    return Outage((certain_begin, certain_end), (possible_begin, possible_end), outage.noticed)
 
 
 def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
@@ -229,13 +268,28 @@ def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
 
 
 def _is_lone_last(scope: Scope, faults: Sequence[Window]) -> Mask:
-    """Mark the last operation if it alone follows a success that came after all faults. No other one shows whether the
-    service was down, or had only failed this one. The sends of one transaction or batch count as one operation."""
-    is_last: Mask = scope.gap_number == len(scope.done)
-    is_back = len(scope.done) > 0 and all(_fault_end(fault) < scope.done[-1] for fault in faults)
-    due = set() if scope.due is None else set(scope.due[is_last].tolist())
-    is_lone = int(is_last.sum()) == 1 or (len(due) == 1 and min(due) >= 0)
-    return is_last & (is_back and not scope.is_complete and is_lone)
+    """Mark the last operation if it is the only one after the last success, and all faults were over by that success.
+
+    Its failure is no outage, since no other operation shows whether the service was down.
+    """
+    nothing = np.zeros(len(scope), dtype=bool)
+    if scope.is_complete or not len(scope.done):
+        return nothing
+    last_success = scope.done[-1]
+    if any(_fault_end(fault) >= last_success for fault in faults):
+        return nothing
+    is_after_last_success: Mask = scope.gap_number == len(scope.done)
+    return is_after_last_success if _is_one_operation(scope, is_after_last_success) else nothing
+
+
+def _is_one_operation(scope: Scope, marked: Mask) -> bool:
+    """Tell whether the marked rows are one operation, or the sends of one transaction or batch."""
+    if np.count_nonzero(marked) == 1:
+        return True
+    if scope.due is None:
+        return False
+    due_times: set[int] = set(scope.due[marked].tolist())
+    return len(due_times) == 1 and min(due_times) >= 0
 
 
 def _any_within(instants: Int, after: Int, until: Int) -> Mask:

@@ -20,7 +20,7 @@ from checkers.facts.drain import Drain, promises, split_queue
 from checkers.facts.fault_effects import TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.recreations import Recreation, find_recreations
-from checkers.history.columns import ALIAS_TOPICS, FAIL, NEVER, OK, History, Int, Mask
+from checkers.history.columns import ALIAS_TOPICS, FAIL, NEVER, OK, History, Int, Mask, mask_of
 from checkers.history.meta import GroupMeta
 
 
@@ -70,65 +70,73 @@ class QueueLogs:
         return int(low), int(high)
 
 
+def _run_starts(*columns: Int) -> Mask:
+    """Mark the first row, and each row that differs from the row before it in one of the columns."""
+    starts = np.zeros(len(columns[0]), dtype=bool)
+    starts[:1] = True
+    for column in columns:
+        starts[1:] |= column[1:] != column[:-1]
+    return starts
+
+
 def _distinct(queue: Int, offset: Int, value: Int) -> tuple[Int, Int]:
-    """Return the positions of the distinct triples in sorted order, and for each input row its distinct row."""
+    """Return the index and the inverse that `np.unique` would give for the rows (queue, offset, value)."""
     if not len(queue):
         return np.zeros(0, np.int64), np.zeros(0, np.int64)
-    queues = int(queue.max()) + 1
-    offsets = int(offset.max()) + 1
-    values = int(value.max()) + 2
-    if queues * offsets * values < 2**63:
-        key = (queue * offsets + offset) * values + (value + 1)
+    queue_count = int(queue.max()) + 1
+    offset_count = int(offset.max()) + 1
+    value_count = int(value.max()) + 2  # values begin at -1
+    if queue_count * offset_count * value_count < 2**63:  # one packed key sorts faster than three columns
+        key = (queue * offset_count + offset) * value_count + (value + 1)
         order = np.argsort(key, kind="stable")
-        sorted_key = key[order]
-        new = np.ones(len(key), dtype=bool)
-        new[1:] = sorted_key[1:] != sorted_key[:-1]
+        is_new = _run_starts(key[order])
     else:
         order = np.lexsort((value, offset, queue))
-        new = np.ones(len(queue), dtype=bool)
-        for column in (queue, offset, value):
-            ordered = column[order]
-            new[1:] = (ordered[1:] != ordered[:-1]) if column is queue else new[1:] | (ordered[1:] != ordered[:-1])
+        is_new = _run_starts(queue[order], offset[order], value[order])
     inverse = np.empty(len(queue), dtype=np.int64)
-    inverse[order] = np.cumsum(new) - 1
-    return order[new], inverse
+    inverse[order] = np.cumsum(is_new) - 1
+    return order[is_new], inverse
 
 
 def _rewound(history: History, windows: tuple[Window, ...], promised: Mask) -> Mask:
     """Mark the queues whose end may rightly have moved back, because another master took over or a store lost data."""
-    sends = history.sends
-    group_names = [split_queue(name)[1] for name in history.queues]
-    result = np.zeros(len(group_names), dtype=bool)
-    changed_groups: set[str] = set()
-    abilities = history.meta.abilities
-    if abilities.reads_committed:
+    meta = history.meta
+    queue_groups = [split_queue(name)[1] for name in history.queues]
+    if meta.abilities.reads_committed:
         # What is read or acknowledged is committed there; only the loss of too many disks can take it back.
-        changed_groups = {name for name in history.meta.groups if _quorum_lost(history, windows, name)}
-        result[:] = [name in changed_groups for name in group_names]
-        return result
-    if not abilities.acknowledgements_name_node:
+        rewound_groups = {name for name in meta.groups if _quorum_lost(history, windows, name)}
+    elif meta.abilities.acknowledgements_name_node:
+        rewound_groups = {name for name in meta.groups if _has_fault_replaced_log(history, windows, name)}
+        rewound_groups |= _groups_with_several_masters(history, queue_groups, promised)
+    elif windows:
         # Readers may see what only the leader has, and nothing tells which node that was.
-        result[:] = [bool(windows) or len(_reported_leaders(history, name)) > 1 for name in group_names]
-        return result
-    for name, group in history.meta.groups.items():
-        members = {*group.nodes, name}
-        masters = _masters(history, name) or members
-        if any(
-            (window.has(Effect.PROMOTES) and window.touches(members))
-            or (window.has(*TAKES_COPIES) and window.touches(masters))
-            for window in windows
-        ):
-            changed_groups.add(name)
+        rewound_groups = set(queue_groups)
+    else:
+        rewound_groups = {name for name in set(queue_groups) if len(_reported_leaders(history, name)) > 1}
+    return np.array([name in rewound_groups for name in queue_groups], dtype=bool)
+
+
+def _has_fault_replaced_log(history: History, windows: tuple[Window, ...], group: str) -> bool:
+    """Tell whether a fault has promoted a member of a group, or has taken data from one of its masters."""
+    members = {*history.meta.groups[group].nodes, group}
+    masters = _masters(history, group) or members
+    for window in windows:
+        if window.has(Effect.PROMOTES) and window.touches(members):
+            return True
+        if window.has(*TAKES_COPIES) and window.touches(masters):
+            return True
+    return False
+
+
+def _groups_with_several_masters(history: History, queue_groups: Sequence[str], promised: Mask) -> set[str]:
+    """Return the groups in which more than one node has acknowledged sends. `queue_groups` has each queue's group."""
+    sends = history.sends
     answered = promised & (sends.queue >= 0) & (sends.node >= 0)
-    groups = {name: number for number, name in enumerate(sorted(set(group_names)))}
-    number_of = np.array([groups[name] for name in group_names], dtype=np.int64)
-    if bool(answered.any()):
-        pairs = np.unique(np.stack([number_of[sends.queue[answered]], sends.node[answered].astype(np.int64)]), axis=1)
-        has_several_masters = np.bincount(pairs[0], minlength=len(groups)) > 1
-        changed_groups.update(name for name, number in groups.items() if has_several_masters[number])
-    for queue, name in enumerate(group_names):
-        result[queue] = name in changed_groups
-    return result
+    queues, nodes = np.unique(np.stack([sends.queue[answered], sends.node[answered]]), axis=1).tolist()
+    masters: dict[str, set[int]] = {}
+    for queue, node in zip(queues, nodes, strict=True):
+        masters.setdefault(queue_groups[queue], set()).add(node)
+    return {group for group in masters if len(masters[group]) > 1}
 
 
 def _reported_leaders(history: History, group: str) -> set[str]:
@@ -138,13 +146,18 @@ def _reported_leaders(history: History, group: str) -> set[str]:
 
 
 def _masters(history: History, name: str) -> set[str]:
-    """Return the nodes that answered sends of a group; empty if not all are known. What only a slave lost moves no
-    queue's end."""
+    """Return the nodes that have acknowledged sends to a group; an empty set if one of them is not known."""
     sends = history.sends
-    of_group = np.array([split_queue(queue)[1] == name for queue in history.queues] + [False], dtype=bool)
-    answered = np.unique(sends.node[(sends.type == OK) & of_group[sends.queue]])
-    masters = {history.meta.node_at(history.nodes[number]) if number >= 0 else None for number in answered.tolist()}
-    return {node for node in masters if node is not None} if None not in masters else set()
+    is_queue_of_group = [split_queue(queue)[1] == name for queue in history.queues]
+    is_to_group = np.array([*is_queue_of_group, False])[sends.queue]  # the last element is for the queue -1
+    node_numbers = np.unique(sends.node[(sends.type == OK) & is_to_group])
+    masters = set()
+    for number in node_numbers.tolist():
+        node = history.meta.node_at(history.nodes[number]) if number >= 0 else None
+        if node is None:
+            return set()
+        masters.add(node)
+    return masters
 
 
 def _takes_records(window: Window, group: GroupMeta) -> bool:
@@ -188,19 +201,14 @@ def _sent_after_losses(history: History, windows: tuple[Window, ...], queue: Int
 
 
 def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
-    """Number the settled offsets of each queue from 0 upwards."""
+    """Number the distinct settled offsets of each queue from 0 upwards. Other rows get -1."""
+    settled_queues = queue[settled]
+    overall_rank = np.cumsum(_run_starts(settled_queues, offset[settled])) - 1
+    begins_queue = _run_starts(settled_queues)
+    first_ranks = overall_rank[begins_queue]
+    queue_position = np.cumsum(begins_queue) - 1
     rank = np.full(len(queue), -1, dtype=np.int64)
-    rows = np.flatnonzero(settled)
-    if len(rows):
-        q = queue[rows]
-        o = offset[rows]
-        new = np.ones(len(rows), dtype=bool)
-        new[1:] = (q[1:] != q[:-1]) | (o[1:] != o[:-1])
-        running = np.cumsum(new) - 1
-        first = np.ones(len(rows), dtype=bool)
-        first[1:] = q[1:] != q[:-1]
-        base = running[first]
-        rank[rows] = running - base[np.cumsum(first) - 1]
+    rank[settled] = overall_rank - first_ranks[queue_position]
     return rank
 
 
@@ -210,96 +218,145 @@ def rerouted(history: History) -> Mask:
     return marks
 
 
+def _marked(numbers: Int, count: int) -> Mask:
+    """Return a mask of length `count` that is set at these numbers. Negative numbers are ignored."""
+    return mask_of(numbers[numbers >= 0], count)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Rows:
+    """Sorted distinct rows (queue, offset, value), and the row of each entry and of each send (-1: none)."""
+
+    queue: Int
+    offset: Int
+    value: Int
+    of_entry: Int
+    of_send: Int
+
+    def __len__(self) -> int:
+        return len(self.queue)
+
+
+def _reported_rows(history: History, entry_queue: Int, alias: Mask) -> _Rows:
+    """Collect each (queue, offset, value) that a read or an acknowledgement has reported. Reads of `alias` queues are
+    left out."""
+    sends = history.sends
+    entries = history.entries
+    read = np.flatnonzero((entries.offset >= 0) & ~alias[entry_queue])
+    acknowledged = np.flatnonzero((sends.offset >= 0) & (sends.queue >= 0) & (sends.type == OK))
+    queue = np.concatenate([entry_queue[read], sends.queue[acknowledged].astype(np.int64)])
+    offset = np.concatenate([entries.offset[read], sends.offset[acknowledged]])
+    value = np.concatenate([entries.value[read], sends.value[acknowledged]]).astype(np.int64)
+    distinct, row_numbers = _distinct(queue, offset, value)
+
+    entry_row = np.full(len(entries), -1, dtype=np.int64)
+    entry_row[read] = row_numbers[: len(read)]
+    send_row = np.full(len(sends), -1, dtype=np.int64)
+    send_row[acknowledged] = row_numbers[len(read) :]
+    return _Rows(queue[distinct], offset[distinct], value[distinct], entry_row, send_row)
+
+
+def _first_senders(history: History) -> npt.NDArray[np.int32]:
+    """Return for each value the row of its first send, or -1."""
+    sender = np.full(len(history.values), -1, dtype=np.int32)
+    send_rows = np.arange(len(history.sends), dtype=np.int32)
+    sender[history.sends.value[::-1]] = send_rows[::-1]  # reversed, so that the first send is assigned last
+    return sender
+
+
+def _drained_values(history: History, is_final_entry: Mask, entry_queue: Int, alias: Mask) -> Mask:
+    """Mark the values that the final drain has read. In an `alias` queue, only a value that was sent there counts."""
+    sends = history.sends
+    entries = history.entries
+    send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
+    queue_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last element is for the value -1
+    queue_by_value[sends.value[::-1]] = send_queue[::-1]  # reversed, so that the first send is assigned last
+    is_copy = alias[entry_queue] & (entry_queue != queue_by_value[entries.value])
+    return _marked(entries.value[is_final_entry & ~is_copy], len(history.values))
+
+
+def _promised_rows(history: History, rows: _Rows, in_drain: Mask, promised: Mask, drained: Mask) -> Mask:
+    """Mark the rows that an acknowledgement has promised. `promised` and `drained` are masks of values."""
+    sends = history.sends
+    value_count = len(history.values)
+    has_offset = sends.offset >= 0
+    holds_promise: Mask = (rows.value >= 0) & promised[rows.value]
+    was_resent = _marked(sends.value[has_offset & (sends.attempts > 1)], value_count) | history.meta.claims.resends
+    if was_resent.any():  # an earlier attempt of the same send was promised nothing
+        is_named_by_answer = _marked(rows.of_send, len(rows))
+        holds_promise &= is_named_by_answer | ~was_resent[rows.value]
+    if history.meta.brokers_store_copies:
+        # If the answer names no offset, a new leader may release the message at another one.
+        was_given_offset = _marked(sends.value[has_offset], value_count)
+        has_moved = drained[rows.value] & ~in_drain
+        holds_promise &= was_given_offset[rows.value] | ~has_moved
+    return holds_promise
+
+
+def _clashing_rows(rows: _Rows) -> Int:
+    """Return the rows that have another value than an earlier row at the same offset. Unknown values do not count."""
+    known = np.flatnonzero(rows.value >= 0)
+    is_first_at_offset = _run_starts(rows.queue[known], rows.offset[known])
+    return known[~is_first_at_offset]
+
+
 def queue_logs(
     history: History, windows: tuple[Window, ...], drain: Drain, recreations: Sequence[Recreation] | None = None
 ) -> QueueLogs:
     """Build the table of queues, offsets and values of a history. The `recreations` of queues follow from the
     `windows`, unless they are given."""
     sends = history.sends
-    reads = history.reads
     entries = history.entries
-    values = len(history.values)
+    value_count = len(history.values)
     alias = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
-    promised_send = promises(history)
-    rewound = _rewound(history, windows, promised_send)
+    entry_queue = history.reads.queue[entries.read].astype(np.int64)
+    rows = _reported_rows(history, entry_queue, alias)
 
-    def marked(numbers: npt.NDArray[np.int32]) -> Mask:
-        mark = np.zeros(values, dtype=bool)
-        mark[numbers[numbers >= 0]] = True
-        return mark
+    is_final_entry = drain.final[entries.read]
+    drained = _drained_values(history, is_final_entry, entry_queue, alias)
+    in_drain = _marked(rows.of_entry[is_final_entry], len(rows))
 
-    final = drain.final[entries.read]
-    entry_queue = reads.queue[entries.read].astype(np.int64)
-    promised = marked(sends.value[promised_send])
-    sender = np.full(values, -1, dtype=np.int32)
-    sender[sends.value[::-1]] = np.arange(len(sends), dtype=np.int32)[::-1]
-    queue_by_value = np.full(values + 1, -1, dtype=np.int64)  # by value: its queue; a copy elsewhere is another message
-    queue_by_value[sends.value[::-1]] = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)[::-1]
-    drained = marked(entries.value[final & (~alias[entry_queue] | (entry_queue == queue_by_value[entries.value]))])
+    is_promised_send = promises(history)
+    promised = _marked(sends.value[is_promised_send], value_count)
+    holds_promise = _promised_rows(history, rows, in_drain, promised, drained)
 
-    of_entry = np.flatnonzero((entries.offset >= 0) & ~alias[entry_queue] if len(entries) else np.zeros(0, bool))
-    of_send = np.flatnonzero((sends.offset >= 0) & (sends.queue >= 0) & (sends.type == OK))
-    queue = np.concatenate([entry_queue[of_entry], sends.queue[of_send].astype(np.int64)])
-    offset = np.concatenate([entries.offset[of_entry], sends.offset[of_send]])
-    value = np.concatenate([entries.value[of_entry], sends.value[of_send]]).astype(np.int64)
-    first, inverse = _distinct(queue, offset, value)
-    queue = queue[first]
-    offset = offset[first]
-    value = value[first]
+    sender = _first_senders(history)
+    row_sender = np.where(rows.value >= 0, sender[rows.value], -1)
+    rewound = _rewound(history, windows, is_promised_send)
+    revocable = rewound[rows.queue] & ~_sent_after_losses(history, windows, rows.queue, row_sender)
 
-    entry_row = np.full(len(entries), -1, dtype=np.int64)
-    entry_row[of_entry] = inverse[: len(of_entry)]
-    send_row = np.full(len(sends), -1, dtype=np.int64)
-    send_row[of_send] = inverse[len(of_entry) :]
-    observed = np.zeros(len(queue), dtype=bool)
-    observed[inverse[: len(of_entry)]] = True
-    in_drain = np.zeros(len(queue), dtype=bool)
-    in_drain[entry_row[(entry_row >= 0) & final]] = True
-
-    known = value >= 0
-    revocable = rewound[queue] & ~_sent_after_losses(history, windows, queue, np.where(known, sender[value], -1))
-    holds_promise = known & promised[value]
-    was_resent = marked(sends.value[(sends.attempts > 1) & (sends.offset >= 0)]) | history.meta.claims.resends
-    if was_resent.any():  # an earlier attempt of the same send was promised nothing
-        was_answered = np.zeros(len(queue), dtype=bool)
-        was_answered[inverse[len(of_entry) :]] = True
-        holds_promise &= was_answered | ~was_resent[value]
-    if history.meta.brokers_store_copies:  # its answer names no position, and a new leader may release it at another
-        holds_promise &= in_drain | ~drained[value] | marked(sends.value[sends.offset >= 0])[value]
     if recreations is None:
         recreations = find_recreations(history, windows, drained)
     for recreation in recreations:
-        is_former = np.isin(value, recreation.former_values)
+        is_former = np.isin(rows.value, recreation.former_values)
         holds_promise &= ~is_former
         revocable |= is_former
         rewound[recreation.queue] = True
+
     # A reader that leaves out the message of an aborted transaction skips nothing, even if another reader has got it.
     may_be_aborted = bool(history.lab("transaction"))
     settled = ~(revocable | may_be_aborted) | in_drain | holds_promise
-    real = np.flatnonzero(known)
-    same = (queue[real][1:] == queue[real][:-1]) & (offset[real][1:] == offset[real][:-1])
-    clashes = real[np.flatnonzero(same) + 1]
     return QueueLogs(
-        queue=queue.astype(np.int32),
-        offset=offset,
-        value=value.astype(np.int32),
-        rank=_dense_ranks(queue, offset, settled),
+        queue=rows.queue.astype(np.int32),
+        offset=rows.offset,
+        value=rows.value.astype(np.int32),
+        rank=_dense_ranks(rows.queue, rows.offset, settled),
         settled=settled,
-        observed=observed,
+        observed=_marked(rows.of_entry, len(rows)),
         holds_promise=holds_promise,
         in_drain=in_drain,
-        entry_row=entry_row,
-        send_row=send_row,
+        entry_row=rows.of_entry,
+        send_row=rows.of_send,
         promised=promised,
-        attempted=marked(sends.value),
-        failed=marked(sends.value[sends.type == FAIL]),
-        seen=marked(entries.value),
+        attempted=_marked(sends.value, value_count),
+        failed=_marked(sends.value[sends.type == FAIL], value_count),
+        seen=_marked(entries.value, value_count),
         drained=drained,
         sender=sender,
         alias=alias,
         rewound=rewound,
         revocable=revocable,
-        clashes=clashes,
+        clashes=_clashing_rows(rows),
         recreations=recreations,
     )
 

@@ -6,6 +6,7 @@ A broker of Apache RocketMQ 5.5.1 often omits the registration at its start, and
 from __future__ import annotations
 
 from checkers.facts.facts import Facts
+from checkers.facts.observations import Route
 
 
 def registered_at(facts: Facts, node: str, started: int, ready: int) -> int:
@@ -17,12 +18,15 @@ def registered_at(facts: Facts, node: str, started: int, ready: int) -> int:
     """
     meta = facts.history.meta
     routes = facts.observed.routes
-    if not routes or meta.group_of_node(node) is None or not facts.answers.statuses(node, started, ready + 1):
+    if not routes or meta.group_of_node(node) is None:
+        return ready
+    if not facts.answers.statuses(node, started, ready + 1):
         return ready
     due = ready + round(meta.routing.up_s * 1e9)
-    listings = (
-        route.time
-        for route in routes
-        if route.asked > started and any(node in listing.brokers.values() for listing in route.groups.values())
-    )
-    return max(ready, min(next(listings, due), due))
+    listing_times = (route.time for route in routes if route.asked > started and _lists_node(route, node))
+    first_listed = next(listing_times, due)
+    return max(ready, min(first_listed, due))
+
+
+def _lists_node(route: Route, node: str) -> bool:
+    return any(node in listing.brokers.values() for listing in route.groups.values())

@@ -119,16 +119,23 @@ def _digest(text: str) -> int:
         return -int.from_bytes(text.encode()[:7], "big") - 1
 
 
+def _is_list(value: Any) -> bool:
+    return isinstance(value, Sequence) and not isinstance(value, str)
+
+
 def _epochs(value: Any) -> tuple[Epoch, ...] | None:
-    """Return the rows of a table of epochs, or None if one of them cannot be read."""
+    """Read a table of epochs with rows [number, id, start]. Return None if a row is malformed."""
+    if not _is_list(value):
+        return ()
     epochs: list[Epoch] = []
-    for row in value if isinstance(value, Sequence) and not isinstance(value, str) else ():
-        fields = row if isinstance(row, Sequence) and not isinstance(row, str) and len(row) == 3 else (None, None, None)
-        number = as_integer(fields[0])
-        start = as_integer(fields[2])
+    for row in value:
+        if not _is_list(row) or len(row) != 3:
+            return None
+        number = as_integer(row[0])
+        start = as_integer(row[2])
         if number is None or start is None:
             return None
-        epochs.append(Epoch(number, str(fields[1]), start))
+        epochs.append(Epoch(number, str(row[1]), start))
     return tuple(epochs)
 
 
@@ -164,12 +171,14 @@ class _Records:
                     self._add([line])
 
     def _take(self, block: bytes, at: int) -> tuple[int, int]:
+        """Append records with the compiled reader, from the position `at`. Return their count, and where it stopped."""
         before = len(self.buffer)
         assert self._reader is not None
         end = self._reader.take_records(block, at, self.buffer, self._queues, self._queues.names, self._values)
         return (len(self.buffer) - before) // (8 * len(_COLUMNS)), end
 
     def _add(self, lines: Sequence[DumpLine]) -> None:
+        """Convert decoded lines to numbers, one column at a time, and append them to the buffer."""
         columns = []
         for key, column in zip(_COLUMNS, zip(*map(_FIELDS, lines), strict=True), strict=True):
             if key == "d":
@@ -213,13 +222,17 @@ def _read_dump(event: Event, folder: Path | None, records: _Records) -> Dump:
     value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
     problem = _read_records(value, folder, records)
     arrays = records.columns()
-    complete = value.get("complete") is True
+    is_read_to_end = value.get("complete") is True
     begin = as_integer(value.get("begin"))
     end = as_integer(value.get("end"))
-    commit = as_integer(value.get("commit"))
     epochs = _epochs(value.get("epochs"))
-    if complete and (begin is None or end is None or epochs is None):
-        problem = problem or "the event does not tell where the log begins and ends, or its terms cannot be read"
+    if problem is None and not is_read_to_end:
+        problem = "the dump was not read to its end"
+    if problem is None and None in (begin, end, epochs):
+        problem = "the event does not tell where the log begins and ends, or its terms cannot be read"
+    commit = as_integer(value.get("commit"))
+    if commit is not None and commit < 0:
+        commit = None
     return Dump(
         group=str(value.get("group", "")),
         node=str(value.get("node", "")),
@@ -228,10 +241,10 @@ def _read_dump(event: Event, folder: Path | None, records: _Records) -> Dump:
         time=event.time,
         begin=begin or 0,
         end=end or 0,
-        commit=commit if commit is not None and commit >= 0 else None,
+        commit=commit,
         epochs=epochs or (),
-        complete=complete and problem is None,
-        problem=problem if problem is not None else None if complete else "the dump was not read to its end",
+        complete=problem is None,
+        problem=problem,
         offset=arrays["o"],
         size=arrays["s"],
         digest=arrays["d"],

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations, pairwise
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, SILENCES, STOPS_WORK, TOLERATED, Effect
@@ -83,15 +83,21 @@ def answers_while_down(facts: Facts, window: Window) -> list[Status]:
     for node in window.targets:
         until = _healed_at(facts, window, node)
         inside = [status for status in facts.answers.statuses(node, window.inject_end, until) if status.time < until]
-        earlier_answers = [
-            status
-            for status in (facts.answers.statuses(node, -int(NEVER), window.inject_begin + 1) if inside else ())
-            if status.time <= window.inject_begin and status.incarnation is not None
-        ]
-        if earlier_answers:
-            incarnation = max(earlier_answers, key=lambda status: status.time).incarnation
-            impossible += [status for status in inside if status.incarnation == incarnation]
+        if not inside:
+            continue
+        hit_incarnation = _incarnation_at(facts, node, window.inject_begin)
+        if hit_incarnation is not None:
+            impossible += [status for status in inside if status.incarnation == hit_incarnation]
     return impossible
+
+
+def _incarnation_at(facts: Facts, node: str, instant: int) -> str | None:
+    """Return the incarnation that a node last reported up to an instant, or None if it had reported none."""
+    asked_before = facts.answers.statuses(node, -int(NEVER), instant + 1)
+    answers = [status for status in asked_before if status.time <= instant and status.incarnation is not None]
+    if not answers:
+        return None
+    return max(answers, key=lambda status: status.time).incarnation
 
 
 def answers_to_clients(facts: Facts, window: Window) -> list[tuple[int, int, str]]:
@@ -113,27 +119,44 @@ def answers_to_clients(facts: Facts, window: Window) -> list[tuple[int, int, str
 
 
 def _healed_at(facts: Facts, window: Window, node: str) -> int:
-    """Return when the healing of this or another fault first may have let a node that the fault hit run again."""
+    """Return the earliest time at which a node that a fault has stopped may run again. Any fault's healing may start
+    it."""
     heals = (w.heal_begin for w in facts.windows if w.heal_seen and node in w.targets)
     return min((window.heal_begin, *(begin for begin in heals if begin >= window.inject_end)))
 
 
+class _Sighting(NamedTuple):
+    """The incarnation that a node reported in one status answer, with the times of the question and the answer."""
+
+    asked: int
+    answered: int
+    incarnation: int | None
+
+
+def _sightings(facts: Facts, node: str) -> list[_Sighting]:
+    """Return which incarnation of a node gave each of its status answers, in the order of the answers."""
+    statuses = (*facts.observed.statuses, *facts.observed.appointed)
+    answers = [status for status in statuses if status.node == node and status.answered]
+    return [_Sighting(answer.asked, answer.time, parse_integer(answer.incarnation)) for answer in answers]
+
+
 def _started_once(facts: Facts, window: Window, node: str, until: int) -> bool:
-    """Tell whether the fault hit the only incarnation that ran between the last answer before the fault and the
-    first one after it, apart from the one that the healing started."""
-    answers = [
-        (status.asked, status.time, parse_integer(status.incarnation))
-        for status in (*facts.observed.statuses, *facts.observed.appointed)
-        if status.node == node and status.answered
-    ]
-    before = [incarnation for _, answered, incarnation in answers if answered <= window.inject_begin]
-    after = [incarnation for asked, _, incarnation in sorted(answers) if asked >= until]
-    meanwhile = {
-        incarnation for asked, answered, incarnation in answers if asked > window.inject_end and answered < until
-    }
-    if not before or before[-1] is None or not meanwhile <= {before[-1]}:
+    """Tell whether the incarnations in a node's answers show no restart around a fault, except by the healing at
+    `until`."""
+    sightings = _sightings(facts, node)
+    before = [seen for seen in sightings if seen.answered <= window.inject_begin]
+    during = [seen for seen in sightings if seen.asked > window.inject_end and seen.answered < until]
+    after = [seen for seen in sightings if seen.asked >= until]
+    hit_incarnation = before[-1].incarnation if before else None
+    if hit_incarnation is None:
         return False
-    return not after or (after[0] is not None and after[0] <= before[-1] + window.has(Effect.ENDS_PROCESS))
+    if any(seen.incarnation != hit_incarnation for seen in during):
+        return False
+    if not after:
+        return True
+    next_incarnation = min(after).incarnation
+    starts_by_healing = 1 if window.has(Effect.ENDS_PROCESS) else 0
+    return next_incarnation is not None and next_incarnation <= hit_incarnation + starts_by_healing
 
 
 def answers_across_cut(facts: Facts, window: Window) -> list[Route]:
@@ -291,10 +314,13 @@ def _may_disturb(window: Window, names: set[str]) -> bool:
     """Tell whether a fault may keep some of these nodes and hosts from working or from reaching each other."""
     if window.has_only(Effect.PROMOTES, Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS, *TOLERATED):
         return False
-    if any(a in names and b in names for a, b in window.cut or ()):
+    cut_pairs = window.cut or frozenset()
+    if any(names.issuperset(pair) for pair in cut_pairs):
         return True
-    acts_on_targets = is_process_fault(window) or (not window.has(Effect.CUTS_NETWORK) and not window.cut)
-    return window.touches(names) if acts_on_targets else has_unknown_cut(window)
+    cuts_links = window.has(Effect.CUTS_NETWORK) or bool(cut_pairs)
+    if cuts_links and not is_process_fault(window):
+        return has_unknown_cut(window)
+    return window.touches(names)
 
 
 def _instants_of_change(
@@ -406,25 +432,37 @@ def must_serve(facts: Facts, state: FaultState, participants: Participants, *, e
     the leader has its quorum, so nobody will replace it. While there are `stuck_voters`, a group must serve only
     as long as another one leads (`leadership_spans`).
     """
-    largest = max([len(participants.voters), *(len(nodes) for nodes, _ in participants.needed_roles)])
-    if state.unclear or participants.quorum < 1 or largest > MAX_VOTERS:
+    role_sizes = [len(nodes) for nodes, _ in participants.needed_roles]
+    is_too_large = max([len(participants.voters), *role_sizes]) > MAX_VOTERS
+    if state.unclear or participants.quorum < 1 or is_too_large:
         return False
+    clients = _servable_clients(facts, state, participants)
+    if every_client and len(clients) < len(participants.clients):
+        return False
+    return bool(clients)
+
+
+def _servable_clients(facts: Facts, state: FaultState, participants: Participants) -> list[str]:
+    """Return the healthy clients that reach all possible leaders, a usable name server and the other needed roles."""
     host = facts.history.meta.host_of
     leaders = [host(name) for name in possible_leaders(facts, state, participants)]
-    unreliable = state.down | state.degraded
-    servers = [host(name) for name in participants.name_servers if name not in unreliable]
     if not leaders:
-        return False
-    usable_servers = [name for name in servers if all(state.connected(name, leader) for leader in leaders)]
-    served_clients = [
-        client
-        for client in participants.clients
-        if client not in unreliable
-        and all(state.connected(client, leader) for leader in leaders)
-        and any(state.connected(client, server) for server in usable_servers)
-        and _reaches_needed_roles(facts, state, participants, client)
-    ]
-    return bool(served_clients) and (not every_client or len(served_clients) == len(participants.clients))
+        return []
+
+    def reaches_leaders(source: str) -> bool:
+        return all(state.connected(source, leader) for leader in leaders)
+
+    unreliable = state.down | state.degraded
+    healthy_servers = [host(name) for name in participants.name_servers if name not in unreliable]
+    usable_servers = [server for server in healthy_servers if reaches_leaders(server)]
+    clients = []
+    for client in participants.clients:
+        if client in unreliable or not reaches_leaders(client):
+            continue
+        gets_routes = any(state.connected(client, server) for server in usable_servers)
+        if gets_routes and _reaches_needed_roles(facts, state, participants, client):
+            clients.append(client)
+    return clients
 
 
 def after_restarts(
@@ -450,23 +488,43 @@ def after_restarts(
 
 
 def leadership_spans(facts: Facts, group: str, nodes: Iterable[str]) -> list[Span]:
-    """Return when one of these nodes certainly led its group: between two answers of one term that say so, until any
-    node knew of a later term. A system may have a single term, so an answer that denies it ends the span, too."""
-    node_set = frozenset(nodes)
-    statuses = [
-        status
-        for status in facts.observed.statuses
-        if status.group == group and status.answered and status.term is not None
-    ]
-    answers_by_term: dict[tuple[int, str, int], list[Status]] = {}
-    denials: Counter[str] = Counter()
-    term_begins: dict[int, int] = {}
-    for status in statuses:
-        denials[status.node] += not status.leads
-        if status.leads and status.node in node_set:
-            answers_by_term.setdefault((status.term or 0, status.node, denials[status.node]), []).append(status)
-        term_begins[status.term or 0] = min(term_begins.get(status.term or 0, status.asked), status.asked)
-    return merge_spans(
-        (seen[0].time, min([seen[-1].asked, *(begun for later, begun in term_begins.items() if later > term)]))
-        for (term, _, _), seen in answers_by_term.items()
-    )
+    """Return when one of these nodes certainly led its group.
+
+    A span runs from the first to the last of consecutive answers in which a node leads one term. It ends earlier if any
+    node has reported a later term by then.
+    """
+    of_group = [status for status in facts.observed.statuses if status.group == group]
+    answers = [status for status in of_group if status.answered and status.term is not None]
+    term_begins = _term_begins(answers)
+    spans = []
+    for streak in _leading_streaks(answers, frozenset(nodes)):
+        led_term = streak[0].term or 0
+        later_begins = [begin for term, begin in term_begins.items() if term > led_term]
+        end = min([streak[-1].asked, *later_begins])
+        spans.append((streak[0].time, end))
+    return merge_spans(spans)
+
+
+def _term_begins(answers: Iterable[Status]) -> dict[int, int]:
+    """Return for each term the time of the earliest question whose answer reported it."""
+    begins: dict[int, int] = {}
+    for answer in answers:
+        term = answer.term or 0
+        begins[term] = min(answer.asked, begins.get(term, answer.asked))
+    return begins
+
+
+def _leading_streaks(answers: Iterable[Status], nodes: frozenset[str]) -> list[list[Status]]:
+    """Group the answers in which one of `nodes` leads, by node and term.
+
+    An answer in which the node does not lead ends its streak, since some systems have only one term.
+    """
+    streaks: dict[tuple[str, int | None, int], list[Status]] = {}
+    interruptions: Counter[str] = Counter()
+    for answer in answers:
+        if not answer.leads:
+            interruptions[answer.node] += 1
+        elif answer.node in nodes:
+            key = (answer.node, answer.term, interruptions[answer.node])
+            streaks.setdefault(key, []).append(answer)
+    return list(streaks.values())

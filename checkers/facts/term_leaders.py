@@ -10,7 +10,8 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
-from checkers.history.columns import NEVER, OK, Int, Mask
+from checkers.history.columns import NEVER, OK, History, Int, Mask
+from checkers.history.meta import Meta
 
 ACK: Final = "acknowledgements"
 STATUS: Final = "status"
@@ -70,52 +71,79 @@ def group_numbers(facts: Facts, names: Sequence[str]) -> Int:
     )
 
 
-def acknowledgements(facts: Facts) -> Acks:
-    """Return all acknowledged sends with their group, node and term."""
-    history = facts.history
-    sends = facts.history.sends
-    time = facts.history.events.time
-    groups = sorted(history.meta.groups)
-    of_queue = group_numbers(facts, groups)
-    rows = np.flatnonzero((sends.type == OK) & (sends.returned >= 0) & (facts.send_queue >= 0))
-    group = of_queue[facts.send_queue[rows]] if len(rows) else np.zeros(0, np.int64)
-    rows = rows[group >= 0]
-    group = group[group >= 0]
-    names: list[str] = sorted(
-        {node for configured in history.meta.groups.values() for node in (*configured.nodes, *configured.learners)}
-    )
+def _member_names(meta: Meta) -> list[str]:
+    """Return the sorted names of the nodes and learners of all groups."""
+    names: set[str] = set()
+    for group in meta.groups.values():
+        names.update(group.nodes, group.learners)
+    return sorted(names)
+
+
+def _node_numbers(history: History, names: Sequence[str]) -> Int:
+    """Return for each address in `history.nodes` the position of its node in `names`, -1 if it is not among them."""
     positions = {name: number for number, name in enumerate(names)}
-    of_node = np.array([positions.get(history.meta.node_at(name) or "", -1) for name in history.nodes] + [-1], np.int64)
+    nodes = [history.meta.node_at(address) or "" for address in history.nodes]
+    numbers = [positions.get(node, -1) for node in nodes]
+    return np.array([*numbers, -1], dtype=np.int64)  # the last element is for the address -1
+
+
+def acknowledgements(facts: Facts) -> Acks:
+    """Return all acknowledged sends to known groups, with their group, node and term."""
+    history = facts.history
+    sends = history.sends
+    groups = sorted(history.meta.groups)
+    nodes = _member_names(history.meta)
+    acknowledged = np.flatnonzero((sends.type == OK) & (sends.returned >= 0) & (facts.send_queue >= 0))
+    group = group_numbers(facts, groups)[facts.send_queue[acknowledged]]
+    has_group = group >= 0
+    rows = acknowledged[has_group]
     return Acks(
-        row=rows, group=group, node=of_node[sends.node[rows]], term=facts.send_term[rows],
-        begin=time[sends.invoked[rows]], end=time[sends.returned[rows]],
-        before=sends.begin[rows], after=sends.end[rows], strong=facts.promised[rows], groups=groups, nodes=names,
-    )  # fmt: skip
+        row=rows,
+        group=group[has_group],
+        node=_node_numbers(history, nodes)[sends.node[rows]],
+        term=facts.send_term[rows],
+        begin=history.events.time[sends.invoked[rows]],
+        end=history.events.time[sends.returned[rows]],
+        before=sends.begin[rows],
+        after=sends.end[rows],
+        strong=facts.promised[rows],
+        groups=groups,
+        nodes=nodes,
+    )
 
 
 def _ack_claims(facts: Facts, acks: Acks) -> list[Claim]:
-    sends = facts.history.sends
+    """Return one claim for each group, node and term in which sends were acknowledged."""
     known = np.flatnonzero((acks.node >= 0) & (acks.term >= 0))
     if not len(known):
         return []
     order = known[np.lexsort((acks.end[known], acks.term[known], acks.node[known], acks.group[known]))]
     keys = np.stack([acks.group[order], acks.node[order], acks.term[order]])
-    starts = np.flatnonzero(np.concatenate([[True], (keys[:, 1:] != keys[:, :-1]).any(axis=0)]))
-    stops = np.concatenate([starts[1:], [len(order)]])
-    ack_claims = []
-    for start, stop in zip(starts.tolist(), stops.tolist(), strict=True):
-        mine = order[start:stop]
-        early = int(mine[0])
-        late = int(mine[np.argmax(acks.begin[mine])])
-        ops = (int(sends.invoked[acks.row[early]]), int(sends.returned[acks.row[early]]))
-        ack_claims.append(
-            Claim(
-                acks.groups[int(acks.group[early])], int(acks.term[early]), acks.nodes[int(acks.node[early])], ACK,
-                (int(acks.begin[early]), int(acks.end[early])), (int(acks.begin[late]), int(acks.end[late])),
-                len(mine), ops,
-            )
-        )  # fmt: skip
-    return ack_claims
+    differs_from_next = np.diff(keys).any(axis=0)
+    rows_by_key = np.split(order, np.flatnonzero(differs_from_next) + 1)
+    return [_ack_claim(facts, acks, rows) for rows in rows_by_key]
+
+
+def _ack_claim(facts: Facts, acks: Acks, rows: Int) -> Claim:
+    """Return the claim for the `rows` of `acks`, which have one group, node and term, and are sorted by their end."""
+    sends = facts.history.sends
+    first_answered = int(rows[0])
+    last_begun = int(rows[np.argmax(acks.begin[rows])])
+    first_send = acks.row[first_answered]
+
+    def interval(row: int) -> tuple[int, int]:
+        return int(acks.begin[row]), int(acks.end[row])
+
+    return Claim(
+        group=acks.groups[int(acks.group[first_answered])],
+        term=int(acks.term[first_answered]),
+        node=acks.nodes[int(acks.node[first_answered])],
+        kind=ACK,
+        first=interval(first_answered),
+        last=interval(last_begun),
+        count=len(rows),
+        ops=(int(sends.invoked[first_send]), int(sends.returned[first_send])),
+    )
 
 
 def claims(facts: Facts, acks: Acks) -> list[Claim]:
@@ -189,34 +217,61 @@ def timeline(evidence: Sequence[Claim]) -> Mapping[str, list[Term]]:
     for claim in evidence:
         by_term.setdefault((claim.group, claim.term), []).append(claim)
     terms: dict[str, list[Term]] = {}
-    for (group, number), mine in sorted(by_term.items()):
-        timed = [claim for claim in mine if claim.first is not None and claim.last is not None]
-        serving = [claim for claim in timed if claim.kind in (ACK, SERVING)]
-        terms.setdefault(group, []).append(
-            Term(
-                group, number, tuple(sorted({claim.node for claim in mine})),
-                first=min((c.first[1] for c in timed if c.first), default=None),
-                last=max((c.last[0] for c in timed if c.last), default=None),
-                begun=min((c.first[0] for c in timed if c.first), default=None),
-                served=min((c.first[1] for c in serving if c.first), default=None),
-                seen=max((c.last[0] for c in serving if c.last), default=None),
-                acks=sum(c.count for c in mine if c.kind == ACK),
-                kinds=tuple(sorted({c.kind for c in mine})),
-            )
-        )  # fmt: skip
+    for (group, number), term_claims in sorted(by_term.items()):
+        terms.setdefault(group, []).append(_term(group, number, term_claims))
     return terms
 
 
+def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
+    """Combine all claims about one term of a group."""
+    leaders = sorted({claim.node for claim in evidence})
+    kinds = sorted({claim.kind for claim in evidence})
+    ack_count = sum(claim.count for claim in evidence if claim.kind == ACK)
+    timed = [claim for claim in evidence if claim.first and claim.last]
+    serving = [claim for claim in timed if claim.kind in (ACK, SERVING)]
+    return Term(
+        group=group,
+        number=number,
+        leaders=tuple(leaders),
+        first=_certainly_from(timed),
+        last=_certainly_until(timed),
+        begun=_possibly_from(timed),
+        served=_certainly_from(serving),
+        seen=_certainly_until(serving),
+        acks=ack_count,
+        kinds=tuple(kinds),
+    )
+
+
+def _possibly_from(evidence: Sequence[Claim]) -> int | None:
+    """Return the earliest beginning of the claims' first intervals."""
+    return min((claim.first[0] for claim in evidence if claim.first), default=None)
+
+
+def _certainly_from(evidence: Sequence[Claim]) -> int | None:
+    """Return the earliest end of the claims' first intervals."""
+    return min((claim.first[1] for claim in evidence if claim.first), default=None)
+
+
+def _certainly_until(evidence: Sequence[Claim]) -> int | None:
+    """Return the latest beginning of the claims' last intervals."""
+    return max((claim.last[0] for claim in evidence if claim.last), default=None)
+
+
 def prefix_maximum(end: Int, key: Int, begin: Int) -> tuple[Int, Int]:
-    """Return for each row the largest `key` among rows whose `end` lies before its `begin`, and that row (-1: none)."""
+    """For each instant in `begin`, find the largest `key` among the rows whose `end` is earlier.
+
+    Return these keys and their rows. Where no row has ended yet, the key is -NEVER and the row is -1.
+    """
+    if not len(end):
+        return np.full(len(begin), -NEVER), np.full(len(begin), -1)
     order = np.argsort(end, kind="stable")
-    sorted_end = end[order]
-    sorted_key = key[order]
-    highest = np.maximum.accumulate(sorted_key) if len(order) else sorted_key
-    is_new_maximum = np.concatenate([[True], highest[1:] > highest[:-1]]) if len(order) else np.zeros(0, bool)
-    holder = np.maximum.accumulate(np.where(is_new_maximum, np.arange(len(order)), 0)) if len(order) else order
-    place = np.searchsorted(sorted_end, begin, side="left") - 1
-    has_earlier = place >= 0
-    best = np.where(has_earlier, highest[np.maximum(place, 0)] if len(order) else -1, -NEVER)
-    row = np.where(has_earlier, order[holder[np.maximum(place, 0)]] if len(order) else -1, -1)
-    return best, row
+    running_maximum = np.maximum.accumulate(key[order])
+    is_new_maximum = np.concatenate([[True], running_maximum[1:] > running_maximum[:-1]])
+    position_of_maximum = np.maximum.accumulate(np.where(is_new_maximum, np.arange(len(order)), 0))
+
+    last_ended = np.searchsorted(end[order], begin, side="left") - 1
+    has_earlier = last_ended >= 0
+    keys = np.where(has_earlier, running_maximum[last_ended], -NEVER)
+    rows = np.where(has_earlier, order[position_of_maximum[last_ended]], -1)
+    return keys, rows
