@@ -43,6 +43,8 @@ NEED_RESTARTS: Final = tuple(kind for kind, drawn in DRAWN.items() if drawn.with
 PACE_S: Final = (0.5, 2.5)
 """The limits of a run's pace: the time that its faults typically last."""
 MESSAGE_BYTES: Final = (100, 100, 4_000, 30_000, 100_000)
+READ_BY_POSITION_BYTES: Final = 4_000
+"""A broker limits the bytes of an answer, so reads at random positions would see too few larger messages."""
 RATE: Final = 25
 CLIENTS: Final = 12
 CLIENTS_FOR_TAIL: Final = 36
@@ -79,6 +81,8 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
         milestone = milestone_for_copy(base, signs) if promotion.needs_old_store else base.aging.until
     if milestone in signs and not corrupts:
         sizes = fitting_sizes(base, milestone, signs[milestone], sizes, rate_for)
+    elif not corrupts:
+        sizes = [min(size, largest_bytes(base.load)) for size in sizes]
     load = with_unset(base.load, Load(), message_bytes=min(sizes) if promotion else rng.choice(sizes))
     load = with_unset(
         load,
@@ -123,6 +127,11 @@ def _drawn_faults(
     corrupts = any(effects_of(fault).has(Effect.CORRUPTS_STORE) for fault in families)
     fitting = (operation for operation in operations if not (corrupts and operation.needs_sound_stores))
     return (*families, *(word for operation in fitting for word in operation.words))
+
+
+def largest_bytes(load: Load) -> int:
+    """Return the size of the largest messages that a search draws for this load, unless a run must fill files."""
+    return READ_BY_POSITION_BYTES if load.traits.senders_read else max(MESSAGE_BYTES)
 
 
 def rate_for(message_bytes: int) -> int:

@@ -19,7 +19,7 @@ from lab.batch.real_search.loads import Loads, SearchLoad
 from lab.batch.real_search.search_runs import Choice, DrawnRun, Purpose, SearchRun
 from lab.generator.admin_operations import PROMOTE, ROUND, drawn_operations, operations_among
 from lab.generator.consumer_faults import CONSUMER_FAULTS, with_consumer_faults
-from lab.generator.search_plans import MESSAGE_BYTES, search_plan
+from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, search_plan
 from lab.generator.situations.catalogue import BY_ID, SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation
 from lab.generator.situations.plans import next_situations, situation_plan
@@ -194,6 +194,8 @@ def _lack(situation: Situation, load: SearchLoad) -> str:
         return "the load has no retries whose duplicates the system drops"
     if LoadNeed.LARGE_MESSAGES in needs and not load.base.load.sends_messages:
         return "the workload sends no messages"
+    if LoadNeed.LARGE_MESSAGES in needs and largest_bytes(load.base.load) < max(MESSAGE_BYTES):
+        return "the workload gets no large messages"
     if LoadNeed.REJECTIONS in needs and not load.has_rejections:
         return "the load has no consumers that can reject a message and get it again"
     if LoadNeed.WAITING_MESSAGES in needs and not (traits.is_delayed or traits.in_transactions):

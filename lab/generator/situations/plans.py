@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.generator.admin_operations import PROMOTE, WITH_STORE, promoting_cluster
-from lab.generator.search_plans import MESSAGE_BYTES, rate_for, search_plan, with_unset
+from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, rate_for, search_plan, with_unset
 from lab.generator.situations.catalogue import SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation
 from lab.generator.situations.steps import sends_until_compaction
@@ -50,7 +50,8 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
     needs = frozenset[LoadNeed]().union(*(situation.needs for situation in chosen))
     words = fault_words(chosen, envelope)
     loaded = replace(base, load=_load_for(base.load, needs)) if base.load.sends_messages else base
-    if envelope.claims.successor == "by-hand" and envelope.claims.copies > 1 and PROMOTE not in words:
+    restarts_leader = any(PROMOTE not in situation.kinds(envelope) for situation in chosen)
+    if envelope.claims.successor == "by-hand" and envelope.claims.copies > 1 and restarts_leader:
         loaded = replace(loaded, load=with_unset(loaded.load, Load(), operation_timeout=REJOINING_TIMEOUT))
     plan = replace(
         search_plan(loaded, envelope, seed),
@@ -77,7 +78,7 @@ def fault_words(situations: Sequence[Situation], envelope: Envelope) -> tuple[st
 
 
 def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
-    size = max(MESSAGE_BYTES) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
+    size = largest_bytes(load) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
     load = with_unset(load, Load(), message_bytes=size)
     load = with_unset(load, Load(), rate=rate_for(load.message_bytes))
     if LoadNeed.SMALL_MESSAGES in needs:

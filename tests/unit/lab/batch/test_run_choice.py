@@ -137,6 +137,19 @@ def test_a_workload_without_messages_meets_a_failure_of_all_nodes(tmp_path):
     assert aimed & {"all-lose-power", "all-killed"}
 
 
+def test_clients_that_read_by_position_get_messages_of_which_many_fit_into_an_answer():
+    chooser = RunChooser(loads_of({**RAFT, "load": {"workload": "log"}}), CrashSeeds.SOME, first=1)
+    plans = [run.plan for run in side_by_side(chooser, 8) if run.choice.situations]
+    assert max(plan.load.message_bytes for plan in plans) <= 4000
+
+
+def test_sends_wait_for_a_restarted_pair_also_in_a_run_that_ends_with_a_promotion():
+    chooser = RunChooser(loads_of({"master": {"brokerRole": "SYNC_MASTER"}}), CrashSeeds.SOME, first=1)
+    both = {"consumers-hold-messages", "promotion-during-lag"}
+    (run,) = [run for run in side_by_side(chooser, 2) if both <= set(run.choice.situations)]
+    assert run.plan.load.operation_timeout.s > 5  # syncFlushTimeout
+
+
 def test_a_new_workload_is_drawn_unless_the_plan_names_one(monkeypatch):
     monkeypatch.setitem(WORKLOADS, "later", replace(WORKLOADS["queue"], name="later"))
     assert "later" in [load.workload for load in loads_of(RAFT).others]
