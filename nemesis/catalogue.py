@@ -31,6 +31,7 @@ The options of ``line`` say how the links of a host are impaired: ``line:leader,
 from __future__ import annotations
 
 import dataclasses
+import functools
 import re
 from collections.abc import Callable, Mapping
 
@@ -74,6 +75,22 @@ def parse(
 ) -> FaultSpec:
     """Read a spec. ``mask`` returns the settings of a roll as its records may show them, and ``command`` is what a step
     of that kind runs. Raises CatalogueError."""
+    kind, rest = _split_kind(text)
+    asked, options = _parse_options(text, kind, rest)
+    if asked.removesuffix("s") == CONSUMER and (meant := _deployment_meant(kind, options)):
+        raise CatalogueError(f"{text}: the step that does this to consumers is {meant}", meant)
+    timing = {key: options.pop(key) for key in _WHEN if key in options}
+    after_s = parse_after(text, asked, timing)
+    timing_text = ",".join(f"{key}={value}" for key, value in timing.items())
+    request = Request(text, kind, asked, options, after_s, timing_text, mask, command)
+    if "when" in timing:
+        return _parse_at_moment(request, timing)
+    _check_needs_no_moment(text, timing)
+    return _parse_kind(request)
+
+
+def _split_kind(text: str) -> tuple[str, str]:
+    """Split ``kill:leader`` into ``kill`` and ``leader``. Raises CatalogueError if the kind is not known."""
     kind = kind_of(text)
     rest = text.strip()[len(kind) :].removeprefix(":")
     if kind in WORDS:
@@ -82,43 +99,58 @@ def parse(
         if meant := _guess_separators(text, kind, rest):
             raise CatalogueError(f"{text}: did you mean {meant}?", meant)
         raise unknown_word(text, "fault", kind, KINDS)
-    asked, options = _parse_options(text, kind, rest)
-    if asked.removesuffix("s") == CONSUMER and (meant := _deployment_meant(kind, options)):
-        raise CatalogueError(f"{text}: the step that does this to consumers is {meant}", meant)
-    when = {key: options.pop(key) for key in _WHEN if key in options}
-    after_s = parse_after(text, asked, when)
-    option_text = ",".join(f"{key}={value}" for key, value in when.items())
-    if "when" not in when:
-        if dependent := [word for word in ("of", "within", "nth") if word in when]:
-            raise CatalogueError(f"{text}: {dependent[0]} belongs to a moment; add one, such as when=elected")
-        if THAT_NODE in text:
-            raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
-        return _parse_kind(Request(text, kind, asked, options, after_s, option_text, mask, command))
-    if effects_of(text).has(Effect.RESTARTS_PROCESS):
-        raise CatalogueError(f"{text}: {kind} waits for a healthy cluster; let a fault during it wait for a moment")
-    if kind == "add" and THAT_NODE in asked:
-        raise CatalogueError(f"{text}: add takes a broker group")
-    if effects_of(text).has(Need.WATCHED_FILES):
-        _check_crash(text, options)
-        asked = asked or THAT_NODE
-    inner = _parse_kind(Request(text, kind, asked, options))
-    trigger = _parse_trigger(text, when, after_s)
-    described = ",".join(filter(None, (inner.asked, option_text)))
+    return kind, rest
+
+
+def _check_needs_no_moment(text: str, timing: Mapping[str, str]) -> None:
+    """Raise CatalogueError if a spec without ``when`` has an option or a target that refers to a moment."""
+    for option in ("of", "within", "nth"):
+        if option in timing:
+            raise CatalogueError(f"{text}: {option} belongs to a moment; add one, such as when=elected")
+    if THAT_NODE in text:
+        raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
+
+
+def _parse_at_moment(request: Request, timing: Mapping[str, str]) -> FaultSpec:
+    """Return a fault that waits for the moment in `timing`, and then injects the requested fault."""
+    text = request.text
+    asked = _target_at_moment(request)
+    inner = _parse_kind(Request(text, request.kind, asked, request.options))
+    trigger = _parse_trigger(text, timing, request.after_s)
+    described = ",".join(filter(None, (inner.asked, request.after_text)))
     # Faults that change a group look for its leader, and a shape without a target is around the leader.
-    changes_group = kind in ELECTED_KINDS or inner.effects.has(Effect.PROMOTES)
-    needs_roles = changes_group or asked in TARGETED_SHAPES or _ROLE_WORD.search(inner.asked)
+    changes_group = request.kind in ELECTED_KINDS or inner.effects.has(Effect.PROMOTES)
+    needs_roles = changes_group or asked in TARGETED_SHAPES or bool(_ROLE_WORD.search(inner.asked))
 
-    def make(node: str) -> Fault:
-        named = asked.replace(f"isolate-{THAT_NODE}", f"isolate:{node}").replace(THAT_NODE, node)
-        named_options = {key: value.replace(THAT_NODE, node) for key, value in options.items()}
-        return _parse_kind(Request(text, kind, named, named_options, command=command)).fault()
+    def make() -> Fault:
+        fault_on_node = functools.partial(_fault_on_node, request, asked)
+        return AtMoment(inner.make(), fault_on_node, trigger, described, needs_roles=needs_roles)
 
-    return dataclasses.replace(
-        inner,
-        asked=described,
-        watched=names_in(text, trigger.of) if "of" in when else (),
-        make=lambda: AtMoment(inner.make(), make, trigger, described, needs_roles=bool(needs_roles)),
-    )
+    watched = names_in(text, trigger.of) if "of" in timing else ()
+    return dataclasses.replace(inner, asked=described, watched=watched, make=make)
+
+
+def _target_at_moment(request: Request) -> str:
+    """Return the target of a fault that waits for a moment. Raises CatalogueError if this fault cannot wait."""
+    text = request.text
+    effects = effects_of(text)
+    if effects.has(Effect.RESTARTS_PROCESS):
+        raise CatalogueError(
+            f"{text}: {request.kind} waits for a healthy cluster; let a fault during it wait for a moment"
+        )
+    if request.kind == "add" and THAT_NODE in request.asked:
+        raise CatalogueError(f"{text}: add takes a broker group")
+    if effects.has(Need.WATCHED_FILES):
+        _check_crash(text, request.options)
+        return request.asked or THAT_NODE
+    return request.asked
+
+
+def _fault_on_node(request: Request, asked: str, node: str) -> Fault:
+    """Return the requested fault with `node` in place of ``that-node``, in the target `asked` and in the options."""
+    target = asked.replace(f"isolate-{THAT_NODE}", f"isolate:{node}").replace(THAT_NODE, node)
+    options = {key: value.replace(THAT_NODE, node) for key, value in request.options.items()}
+    return _parse_kind(Request(request.text, request.kind, target, options, command=request.command)).fault()
 
 
 def _deployment_meant(kind: str, options: Mapping[str, str]) -> str:
@@ -136,7 +168,7 @@ def _check_crash(text: str, options: Mapping[str, str]) -> None:
 
 
 def _parse_trigger(text: str, when: Mapping[str, str], after_s: float) -> Trigger:
-    """What the options of every kind wait for."""
+    """Return the moment that the options ``when``, ``of``, ``within`` and ``nth`` describe. Raises CatalogueError."""
     word, _, pattern = when["when"].partition(":")
     states: dict[str, Moment | Lag] = {state.value: state for state in (*Moment, *Lag)}
     if word not in (LOG, FILE) and when["when"] not in states:
@@ -176,7 +208,7 @@ def _parse_kind(request: Request) -> FaultSpec:
 
 
 def _guess_separators(text: str, kind: str, rest: str) -> str:
-    """The spec of one with the right words in it, joined in another way: ``kill leader``, ``isolate:leader``."""
+    """Return ``kill:leader`` for ``kill leader``: the valid spec with the same words, or "" if there is none."""
     around = synonym(rest, WORDS) or rest
     for meant in (_BLANKS.sub(":", text.strip()), f"partition:{kind}-{around}", f"partition:{text}"):
         if kind_of(meant) in KINDS:

@@ -68,25 +68,30 @@ def _clocks(world: World) -> Clocks:
 
 
 def _parse_wrong_time(text: str, options: Mapping[str, str]) -> WrongTime:
-    """Return in which way the options make a clock wrong."""
+    """Return the clock error that the option ``step``, ``skew`` or ``drift`` asks for; by default a step of 60 s."""
     if len(options) > 1:
         raise CatalogueError(f"{text}: a clock is wrong in one way at a time: {' or '.join(options)}")
     key, option_text = next(iter(options.items()), ("step", "60s"))
     if key == "drift":
-        match = PERCENT.fullmatch(option_text)
-        if match is None or not 0 < abs(float(match[1])) <= DRIFT_MOST:
-            raise CatalogueError(
-                f"{text}: drift={option_text} is not a share such as 10% or -0.5%, {DRIFT_MOST}% at most"
-            )
-        return WrongTime(rate=float(match[1]) / 100)
-    seconds = parse_seconds(text, key, option_text.removeprefix("-")) * (-1 if option_text.startswith("-") else 1)
+        return WrongTime(rate=_parse_drift(text, option_text))
+    seconds = parse_seconds(text, key, option_text.removeprefix("-"))
     if not seconds:
         raise CatalogueError(f"{text}: with {key}={option_text} the clock is right")
-    return (
-        WrongTime(step_s=seconds)
-        if key == "step"
-        else WrongTime(rate=SLEW * (1, -1)[seconds < 0], limit_s=abs(seconds))
-    )
+    if option_text.startswith("-"):
+        seconds = -seconds
+    if key == "step":
+        return WrongTime(step_s=seconds)
+    rate = -SLEW if seconds < 0 else SLEW
+    return WrongTime(rate=rate, limit_s=abs(seconds))
+
+
+def _parse_drift(text: str, drift: str) -> float:
+    """Return -0.005 for ``-0.5%``. Raises CatalogueError."""
+    match = PERCENT.fullmatch(drift)
+    percent = float(match[1]) if match else 0.0
+    if not 0 < abs(percent) <= DRIFT_MOST:
+        raise CatalogueError(f"{text}: drift={drift} is not a share such as 10% or -0.5%, {DRIFT_MOST}% at most")
+    return percent / 100
 
 
 def _parse_clock(request: Request) -> FaultSpec:

@@ -6,12 +6,13 @@ Proven by probes over the same links, and by others over links that the fault mu
 from __future__ import annotations
 
 import asyncio
+import itertools
 import random
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from enum import StrEnum
-from typing import Final
+from typing import Final, NamedTuple
 
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError, Verified
@@ -160,18 +161,22 @@ class DegradedLink:
         """Return the targets and the impaired links among hosts with these roles. Raises FaultError without any."""
 
         def hosts_of(word: str) -> list[str]:
-            measurement = [roles[node].host for node in resolve(word, roles, rng)]
-            return [host for host in hosts if host in measurement]
+            named_hosts = {roles[node].host for node in resolve(word, roles, rng)}
+            return [host for host in hosts if host in named_hosts]
 
         target_hosts = hosts_of(self._word)
         peer_hosts = hosts_of(self._to) if self._to else hosts
-        out = [(a, b) for a in target_hosts for b in peer_hosts if a != b] if self._way is not Direction.IN else []
-        back = [(b, a) for a in target_hosts for b in peer_hosts if a != b] if self._way is not Direction.OUT else []
-        if not out and not back:
+        outgoing = [(target, peer) for target, peer in itertools.product(target_hosts, peer_hosts) if target != peer]
+        links: list[Pair] = []
+        if self._way is not Direction.IN:
+            links += outgoing
+        if self._way is not Direction.OUT:
+            links += [(peer, target) for target, peer in outgoing]
+        if not links:
             raise FaultError(
                 f"{self.asked}: there is no other host at the end of a link of {' and '.join(target_hosts)}"
             )
-        return tuple(target_hosts), tuple(dict.fromkeys([*out, *back]))
+        return tuple(target_hosts), tuple(dict.fromkeys(links))
 
 
 async def prove_deferred_links(world: World, proof: Proof) -> Proof:
@@ -220,30 +225,46 @@ async def prove_links(
 async def _probe_once(
     world: World, pairs: tuple[Pair, ...], impairment: Impairment, fault_id: str, *, at_least: bool = False
 ) -> tuple[list[str], dict[str, object]]:
-    """Probe once; return the deviations from the intended impairments, and the figures."""
-    hosts = world.network.hosts()
-    others = [(a, b) for a in hosts for b in hosts if a != b and (a, b) not in pairs]
-    control_pairs = others[:: max(1, len(others) // BESIDE)][
-        :BESIDE
-    ]  # not by chance: how often one looks is up to the machine
+    """Probe a fault's links and a few others. Return the deviations from the intended impairments, and the figures."""
+    control_pairs = _control_pairs(world.network.hosts(), pairs)
     cut = world.ledger.intended()
-    meant = {pair: world.ledger.line(pair) for pair in (*pairs, *control_pairs) if pair not in cut}
-    if not set(meant) & set(pairs):
-        return [] if at_least else ["other faults cut all these links"], {}
-    results = await _lines(world).cross(meant, impairment)
-    # Each direction by itself, since one may have been forgotten; and the fault's own pairs, or others would hide a few
-    # losses that have stayed.
-    kinds: dict[tuple[Impairment, Impairment, bool, bool], list[ProbeResult]] = {}
+    intended = {pair: world.ledger.line(pair) for pair in (*pairs, *control_pairs) if pair not in cut}
+    if intended.keys().isdisjoint(pairs):
+        return ([] if at_least else ["other faults cut all these links"]), {}
+    results = await _lines(world).cross(intended, impairment)
+
+    results_by_kind: dict[_LinkKind, list[ProbeResult]] = {}
     for pair, result in results.items():
-        without = world.ledger.line(pair, fault_id)
-        if_lever_did_nothing = without if without != meant[pair] else without.then(impairment)
-        kinds.setdefault((meant[pair], if_lever_did_nothing, pair[0] < pair[1], pair in pairs), []).append(result)
-    deviations = [
-        deviation
-        for (intended, if_lever_did_nothing, *_), results_of_kind in kinds.items()
-        for deviation in render_deviations(intended, results_of_kind, if_lever_did_nothing, at_least=at_least)
-    ]
-    return deviations, probe_statistics([result for pair, result in results.items() if pair in pairs])
+        unchanged = world.ledger.line(pair, fault_id)  # without this fault
+        if unchanged == intended[pair]:  # the fault is healed, or this is a control link
+            unchanged = unchanged.then(impairment)
+        kind = _LinkKind(intended[pair], unchanged, is_forward=pair[0] < pair[1], is_target=pair in pairs)
+        results_by_kind.setdefault(kind, []).append(result)
+
+    deviations = []
+    for kind, alike_results in results_by_kind.items():
+        deviations += render_deviations(kind.intended, alike_results, kind.if_lever_failed, at_least=at_least)
+    target_results = [result for pair, result in results.items() if pair in pairs]
+    return deviations, probe_statistics(target_results)
+
+
+class _LinkKind(NamedTuple):
+    """What links must have in common for their probes to be judged together."""
+
+    intended: Impairment
+    if_lever_failed: Impairment
+    is_forward: bool  # the lever may have missed one direction
+    is_target: bool  # the probes of control links would dilute a small remaining loss
+
+
+def _control_pairs(hosts: Sequence[str], pairs: Sequence[Pair]) -> list[Pair]:
+    """Return a few links outside `pairs`, to show that the fault leaves them alone.
+
+    They are evenly spaced. A random draw would make later draws depend on how often the lab had to probe.
+    """
+    others = [pair for pair in itertools.permutations(hosts, 2) if pair not in pairs]
+    step = max(1, len(others) // BESIDE)
+    return others[::step][:BESIDE]
 
 
 def _lines(world: World) -> Links:

@@ -105,17 +105,16 @@ class FileMoment:
     @classmethod
     def parse(cls, text: str, nth: str = "1") -> FileMoment:
         """Read ``CALL:PATTERN`` and the option ``nth``. Raises ValueError with what is wrong."""
-        words, _, pattern = text.partition(":")
-        if not set(words.split("|")) <= {call.value for call in FileCall} or not all(pattern.split("|")):
+        call_text, _, pattern = text.partition(":")
+        call_names = call_text.split("|")
+        known_names = {call.value for call in FileCall}
+        if not known_names.issuperset(call_names) or "" in pattern.split("|"):
             raise ValueError(f"write when={FILE}:CALL:PATTERN, where CALL is one of {', '.join(FileCall)}")
         if len(pattern) > PATTERN_MOST:
             raise ValueError(f"the pattern has {len(pattern)} characters; at most {PATTERN_MOST} are allowed")
-        is_number = nth.isascii() and nth.isdecimal() and len(nth) < 10 and 0 < int(nth) <= NTH_MOST
-        if nth != NEW and not is_number:
-            raise ValueError(f"nth is a number from 1 to {NTH_MOST}, or {NEW}")
-        calls = {FileCall(word) for word in words.split("|")}
+        calls = {FileCall(name) for name in call_names}
         calls |= {ON_EMPTY_FILE[call] for call in calls if call in ON_EMPTY_FILE}
-        return cls(frozenset(calls), pattern, int(nth) if is_number else None)
+        return cls(frozenset(calls), pattern, _parse_nth(nth))
 
     @property
     def text(self) -> str:
@@ -126,6 +125,16 @@ class FileMoment:
     def matches(self, call: FileCall, path: str) -> bool:
         """Return whether an operation fits, whichever occurrence it is."""
         return call in self.calls and _compile_pattern(self.pattern).fullmatch(f"/{path}") is not None
+
+
+def _parse_nth(nth: str) -> int | None:
+    """Return the number in the option ``nth``, or None for the word `NEW`. Raises ValueError for anything else."""
+    if nth == NEW:
+        return None
+    is_number = nth.isascii() and nth.isdecimal() and len(nth) < 10
+    if is_number and 0 < int(nth) <= NTH_MOST:
+        return int(nth)
+    raise ValueError(f"nth is a number from 1 to {NTH_MOST}, or {NEW}")
 
 
 class FileTrap(Protocol):

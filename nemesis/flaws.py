@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
@@ -229,14 +229,18 @@ class _FlawedCorruption(_FlawedLever):
 
 class _FlawedClocks(_FlawedLever):
     async def go_wrong(self, node: str, wrong: WrongTime) -> str:
-        if (LeverFlaw.NO_CLOCK_REPAIR if wrong == WrongTime() else LeverFlaw.NO_CLOCK_FAULT) in self._flaws:
+        is_repair = wrong == WrongTime()
+        flaw = LeverFlaw.NO_CLOCK_REPAIR if is_repair else LeverFlaw.NO_CLOCK_FAULT
+        if flaw in self._flaws:
             return f"set the clock of {node}"
         return str(await self._real.go_wrong(node, wrong))
 
 
 class _FlawedLimits(_FlawedLever):
     async def limit(self, node: str, share: Share) -> str:
-        if (LeverFlaw.NO_LIMIT_LIFTED if share == Share() else LeverFlaw.NO_LIMIT) in self._flaws:
+        lifts_limit = share == Share()
+        flaw = LeverFlaw.NO_LIMIT_LIFTED if lifts_limit else LeverFlaw.NO_LIMIT
+        if flaw in self._flaws:
             return f"limited {node}"
         return str(await self._real.limit(node, share))
 
@@ -266,30 +270,36 @@ class _FlawedRoles(_FlawedLever):
 
 
 def with_flawed_levers(world: World, flaws: Collection[LeverFlaw]) -> World:
-    """The same world with these flaws in its levers; observations stay true. The active faults are shared."""
+    """Return a copy of the world whose levers have these flaws. It observes correctly, and shares the active faults."""
     if not flaws:
         return world
+
+    def wrap_optional(wrapper: Callable[..., _FlawedLever], lever: object, *arguments: object) -> Any:
+        if lever is None:
+            return None
+        return wrapper(lever, flaws, *arguments)
+
     return dataclasses.replace(
         world,
         network=_FlawedNetwork(world.network, flaws),
         processes=_FlawedProcesses(world.processes, flaws),
         roles=_FlawedRoles(world.roles, flaws),
-        disks=None if world.disks is None else _FlawedDisks(world.disks, flaws, world.processes),
-        lines=None if world.lines is None else _FlawedLinks(world.lines, flaws),
-        clocks=None if world.clocks is None else _FlawedClocks(world.clocks, flaws),
-        limits=None if world.limits is None else _FlawedLimits(world.limits, flaws),
-        corruption=None if world.corruption is None else _FlawedCorruption(world.corruption, flaws),
-        failing=None if world.failing is None else _FlawedFailingDisks(world.failing, flaws),
-        ports=None if world.ports is None else _FlawedPortFilter(world.ports, flaws),
-        holds=None if world.holds is None else _FlawedHeldConnections(world.holds, flaws),
-        cables=None if world.cables is None else _FlawedInterfaces(world.cables, flaws),
-        endings=None if world.endings is None else _FlawedTermination(world.endings, flaws, world.processes),
-        members=None if world.members is None else _FlawedMembers(world.members, flaws),
+        disks=wrap_optional(_FlawedDisks, world.disks, world.processes),
+        lines=wrap_optional(_FlawedLinks, world.lines),
+        clocks=wrap_optional(_FlawedClocks, world.clocks),
+        limits=wrap_optional(_FlawedLimits, world.limits),
+        corruption=wrap_optional(_FlawedCorruption, world.corruption),
+        failing=wrap_optional(_FlawedFailingDisks, world.failing),
+        ports=wrap_optional(_FlawedPortFilter, world.ports),
+        holds=wrap_optional(_FlawedHeldConnections, world.holds),
+        cables=wrap_optional(_FlawedInterfaces, world.cables),
+        endings=wrap_optional(_FlawedTermination, world.endings, world.processes),
+        members=wrap_optional(_FlawedMembers, world.members),
     )
 
 
 def _one_direction(pairs: frozenset[Pair]) -> frozenset[Pair]:
-    """Of every two opposite pairs only the one from the host whose name sorts first; of a single pair nothing."""
+    """Return (a, b) for each link that `pairs` has as both (a, b) and (b, a). One-way links are left out."""
     return frozenset((a, b) for a, b in pairs if a < b and (b, a) in pairs)
 
 

@@ -7,6 +7,7 @@ ring, and one-way variants; clients and name servers are members like all others
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
@@ -24,16 +25,18 @@ def both_ways(side: Sequence[str], other: Sequence[str]) -> Grudge:
 
 
 def one_way(sources: Sequence[str], destinations: Sequence[str]) -> Grudge:
-    """Packets from the first to the second are lost, the way back is open."""
+    """Return the pairs from each source to each destination, except those of a host that is in both lists."""
     shared = set(sources) & set(destinations)
     return frozenset((a, b) for a in sources for b in destinations if not {a, b} & shared)
 
 
 def split(components: Sequence[Sequence[str]]) -> Grudge:
-    """Hosts of different components do not reach each other. A host in several of them hears all of these."""
-    members = list(dict.fromkeys(host for component in components for host in component))
-    homes = {host: [number for number, component in enumerate(components) if host in component] for host in members}
-    return frozenset((a, b) for a in members for b in members if a != b and not set(homes[a]) & set(homes[b]))
+    """Return the pairs of hosts that share no component. A host in several components reaches all of them."""
+    peers: dict[str, set[str]] = {}
+    for component in components:
+        for host in component:
+            peers.setdefault(host, set()).update(component)
+    return frozenset((a, b) for a, b in itertools.permutations(peers, 2) if b not in peers[a])
 
 
 def isolate(hosts: Sequence[str], lonely: Sequence[str]) -> Grudge:
@@ -73,21 +76,24 @@ def bridge(hosts: Sequence[str], rng: random.Random) -> list[list[str]]:
 
 
 def majorities_ring(hosts: Sequence[str], rng: random.Random) -> Grudge:
-    """Every host hears a majority (itself counted), and no two hosts the same one; needs three hosts to cut anything.
+    """Return the pairs to cut so that each host hears a different majority, counting itself. Needs three hosts.
 
-    Hosts stand in a ring in an order at random and each hears its nearest neighbours on both sides. With an even
-    number the majority cannot be symmetric; then each hears one more than needed. Of three, each hears only the next.
+    The hosts form a ring in random order, and each hears equally many neighbours on both sides. That can be one host
+    more than a majority needs. In a ring of three, each host hears only the next one.
     """
     ring = rng.sample(list(hosts), len(hosts))
-    count = len(ring)
-    if count == 3:
-        return frozenset((ring[(place + 2) % 3], ring[place]) for place in range(3))
-    reach = (count // 2 + 1) // 2  # neighbours on each side: 2 * reach + 1 is the smallest symmetric majority
-
-    def near(a: int, b: int) -> bool:
-        return min((a - b) % count, (b - a) % count) <= reach
-
-    return frozenset((ring[a], ring[b]) for a in range(count) for b in range(count) if not near(a, b))
+    if len(ring) == 3:
+        first, second, third = ring
+        return frozenset([(third, first), (first, second), (second, third)])
+    majority = len(ring) // 2 + 1
+    neighbours_per_side = majority // 2
+    pairs = []
+    for a, b in itertools.permutations(range(len(ring)), 2):
+        steps = abs(a - b)
+        distance = min(steps, len(ring) - steps)
+        if distance > neighbours_per_side:
+            pairs.append((ring[a], ring[b]))
+    return frozenset(pairs)
 
 
 def without(grudge: Iterable[Pair], free: Sequence[str]) -> Grudge:

@@ -1,6 +1,6 @@
 """Faults of groups that elect their leader: leadership handed over, replicas added and removed.
 
-None of these hurts by itself; what they try is whether a group stays whole while its membership changes under load.
+None of these does damage by itself. They test whether a group keeps its data while its members change under load.
 """
 
 from __future__ import annotations
@@ -33,8 +33,10 @@ class Transfer:
         self._leading = ""  # the restarted node, if it needed no transfer
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Ask each target's group to be led by it. Raises FaultError if one is not a living follower, except for a
-        restarted node that leads again by itself."""
+        """Ask the leader of each target's group to hand over to the target.
+
+        Raises FaultError if a target is not a living follower, unless it is a restarted node that already leads again.
+        """
         del fault_id
         members = _members(world)
         roles = await roles_for(LEADER, world)
@@ -45,12 +47,8 @@ class Transfer:
                 self._leading = nodes[0]
                 return Done(nodes, f"{nodes[0]} leads already", world.now_ns())
         for node in nodes:
-            report = roles[node]
-            if not _followed_groups(report) or not report.alive:
-                raise TargetError(f"{node} is {'a ' if report.alive else 'a dead '}{report.role.value}, no follower")
-        self._before = {
-            node: {group: _term_of(roles, group) for group in _followed_groups(roles[node])} for node in nodes
-        }
+            _check_is_follower(node, roles[node])
+        self._before = {node: _followed_terms(roles[node], roles) for node in nodes}
         begun_ns = world.now_ns()
         said = [await members.transfer(node) for node in nodes]
         evidence: dict[str, object] = {
@@ -59,25 +57,21 @@ class Transfer:
         return Done(nodes, "; ".join(said), world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every target was seen to lead a term above the one before, in each group in which it followed."""
+        """Wait until every target has led a newer term in each group in which it followed."""
         if self._leading:
             return Proof.of(True, leads_already=self._leading)
-        seen: dict[str, object] = {}
+        evidence: dict[str, object] = {}
 
-        async def shows() -> bool:
+        async def have_all_led() -> bool:
             roles = await world.roles.roles()
-            for node, before in self._before.items():
-                report = roles.get(node)
-                parts = in_each_group([report]) if report is not None and report.alive else []
-                led = {
-                    one.group: one.epoch for one in parts if one.group in before and _leads_anew(one, before[one.group])
-                }
-                if led.keys() == before.keys():
-                    seen[node] = {"leads_term": max(term or 0 for term in led.values())}
-            return all(node in seen for node in self._before)
+            for node, terms_before in self._before.items():
+                led_terms = _newly_led_terms(roles.get(node), terms_before)
+                if led_terms.keys() == terms_before.keys():
+                    evidence[node] = {"leads_term": max(led_terms.values())}
+            return all(node in evidence for node in self._before)
 
-        holds = await poll(world, shows, world.patience.promote_s)
-        return Proof.of(holds and bool(self._before), **seen)
+        holds = await poll(world, have_all_led, world.patience.promote_s)
+        return Proof.of(holds and bool(self._before), **evidence)
 
     async def heal(self, world: World) -> Done:
         """Nothing to heal: the new leader keeps its lead."""
@@ -132,10 +126,10 @@ class Add:
 
 
 class Remove:
-    """A replica is taken out of its group. Lasts, unless asked to come back.
+    """Removes a replica from its group. With ``back``, the healing adds it again.
 
-    ``stop``: its process is ended a moment later, as an operator would. ``by_elected``: the wish comes as early as it
-    can, to the next leader when it has just won, which may have committed nothing yet.
+    With ``stop``, its process is ended a moment later, as an operator would do. With ``by_elected``, the request goes
+    to the next leader right after its election, when it may have committed nothing yet.
     """
 
     kind = "remove"
@@ -187,7 +181,7 @@ class Remove:
         return Done((self._node,), what, world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """The configuration is again one in which it votes; or, if it is meant to last, still one without it."""
+        """Wait until the members agree that the node votes again, or, after a permanent removal, that it does not."""
         return await _prove(world, self._groups, self._node, votes=not self.permanent)
 
 
@@ -204,11 +198,36 @@ async def _roles_with(node: str, world: World) -> Mapping[str, RoleReport]:
 
 
 def _leads_newest_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> bool:
-    """Whether a node answers and leads all its groups, and no other node knows a later term of one."""
-    parts = in_each_group([report])
-    return report.alive and all(
-        part.role is Role.MASTER and (part.epoch or 0) >= _term_of(roles, part.group) for part in parts
-    )
+    """Whether a node answers and leads each of its groups in the newest term that any node reports."""
+    for part in in_each_group([report]):
+        term = part.epoch or 0
+        if part.role is not Role.MASTER or term < _term_of(roles, part.group):
+            return False
+    return report.alive
+
+
+def _newly_led_terms(report: RoleReport | None, terms_before: Mapping[str, int]) -> dict[str, int]:
+    """Return the node's term in each group of `terms_before` that it now leads in a newer term."""
+    if report is None or not report.alive:
+        return {}
+    terms = {}
+    for part in in_each_group([report]):
+        if part.group in terms_before and _leads_anew(part, terms_before[part.group]):
+            terms[part.group] = part.epoch or 0
+    return terms
+
+
+def _check_is_follower(node: str, report: RoleReport) -> None:
+    """Raise TargetError unless the node answers and follows in at least one group."""
+    if not report.alive:
+        raise TargetError(f"{node} is a dead {report.role.value}, no follower")
+    if not _followed_groups(report):
+        raise TargetError(f"{node} is a {report.role.value}, no follower")
+
+
+def _followed_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> dict[str, int]:
+    """Return the newest term of each group in which a node follows."""
+    return {group: _term_of(roles, group) for group in _followed_groups(report)}
 
 
 def _followed_groups(report: RoleReport) -> list[str]:
@@ -216,10 +235,20 @@ def _followed_groups(report: RoleReport) -> list[str]:
 
 
 def _groups_on_nodes_of(roles: Mapping[str, RoleReport], name: str) -> list[str]:
-    """Return the group with this name; or all partitions, which share their nodes, if it names one or their role."""
-    sharing = {report.group for report in roles.values() if any(part.group == name for part in report.parts)} or {name}
-    parts = in_each_group(report for report in roles.values() if report.group in sharing)
-    return sorted({part.group for part in parts if part.role is not Role.UNKNOWN}) or [name]
+    """Return the groups whose members change together with those of the group `name`.
+
+    Usually that is only this group. Partitions share their nodes, so the name of one partition, or of the nodes' role,
+    stands for all partitions.
+    """
+    node_groups = set()
+    for report in roles.values():
+        if any(part.group == name for part in report.parts):
+            node_groups.add(report.group)
+    if not node_groups:
+        node_groups = {name}
+    nodes = [report for report in roles.values() if report.group in node_groups]
+    groups = {part.group for part in in_each_group(nodes) if part.role is not Role.UNKNOWN}
+    return sorted(groups) or [name]
 
 
 async def _prove(world: World, groups: Sequence[str], node: str, *, votes: bool) -> Proof:
@@ -232,7 +261,7 @@ async def _prove(world: World, groups: Sequence[str], node: str, *, votes: bool)
 
 
 async def _prove_in(world: World, group: str, node: str, *, votes: bool) -> Proof:
-    """Look until all members that answer agree; a majority of the voters must be among those who say so."""
+    """Wait until the members of a group agree that `node` is a voter, or with ``votes=False`` that it is none."""
     members = _members(world)
     last: dict[str, Configuration] = {}
 
@@ -250,14 +279,25 @@ async def _prove_in(world: World, group: str, node: str, *, votes: bool) -> Proo
 
 
 def _agreed(known: Mapping[str, Configuration], node: str, *, votes: bool) -> bool:
-    asked = {name: one for name, one in known.items() if votes or name != node}
-    inside = {name: one for name, one in asked.items() if name in one.voters}
-    voters = {one.voters for one in inside.values()}
-    if len(voters) != 1 or not all(one.committed for one in inside.values()):
+    """Whether a majority of voters reports one committed configuration, with `node` if it `votes` and else without it.
+
+    `known` has the configuration that each answering node reports. No voter among them may disagree.
+    """
+    answers = dict(known)
+    if not votes:
+        answers.pop(node, None)  # a removed node may never learn of its removal
+    confirming = {name for name, answer in answers.items() if name in answer.voters}
+    if not all(answers[name].committed for name in confirming):
         return False
-    (them,) = voters
-    strangers = [name for name in asked if name not in inside and name in them]
-    return (node in them) is votes and not strangers and len(inside) > len(them) // 2 and (not votes or node in inside)
+    voter_sets = {answers[name].voters for name in confirming}
+    if len(voter_sets) != 1:
+        return False
+    (voters,) = voter_sets
+    answering_voters = answers.keys() & voters
+    has_majority = len(confirming) > len(voters) // 2
+    if confirming != answering_voters or not has_majority:
+        return False
+    return node in confirming if votes else node not in voters
 
 
 def _members(world: World) -> Members:
@@ -267,12 +307,17 @@ def _members(world: World) -> Members:
 
 
 def _leads_anew(report: RoleReport, before: int) -> bool:
-    """Whether a node leads a term above this one. In a system without terms they are all 0."""
-    return report.role is Role.MASTER and ((report.epoch or 0) > before or report.epoch == before == 0)
+    """Whether a node leads a newer term than `before`. In a system without terms, it only has to lead."""
+    if report.role is not Role.MASTER:
+        return False
+    has_no_terms = report.epoch == before == 0
+    return has_no_terms or (report.epoch or 0) > before
 
 
 def _term_of(roles: Mapping[str, RoleReport], group: str) -> int:
-    return max((report.epoch or 0 for report in in_each_group(roles.values()) if report.group == group), default=0)
+    """Return the newest term that a member of the group reports, or 0."""
+    members = [report for report in in_each_group(roles.values()) if report.group == group]
+    return max((member.epoch or 0 for member in members), default=0)
 
 
 def _parse_transfer(request: Request) -> FaultSpec:

@@ -32,7 +32,7 @@ _FREE_BY_DEFAULT = (Shape.RING, Shape.BRIDGE)
 
 @dataclass(frozen=True, slots=True)
 class Cut:
-    """A shape laid over the hosts of this moment."""
+    """The links that a partition cuts, given the hosts and their roles at the time of the fault."""
 
     targets: tuple[str, ...]  # hosts: those hit, or the members of the first component
     pairs: frozenset[Pair]
@@ -72,7 +72,7 @@ class Partition:
         self._lapsed: tuple[str, ...] | None = ()  # what passed the cut when it was healed; None: could not be seen
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Cut. Raises FaultError if the shape cuts nothing here, LeverError if the lever refuses."""
+        """Cut the links. Raises FaultError if the shape cuts nothing here, and LeverError if the lever refuses."""
         roles = await roles_for(self._word, world)  # asked before the moment comes, since asking takes time
         self._word, seen = await resolve_moments(self._word, world, self._after_s)
         cut = self.plan(world, roles)
@@ -98,7 +98,7 @@ class Partition:
         return proof
 
     async def heal(self, world: World) -> Done:
-        """End this cut only, after a last look whether it still is one; others stay."""
+        """Measure once more whether the links are still cut, then restore them. The cuts of other faults stay."""
         self._lapsed = await self._passing(world) if self._proven else ()
         async with world.ledger.network_lock:
             lever = await world.network.restore(self._fault_id)
@@ -109,7 +109,7 @@ class Partition:
         return Done((), what, done_ns, {"lever": lever})
 
     async def prove_healed(self, world: World) -> Proof:
-        """As for injection; and if no cut remains, the rules are as at the start. The cut had lasted until then."""
+        """Prove that only the cuts of other faults remain, and that this cut had lasted until its healing."""
         proof = await prove_deferred_links(world, await prove_matrix(world))
         if self._lapsed == ():
             return proof
@@ -140,9 +140,9 @@ class Partition:
         return f"{side} cut off from {' and from '.join(others)}"
 
     async def _passing(self, world: World) -> tuple[str, ...] | None:
-        """What passes between the pairs that this fault cuts; None if that cannot be measured.
+        """Return the links of this cut on which packets pass, as ``a -> b``; None if they cannot be measured.
 
-        Nobody else ends this cut, so whatever faults begin or end meanwhile, nothing may.
+        Only this fault can end its cut, so other faults that begin or end during the measurement do not matter.
         """
         try:
             matrix = await world.network.matrix(world.ledger.intended())
@@ -152,7 +152,10 @@ class Partition:
         return tuple(f"{a} -> {b}" for a, b in sorted(seen & self._pairs)[:MISMATCHES_SHOWN])
 
     def plan(self, world: World, roles: Mapping[str, RoleReport]) -> Cut:
-        """Lay the shape over the hosts. Raises FaultError, TargetError."""
+        """Return the cut for the current roles. Raises FaultError or TargetError.
+
+        If the world keeps its clients connected and the fault does not place them, the cut spares them where it can.
+        """
         if world.clients_stay_connected and not self._places_clients:
             default = self._clients
             self._clients = Stand.FREE
@@ -182,16 +185,12 @@ class Partition:
         return self._around_targets(hosts, roles, rng)
 
     def _named(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
-        def hosts_of(name: str) -> list[str]:
-            return [name] if name in hosts else [roles[node].host for node in resolve(name, roles, rng)]
-
-        sides = tuple(
-            tuple(dict.fromkeys(host for name in component for host in hosts_of(name)))
-            for component in self._components
-        )
+        """Return the cut between components that are written out, as in ``[[client-1],[leader]]``."""
+        sides = tuple(_hosts_of_component(component, hosts, roles, rng) for component in self._components)
         return Cut(sides[0], grudge.split(sides), sides)
 
     def _replication(self, roles: Mapping[str, RoleReport]) -> Cut:
+        """Return the cut between all members of the named broker group, or within every group if none is named."""
         groups: dict[str, list[str]] = {}
         for report in in_each_group(report for report in roles.values() if report.role in BROKER_ROLES):
             if report.group and self._word in ("", report.group):
@@ -203,6 +202,7 @@ class Partition:
         return Cut(members, pairs, tuple((host,) for host in members))
 
     def _over_members(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
+        """Return a random ring, bridge or pair of halves over all hosts that take part in the partition."""
         free = self._standing(roles, (Stand.FREE,))
         members = [host for host in hosts if host not in free]
         if self._shape is Shape.RING:
@@ -213,26 +213,33 @@ class Partition:
         return Cut(sides[0], grudge.split(sides), sides)
 
     def _around_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
-        nodes = resolve(self._word, roles, rng)
-        targets = [host for host in hosts if host in [roles[node].host for node in nodes]]
-        free = [host for host in self._standing(roles, (Stand.FREE,)) if host not in targets]
-        with_them = self._standing(roles, (Stand.WITH,))
-        for stand, role in self._stands():
-            if stand is Stand.SPLIT:
-                members = _hosts_of(roles, role)
-                with_them += rng.sample(members, len(members) // 2)
-        side = [host for host in hosts if host in targets or (host in with_them and host not in free)]
-        other_side = [host for host in hosts if host not in side and host not in free]
-        members = [host for host in hosts if host not in free]
+        """Return the cut that separates the targets, and the hosts placed with them, from the other hosts."""
+        targets = {roles[node].host for node in resolve(self._word, roles, rng)}
+        unaffected = set(self._standing(roles, (Stand.FREE,))) - targets
+        cut_off = targets | self._hosts_with_targets(roles, rng)
+        members = [host for host in hosts if host not in unaffected]
+        side = tuple(host for host in members if host in cut_off)
+        other_side = tuple(host for host in members if host not in cut_off)
         if self._shape is Shape.ONE_WAY_IN:
             pairs = grudge.inward(members, side)
         elif self._shape is Shape.ONE_WAY_OUT:
             pairs = grudge.outward(members, side)
         else:
             pairs = grudge.isolate(members, side)
-        return Cut(tuple(targets), pairs, (tuple(side), tuple(other_side)))
+        ordered_targets = tuple(host for host in hosts if host in targets)
+        return Cut(ordered_targets, pairs, (side, other_side))
+
+    def _hosts_with_targets(self, roles: Mapping[str, RoleReport], rng: random.Random) -> set[str]:
+        """Return the clients, proxies and name servers on the targets' side. ``split`` puts a random half there."""
+        hosts = set(self._standing(roles, (Stand.WITH,)))
+        for stand, role in self._stands():
+            if stand is Stand.SPLIT:
+                members = _hosts_of(roles, role)
+                hosts.update(rng.sample(members, len(members) // 2))
+        return hosts
 
     def _standing(self, roles: Mapping[str, RoleReport], stands: Sequence[Stand]) -> list[str]:
+        """Return the hosts of the clients, name servers and proxies whose placement is one of `stands`."""
         return [host for stand, role in self._stands() if stand in stands for host in _hosts_of(roles, role)]
 
     def _stands(self) -> tuple[tuple[Stand, Role], ...]:
@@ -240,11 +247,27 @@ class Partition:
         return (self._clients, Role.CLIENT), (self._name_servers, Role.NAME_SERVER), (self._clients, Role.PROXY)
 
 
+def _hosts_of_component(
+    component: Sequence[str], hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
+) -> tuple[str, ...]:
+    """Return the hosts that the host names and target words of one component mean, each once."""
+    members = []
+    for name in component:
+        if name in hosts:
+            members.append(name)
+        else:
+            members += [roles[node].host for node in resolve(name, roles, rng)]
+    return tuple(dict.fromkeys(members))
+
+
 def _render_hosts(hosts: Sequence[str]) -> str:
-    """Their names, or how many they are."""
+    """Return "a, b and c", or "5 hosts" if there are too many to name."""
     if len(hosts) > NAMED_MOST:
         return f"{len(hosts)} hosts"
-    return " and ".join(filter(None, (", ".join(hosts[:-1]), *hosts[-1:])))
+    if len(hosts) < 2:
+        return "".join(hosts)
+    *others, last = hosts
+    return f"{', '.join(others)} and {last}"
 
 
 async def prove_matrix(world: World) -> Proof:
@@ -288,8 +311,17 @@ async def prove_matrix(world: World) -> Proof:
 
 
 def _render_matrix(hosts: Sequence[str], passing: frozenset[Pair]) -> list[str]:
-    """One row for each source, one letter for each destination: 1 passes, 0 is lost, - is itself."""
-    return ["".join("-" if a == b else str(int((a, b) in passing)) for b in hosts) for a in hosts]
+    """Return a row for each source with a character for each destination: 1 if packets pass, 0 if they are lost."""
+
+    def cell(source: str, destination: str) -> str:
+        if source == destination:
+            return "-"
+        return "1" if (source, destination) in passing else "0"
+
+    def row(source: str) -> str:
+        return "".join(cell(source, destination) for destination in hosts)
+
+    return [row(source) for source in hosts]
 
 
 def _hosts_of(roles: Mapping[str, RoleReport], role: Role) -> list[str]:
@@ -306,25 +338,35 @@ def _parse_stand(text: str, key: str, value: str) -> Stand:
         ) from None
 
 
-def _parse_partition(request: Request) -> FaultSpec:
-    text = request.text
-    options = request.options
-    shape, word, components = parse_shape(text, request.asked)
+def _parse_stands(text: str, options: Mapping[str, str], shape: Shape) -> tuple[Stand, Stand]:
+    """Return the placement of the clients and of the name servers. Raises CatalogueError if the shape forbids it."""
     default = Stand.FREE if shape in _FREE_BY_DEFAULT else Stand.MEMBER
-    stands = {
-        key: _parse_stand(text, key, options[key]) if key in options else default for key in ("clients", "namesrvs")
-    }
+    stands = {key: _parse_stand(text, key, options.get(key, default.value)) for key in ("clients", "namesrvs")}
     if shape in (Shape.NAMED, Shape.NAME_SERVERS, Shape.REPLICATION) and options:
         raise CatalogueError(f"{text}: {shape.value} partitions have no options")
     if shape in (Shape.HALVES, *_FREE_BY_DEFAULT):
         for key, stand in stands.items():
             if stand not in (Stand.MEMBER, Stand.FREE):
                 raise CatalogueError(f"{text}: {key}={stand.value} needs a partition around a target")
-    names = names_in(text, "+".join(name for component in components for name in component)) if components else ()
-    if shape is Shape.REPLICATION and word:
-        names = (word,)
-    elif word:
-        names = names_in(text, word)
+    return stands["clients"], stands["namesrvs"]
+
+
+def _names_in_shape(text: str, shape: Shape, word: str, components: Sequence[Sequence[str]]) -> tuple[str, ...]:
+    """Return the names of nodes, hosts and groups that a partition mentions, which the cluster must have."""
+    if components:
+        members = [name for component in components for name in component]
+        return names_in(text, "+".join(members))
+    if not word:
+        return ()
+    if shape is Shape.REPLICATION:
+        return (word,)
+    return names_in(text, word)
+
+
+def _parse_partition(request: Request) -> FaultSpec:
+    text = request.text
+    shape, word, components = parse_shape(text, request.asked)
+    clients, name_servers = _parse_stands(text, request.options, shape)
 
     def make(described: str) -> Fault:
         return Partition(
@@ -332,13 +374,13 @@ def _parse_partition(request: Request) -> FaultSpec:
             shape,
             word=word,
             components=components,
-            clients=stands["clients"],
-            name_servers=stands["namesrvs"],
+            clients=clients,
+            name_servers=name_servers,
             after_s=request.after_s,
-            places_clients="clients" in options or names_clients(text),
+            places_clients="clients" in request.options or names_clients(text),
         )
 
-    return request.spec(make, names=names)
+    return request.spec(make, names=_names_in_shape(text, shape, word, components))
 
 
 PARTITION: Final = Kind(

@@ -74,22 +74,42 @@ def check_reach(
 
 
 def _check_targets(fault: Fault, effects: Effects, word: str, targets: Sequence[RoleReport]) -> None:
-    if isinstance(fault, ProcessFault):  # it passes over the clients of a zone that is hit as a whole
-        zones = word.split("+")
-        targets = [target for target in targets if target.role is not Role.CLIENT or target.site not in zones]
-        if not targets:
-            raise FaultError(f"{word} has only clients, which a fault of a whole zone leaves running; name them")
-        if type(fault) not in (Kill, Pause) and any(target.role is Role.CLIENT for target in targets):
-            verb = _VERBS.get(type(fault), f"apply {fault.kind} to")
-            raise FaultError(_NO_PROCESS.format(verb))
+    """Raise FaultError if the fault cannot act on one of its targets, or not on all of them together."""
+    if isinstance(fault, ProcessFault):
+        targets = _without_clients_of_zones(word, targets)
+        _check_process_fault_on_clients(fault, targets)
     for target in targets:
-        if effects.has(Effect.RESTARTS_PROCESS) and target.role is Role.CLIENT:
-            raise FaultError(_NO_PROCESS.format(fault.kind))
-        if effects.has(*FOR_BROKERS) and target.role not in BROKER_ROLES:
-            raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
-        if effects.has(*FOR_FOLLOWERS) and all(part.role is Role.MASTER for part in in_each_group([target])):
-            raise FaultError(f"{word} includes the leader; name the follower that is to lead")
-    if effects.has(*FOR_FOLLOWERS) and len({target.group for target in targets}) < len(targets):
+        _check_role(fault, effects, word, target)
+    groups = {target.group for target in targets}
+    if effects.has(*FOR_FOLLOWERS) and len(groups) < len(targets):
         raise FaultError(f"{word} means several nodes of one group, and only one can lead")
     if effects.has(Effect.REMOVES_MEMBER) and len(targets) > 1:
         raise FaultError(f"{word} means {len(targets)} nodes, and members are removed one at a time")
+
+
+def _without_clients_of_zones(word: str, targets: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the targets without the clients in the zones that `word` names. Raises FaultError if none remain."""
+    zones = word.split("+")
+    remaining = [target for target in targets if target.role is not Role.CLIENT or target.site not in zones]
+    if not remaining:
+        raise FaultError(f"{word} has only clients, which a fault of a whole zone leaves running; name them")
+    return remaining
+
+
+def _check_process_fault_on_clients(fault: Fault, targets: Sequence[RoleReport]) -> None:
+    """Raise FaultError if a client is the target of a process fault other than kill or pause."""
+    has_client = any(target.role is Role.CLIENT for target in targets)
+    if has_client and type(fault) not in (Kill, Pause):
+        verb = _VERBS.get(type(fault), f"apply {fault.kind} to")
+        raise FaultError(_NO_PROCESS.format(verb))
+
+
+def _check_role(fault: Fault, effects: Effects, word: str, target: RoleReport) -> None:
+    """Raise FaultError if the fault cannot act on a node with the target's role."""
+    if effects.has(Effect.RESTARTS_PROCESS) and target.role is Role.CLIENT:
+        raise FaultError(_NO_PROCESS.format(fault.kind))
+    if effects.has(*FOR_BROKERS) and target.role not in BROKER_ROLES:
+        raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
+    leads_all_its_groups = all(part.role is Role.MASTER for part in in_each_group([target]))
+    if effects.has(*FOR_FOLLOWERS) and leads_all_its_groups:
+        raise FaultError(f"{word} includes the leader; name the follower that is to lead")

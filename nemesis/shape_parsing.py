@@ -30,6 +30,8 @@ _PLAIN_SHAPES = {
 } | {"majorities-ring": Shape.RING}
 TARGETED_SHAPES = {shape.word.removesuffix("-"): shape.shape for shape in shapes.SHAPES if shape.takes == "TARGET"}
 _NUMBERED = re.compile(r"-\d+$")  # names of nodes and hosts
+_QUOTE_OR_BLANK = re.compile("[ \t\"']")
+_MEMBER = re.compile(r"[^\[\]]+")  # not empty, and without brackets
 
 
 def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...], ...]]:
@@ -63,15 +65,24 @@ def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...
 
 
 def _parse_components(text: str, asked: str) -> tuple[tuple[str, ...], ...]:
-    """Read ``[[a,b],[c,d]]``; quotes and blanks are allowed and mean nothing."""
-    compact = "".join(letter for letter in asked if letter not in " \t\"'")
+    """Return the components of a split such as ``[[a,b],[c,d]]``. Quotes and blanks are ignored."""
+    compact = _QUOTE_OR_BLANK.sub("", asked)
     if not (compact.startswith("[[") and compact.endswith("]]")):
         raise CatalogueError(f"{text}: a split is written as [[a,b],[c,d]]")
-    components = tuple(tuple(part.split(",")) for part in compact[2:-2].split("],["))
+    component_texts = compact[2:-2].split("],[")
+    components = tuple(tuple(names.split(",")) for names in component_texts)
     members = [name for component in components for name in component]
-    if len(components) < 2 or not all(members) or any(set(name) & set("[]") for name in members):
+    has_valid_names = all(_MEMBER.fullmatch(name) for name in members)
+    if len(components) < 2 or not has_valid_names:
         raise CatalogueError(f"{text}: a split is written as [[a,b],[c,d]], two components at least")
-    for last in (name.rpartition("/")[2] for name in members):
-        if last in WORDS and last not in (*ROLE_WORDS, *PLURALS, THAT_NODE):
-            raise CatalogueError(f"{text}: {last} is not a role; known: {', '.join((*ROLE_WORDS, *PLURALS))}")
+    for name in members:
+        _check_member(text, name)
     return components
+
+
+def _check_member(text: str, name: str) -> None:
+    """Raise CatalogueError if a member of a split is a target word that names no role, such as ``majority``."""
+    word = name.rpartition("/")[2]
+    role_words = (*ROLE_WORDS, *PLURALS)
+    if word in WORDS and word not in (*role_words, THAT_NODE):
+        raise CatalogueError(f"{text}: {word} is not a role; known: {', '.join(role_words)}")

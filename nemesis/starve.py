@@ -16,15 +16,15 @@ from nemesis.resource_fault import ResourceFault
 from nemesis.world import LimitProbe, Limits, Pair, PortState, Share, World
 
 TOLERATED = 0.25
-"""Of its share, by which a node may seem to get more: looking takes time, too."""
+"""The fraction by which the measured CPU time may exceed the limit, since the measurement takes time, too."""
 LOOKS = 3
-"""A CPU keeps what it was given before the limit came, and the first look may count that."""
+"""How often the CPU time is measured. The first measurement may count time that was granted before the limit."""
 _MEGABYTES: Final = re.compile(r"(\d{1,6})MB")
 
 
 class Starve(ResourceFault):
-    """Healed by all that there is, or that others leave it; one that the kernel killed for want of memory is started
-    again."""
+    """Limits a node's resources. The healing keeps the limits of other faults, and restarts a node that ran out of
+    memory."""
 
     kind = "starve"
 
@@ -46,7 +46,7 @@ class Starve(ResourceFault):
         return await _limits(world).limit(target.node, _least(_shares(world, target)))
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Together with a busy loop in the same group the node gets its share of a CPU and no more."""
+        """Check that the limits are set, and that the node and a busy loop in its cgroup stay within the CPU limit."""
         most = self._share.cpu
         for _ in range(LOOKS):
             look = await _limits(world).look(target.node)
@@ -55,7 +55,7 @@ class Starve(ResourceFault):
         return False, look.told()
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Nothing is held back any more but by other faults, and the node answers."""
+        """Check that only the limits of other faults remain, and that the node answers."""
         look = await _limits(world).look(target.node)
         free = _is_limited(world, target, look)
         if target.node in self._left_to_others:
@@ -69,17 +69,18 @@ def _shares(world: World, target: TargetNode) -> list[Share]:
 
 
 def _least(shares: Sequence[Share]) -> Share:
-    """What a node gets of which several faults leave it a share each."""
-    return Share(
-        min((one.cpu for one in shares if one.cpu is not None), default=None),
-        min((one.memory for one in shares if one.memory is not None), default=None),
-    )
+    """Return the lowest CPU limit and the lowest memory limit among the shares of several faults."""
+    cpu_limits = [share.cpu for share in shares if share.cpu is not None]
+    memory_limits = [share.memory for share in shares if share.memory is not None]
+    return Share(min(cpu_limits, default=None), min(memory_limits, default=None))
 
 
 def _is_limited(world: World, target: TargetNode, look: LimitProbe) -> bool:
-    """Tell whether the kernel limits just what all faults together want to be limited."""
-    combined = _least(_shares(world, target))
-    return (combined.cpu is None) == (look.cpu_most is None) and (combined.memory is None) == (look.memory_most is None)
+    """Whether the kernel has a limit for exactly those resources that the active faults limit."""
+    intended = _least(_shares(world, target))
+    cpu_agrees = (intended.cpu is None) == (look.cpu_most is None)
+    memory_agrees = (intended.memory is None) == (look.memory_most is None)
+    return cpu_agrees and memory_agrees
 
 
 def _limits(world: World) -> Limits:
@@ -90,15 +91,29 @@ def _limits(world: World) -> Limits:
 
 def _parse_share(text: str, options: Mapping[str, str]) -> Share:
     """Return the CPU time and the memory that the options leave to a node."""
-    cpu = options.get("cpu", "" if options else "10%")
-    memory = options.get("memory", "")
-    share = PERCENT.fullmatch(cpu)
-    size = _MEGABYTES.fullmatch(memory)
-    if cpu and (share is None or not 1 <= float(share[1]) <= 100):
+    if not options:
+        options = {"cpu": "10%"}
+    return Share(_parse_cpu(text, options.get("cpu")), _parse_memory(text, options.get("memory")))
+
+
+def _parse_cpu(text: str, cpu: str | None) -> float | None:
+    """Return 0.1 for ``10%``, or None without a value."""
+    if not cpu:
+        return None
+    percent = PERCENT.fullmatch(cpu)
+    if percent is None or not 1 <= float(percent[1]) <= 100:
         raise CatalogueError(f"{text}: cpu={cpu} is not a share of a CPU from 1% to 100%")
-    if memory and (size is None or int(size[1]) == 0):
+    return float(percent[1]) / 100
+
+
+def _parse_memory(text: str, memory: str | None) -> int | None:
+    """Return the bytes of a size such as ``256MB``, or None without a value."""
+    if not memory:
+        return None
+    megabytes = _MEGABYTES.fullmatch(memory)
+    if megabytes is None or int(megabytes[1]) == 0:
         raise CatalogueError(f"{text}: memory={memory} is not a size such as 256MB")
-    return Share(None if share is None else float(share[1]) / 100, None if size is None else int(size[1]) << 20)
+    return int(megabytes[1]) << 20
 
 
 def _parse_starve(request: Request) -> FaultSpec:

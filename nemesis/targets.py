@@ -8,9 +8,8 @@ hosts of the zone of this name. A role that a system declares is a word, too: ``
 ``controller/leader``, ``controller/majority``.
 
 ``leader`` and ``follower`` are other words for master and slave. ``leader-minority`` and ``leader-majority`` are the
-leader of one group with as many of its fellows, at random, as make the largest minority or the smallest majority. Of
-several nodes of a group that call themselves master only those of the newest epoch count: a deposed one that has not
-noticed yet is not who the plan means.
+leader of one group with enough random followers for the largest minority or the smallest majority. If several nodes of
+a group report that they lead, only those with the newest epoch count; the others have not yet noticed their successor.
 """
 
 from __future__ import annotations
@@ -160,20 +159,32 @@ class VacantTargetError(TargetError):
 
 def needs_leader(word: str) -> bool:
     """Whether the word means a leader, so that no node fits it during an election."""
-    last = [part.strip().rpartition("/")[2] for part in word.split("+")]
-    return any(
-        target_word in LED_WORDS or ROLE_WORDS.get(target_word.removesuffix("s")) is Role.MASTER for target_word in last
-    )
+    for part in word.split("+"):
+        target_word = part.strip().rpartition("/")[2]
+        role = ROLE_WORDS.get(target_word.removesuffix("s"))
+        if role is Role.MASTER or target_word in LED_WORDS:
+            return True
+    return False
 
 
 def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
     """Whether every group that the word can mean has a living leader now."""
-    named = {part.strip().rpartition("/")[0] for part in word.split("+")} - {""}
-    brokers = in_each_group(report for report in roles.values() if report.group)
-    groups = named or {report.group for report in brokers if report.role is not Role.UNKNOWN}
-    members = in_each_group([*roles.values(), *_in_hosted_role(roles.values())])
-    leading = [report for report in members if report.role is Role.MASTER and report.alive]
-    return bool(leading) and groups <= {name for report in leading for name in (report.group, report.kind)}
+    reports = list(roles.values())
+    led_groups: set[str] = set()
+    for member in in_each_group(reports + _in_hosted_role(reports)):
+        if member.role is Role.MASTER and member.alive:
+            led_groups.update((member.group, member.kind))
+    return bool(led_groups) and _groups_meant(word, reports) <= led_groups
+
+
+def _groups_meant(word: str, reports: Sequence[RoleReport]) -> set[str]:
+    """Return the groups that a word such as ``broker-a/leader`` names, or all groups if it names none."""
+    named_groups = {part.strip().rpartition("/")[0] for part in word.split("+")}
+    named_groups.discard("")
+    if named_groups:
+        return named_groups
+    brokers = in_each_group(report for report in reports if report.group)
+    return {report.group for report in brokers if report.role is not Role.UNKNOWN}
 
 
 def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
@@ -186,7 +197,7 @@ def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
 
 
 def _in_hosted_role(reports: Iterable[RoleReport]) -> list[RoleReport]:
-    """The brokers as members of a role that they fill themselves."""
+    """Return a report for the second role of each broker that has one, such as a Kafka broker that is a controller."""
     return [replace(report, group=report.hosted.group, parts=(report.hosted,)) for report in reports if report.hosted]
 
 
@@ -204,35 +215,61 @@ def resolve(word: str, roles: Mapping[str, RoleReport], rng: random.Random) -> t
 
 
 def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random) -> Sequence[str]:
+    """Return the nodes that a target without ``+`` means, such as ``broker-a/leader``. Raises TargetError."""
     if part in roles:
         return [part]
-    for inside in {one.group for report in roles.values() if report.role is Role.NAME_SERVER for one in report.parts}:
-        part = re.sub(rf"^{inside}(?=s?$|/)", "namesrv", part)  # RocketMQ's controllers run in its name servers
     reports = list(roles.values())
-    hosting = _in_hosted_role(roles.values())
-    if any(part == report.group for report in hosting) and all(part != report.kind for report in reports):
-        part += "/leader"  # the controller is the broker that is active in that role
-    group, slash, word = part.rpartition("/")
+    part = _translate_hosted_role(part, reports)
+    scope, slash, word = part.rpartition("/")
     if slash:
-        of_kind = [
-            report for report in reports if report.kind == group and report.role in (Role.OTHER, Role.NAME_SERVER)
-        ]
-        if ROLE_WORDS.get(word) is Role.MASTER:  # it is not known which of the other brokers have the role
-            of_kind += [report for report in hosting if report.group == group]
-        reports = [replace(report, role=Role.UNKNOWN, group=group) for report in of_kind] or [
-            report for report in reports if group in (report.kind, report.site)
-        ]
-        reports = reports or [report for report in in_each_group(roles.values()) if report.group == group]
-        if not reports:
-            raise TargetError(f"no {'site' if is_data_centre(group) else 'broker group'} is called {group}")
+        reports = _in_scope(scope, word, reports)
     matching_reports = _by_word(word, reports, rng)
     if not matching_reports:
         raise VacantTargetError(part, reports)
     return [report.node for report in matching_reports]
 
 
+def _translate_hosted_role(part: str, reports: Sequence[RoleReport]) -> str:
+    """Rewrite a target whose role runs inside other nodes; return any other target unchanged.
+
+    ``controller`` becomes ``namesrv`` if the name servers run the controllers, as RocketMQ's do. It becomes
+    ``controller/leader`` if only brokers run them.
+    """
+    name_servers = [report for report in reports if report.role is Role.NAME_SERVER]
+    roles_in_name_servers = {hosted.group for report in name_servers for hosted in report.parts}
+    for role in roles_in_name_servers:
+        part = re.sub(rf"^{role}(?=s?$|/)", "namesrv", part)
+    runs_in_brokers = any(part == report.group for report in _in_hosted_role(reports))
+    has_own_nodes = any(part == report.kind for report in reports)
+    if runs_in_brokers and not has_own_nodes:
+        return f"{part}/leader"
+    return part
+
+
+def _in_scope(scope: str, word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the candidates for the target ``scope/word``. The scope is a role, a zone or a group."""
+    if members := _role_as_broker_group(scope, word, reports):
+        return members
+    if members := [report for report in reports if scope in (report.kind, report.site)]:
+        return members
+    if members := [report for report in in_each_group(reports) if report.group == scope]:
+        return members
+    noun = "site" if is_data_centre(scope) else "broker group"
+    raise TargetError(f"no {noun} is called {scope}")
+
+
+def _role_as_broker_group(role: str, word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the nodes of a role such as ``controller`` as one group of brokers, so that ``majority`` can apply."""
+    non_brokers = [report for report in reports if report.role in (Role.OTHER, Role.NAME_SERVER)]
+    members = [report for report in non_brokers if report.kind == role]
+    if ROLE_WORDS.get(word) is Role.MASTER:  # of the brokers that also run this role, only its leader is known
+        members += [report for report in _in_hosted_role(reports) if report.group == role]
+    return [replace(report, role=Role.UNKNOWN, group=role) for report in members]
+
+
 def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
-    brokers = [report for report in reports if report.role in BROKER_ROLES]
+    """Return the nodes among `reports` that one target word selects. Raises TargetError."""
+    brokers = _brokers(reports)
     if is_data_centre(word):
         return [report for report in reports if report.site == word]
     if word in SHARE_WORDS:
@@ -242,38 +279,87 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
     if word == LONGEST_LOG:
         return _with_longest_log(brokers)
     if word == BUSY_CONSUMER:
-        consuming = [report for report in reports if CONSUMER in report.clients and report.running]
-        return sorted(consuming, key=lambda report: report.received)[-1:]
+        return _busiest_consumer(reports)
     if word == RESTARTED:
-        restarted = [report for report in brokers if report.running and report.restarted_ns is not None]
-        return sorted(restarted, key=lambda report: report.restarted_ns or 0)[-1:]
-    singular = PLURALS.get(word, word)
-    if members := [report for report in reports if _is_own_role(word, report)]:
-        living = [report for report in members if report.alive] or members
-        return rng.sample(living, 1) if word == members[0].kind else members
+        return _last_restarted(brokers)
+    if members := _by_declared_role(word, reports, rng):
+        return members
     if word == NON_LEADER:
         return _non_leader(brokers, rng)
     if word == CLUSTER:
         return [report for report in reports if report.role is not Role.CLIENT]
+    candidates = _candidates_for_role_word(word, reports)
+    return candidates if word.endswith("s") else _draw_one(candidates, rng)
+
+
+def _brokers(reports: Sequence[RoleReport]) -> list[RoleReport]:
+    return [report for report in reports if report.role in BROKER_ROLES]
+
+
+def _draw_one(reports: Sequence[RoleReport], rng: random.Random) -> list[RoleReport]:
+    """Return a list with one random report, or an empty list if there are none."""
+    return rng.sample(reports, min(1, len(reports)))
+
+
+def _busiest_consumer(reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the running client host whose consumers have received the most, if there is one."""
+    consuming = [report for report in reports if CONSUMER in report.clients and report.running]
+    consuming.sort(key=lambda report: report.received)
+    return consuming[-1:]
+
+
+def _last_restarted(brokers: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the running broker that was restarted most recently, if there is one."""
+    restarted = [report for report in brokers if report.running and report.restarted_ns is not None]
+    restarted.sort(key=lambda report: report.restarted_ns or 0)
+    return restarted[-1:]
+
+
+def _by_declared_role(word: str, reports: Sequence[RoleReport], rng: random.Random) -> list[RoleReport]:
+    """Resolve a role that the system declares: all ``controllers``, or one ``controller``, preferably a living one."""
+    members = [report for report in reports if _is_own_role(word, report)]
+    if not members:
+        return []
+    is_plural = word != members[0].kind
+    if is_plural:
+        return members
+    living = [report for report in members if report.alive]
+    return _draw_one(living or members, rng)
+
+
+def _candidates_for_role_word(word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return all nodes that a word such as ``leader`` or ``clients`` can mean. Raises UnknownTargetError."""
+    singular = PLURALS.get(word, word)
     if singular == "broker":
-        members = brokers
-    elif singular in ROLE_WORDS:
-        members = [report for report in reports if report.role is ROLE_WORDS[singular]]
-        if ROLE_WORDS[singular] is Role.MASTER or (ROLE_WORDS[singular] is Role.SLAVE and not members):
-            members = [report for report in in_each_group(brokers) if report.role is ROLE_WORDS[singular]]
-        if singular in (PRODUCER, CONSUMER):
-            members = [report for report in members if singular in report.clients]
-        # Of several that say so, a dead one is not the master or slave that the plan means.
-        members = [report for report in members if report.alive or _slow(report, members, word)] or members
-        if ROLE_WORDS[singular] is Role.MASTER:
-            members = [report for report in members if _newest(report, members)]
-    else:
+        return _brokers(reports)
+    if singular not in ROLE_WORDS:
         raise UnknownTargetError(word)
-    return members if word.endswith("s") else rng.sample(members, min(1, len(members)))
+    role = ROLE_WORDS[singular]
+    members = _with_role(role, reports)
+    if singular in (PRODUCER, CONSUMER):
+        members = [report for report in members if singular in report.clients]
+    members = _prefer_living(members, keep_slow=word.endswith("s"))
+    if role is Role.MASTER:
+        members = [report for report in members if _has_newest_epoch(report, members)]
+    return members
+
+
+def _with_role(role: Role, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the nodes with a role. Leaders are listed once for each group that they lead.
+
+    A broker that leads one group and follows in another counts as a follower only if no broker merely follows.
+    """
+    nodes = [report for report in reports if report.role is role]
+    replicas = [report for report in in_each_group(_brokers(reports)) if report.role is role]
+    if role is Role.MASTER:
+        return replicas
+    if role is Role.SLAVE:
+        return nodes or replicas
+    return nodes
 
 
 def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
-    """Raises TargetError if the running followers cannot be compared."""
+    """Return the running follower with the longest log. Raises TargetError if the logs cannot be compared."""
     followers = [report for report in brokers if report.role is Role.SLAVE and report.running]
     if len({report.group for report in followers}) > 1:
         raise TargetError(f"{LONGEST_LOG} needs a group in front, as in {followers[0].group}/{LONGEST_LOG}")
@@ -284,14 +370,16 @@ def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
 
 
 def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
-    """A broker without a replica matters to the load only as the coordinator."""
+    """Draw a living broker that leads nothing, or else one that follows somewhere. Prefer the group coordinator."""
     following = {report.node for report in in_each_group(brokers) if report.role is Role.SLAVE}
     living = [report for report in brokers if report.alive]
     followers = [report for report in living if report.node in following]
-    leading_nothing = [one for one in living if one.role is not Role.MASTER and (one in followers or one.coordinates)]
+    # A broker without a replica affects the load only if it is the coordinator.
+    involved = [report for report in living if report in followers or report.coordinates]
+    leading_nothing = [report for report in involved if report.role is not Role.MASTER]
     candidates = leading_nothing or followers
-    preferred = [report for report in candidates if report.coordinates] or candidates
-    return rng.sample(preferred, min(1, len(preferred)))
+    coordinators = [report for report in candidates if report.coordinates]
+    return _draw_one(coordinators or candidates, rng)
 
 
 def _is_own_role(word: str, report: RoleReport) -> bool:
@@ -301,18 +389,27 @@ def _is_own_role(word: str, report: RoleReport) -> bool:
     return bool(report.kind) and word in spellings and (report.role is Role.OTHER or not is_usual)
 
 
-def _slow(report: RoleReport, members: Sequence[RoleReport], word: str) -> bool:
-    """Whether a plural means one that does not answer: it runs, and none of its group answers in its place."""
-    alone = not any(other.alive for other in members if other.group == report.group)
-    return word.endswith("s") and report.running and alone
+def _prefer_living(members: list[RoleReport], *, keep_slow: bool) -> list[RoleReport]:
+    """Return the members that answer, or all of them if that leaves none.
+
+    `keep_slow` also keeps a member that runs without answering, unless another member of its group answers.
+    """
+    answering_groups = {report.group for report in members if report.alive}
+    kept = []
+    for report in members:
+        is_slow = report.running and report.group not in answering_groups
+        if report.alive or (keep_slow and is_slow):
+            kept.append(report)
+    return kept or members
 
 
-def _newest(report: RoleReport, masters: Sequence[RoleReport]) -> bool:
+def _has_newest_epoch(report: RoleReport, masters: Sequence[RoleReport]) -> bool:
     epochs = [other.epoch or 0 for other in masters if other.group == report.group]
     return (report.epoch or 0) >= max(epochs)
 
 
 def _led_share(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
+    """Draw one leader and enough of its followers for ``leader-minority`` or ``leader-majority``."""
     leaders = _by_word("leader", brokers, rng)
     if not leaders:
         return []
@@ -325,6 +422,7 @@ def _led_share(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> 
 
 
 def _share(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
+    """Draw as many brokers as ``one``, ``minority``, ``majority`` or ``all`` means."""
     count = SHARE_WORDS[word](len(brokers))
     if not brokers:
         return []
