@@ -207,6 +207,7 @@ class AdaptiveFaults:
         return await self._await(self._state.is_level, longest_s)
 
     async def _run_episode(self, episode: Episode, group: Group | None = None) -> Sequence[_Progress]:
+        """Run all steps of an episode concurrently against one group, by default a random one."""
         self._read_tails()
         group = group or self._rng.choice(self._cluster.topology.aimed_groups)
         steps = [_Progress() for _ in episode.steps]
@@ -214,17 +215,26 @@ class AdaptiveFaults:
         return steps
 
     async def _await_start(self, episode: Episode, sends: int, needs_level: bool) -> bool:
-        """Wait until an episode may begin; return False if none may any more."""
+        """Wait until `sends` are acknowledged, the replicas have caught up if `needs_level`, and the episode's pause is
+        over. Return False if the cluster has not recovered, or the time for episodes has run out."""
         limit_ns = self._cluster.plan.time_limit.ns
 
-        def is_due() -> bool:
-            is_late = bool(self._injected) and self._clock.now() >= limit_ns
-            return is_late or (self._acknowledged() >= sends and (not needs_level or self._state.is_level()))
+        def is_wait_over() -> bool:
+            if self._injected and self._clock.now() >= limit_ns:
+                return True
+            if self._acknowledged() < sends:
+                return False
+            return not needs_level or self._state.is_level()
 
-        is_ready = await self._await(is_due, self._recover_s) and await self._clock.rest(episode.rest_s)
-        return is_ready and (self._clock.now() < limit_ns or (not self._injected and self._clock.now() < 2 * limit_ns))
+        if not await self._await(is_wait_over, self._recover_s):
+            return False
+        if not await self._clock.rest(episode.rest_s):
+            return False
+        latest_start_ns = limit_ns if self._injected else 2 * limit_ns  # a run without any fault would test nothing
+        return self._clock.now() < latest_start_ns
 
     async def _await(self, holds: Callable[[], bool], longest_s: float) -> bool:
+        """Poll until a condition holds. Return False on a timeout, when the load stops, or if a node cannot restart."""
         deadline_ns = self._clock.now() + int(longest_s * 1e9)
         while not self._cluster.restarts.failed_after_crash():  # further faults would hide the cause of that
             if holds():
@@ -234,6 +244,7 @@ class AdaptiveFaults:
         return False
 
     async def _run_step(self, step: Step, progress: _Progress, steps: Sequence[_Progress], group: Group) -> None:
+        """Wait for the step of the episode on which this `step` depends, if any; then inject and heal its fault."""
         outlasted = [steps[position].course for position in step.outlasts]
         try:
             if step.after is None and step.during is None:
@@ -347,6 +358,7 @@ class AdaptiveFaults:
             self._tails.append((kind, LogTails(self._cluster.folder.node(nodes[0]), files)))
 
     def _read_tails(self) -> None:
+        """Collect patterns of the lines that nodes have logged since their healing. Later faults may wait for them."""
         for kind, tails in self._tails:
             patterns = dict.fromkeys([*self._log_lines.get(kind, ()), *filter(None, map(line_pattern, tails.fresh()))])
             self._log_lines[kind] = list(patterns)[:PATTERNS_MOST]

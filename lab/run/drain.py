@@ -19,23 +19,20 @@ from lab.plans.duration import Duration
 from lab.plans.plan import Drain as Bounds
 from lab.plans.topology import Group, Queue, Topology
 from lab.run.drain_protocols import Clients, DrainedCluster, Recorder, Recovery
+from lab.run.drain_readiness import EXTENSION, ReadinessWait
 from lab.run.held_messages import HeldMessages
-from lab.run.readiness import replication_lag
+from lab.run.readiness import RoutedLeaders, replication_lag
 from lab.run.waits import Waits
 from lab.systems.interface.contract import Declaration, View, Views
 from lab.workloads.client_process import Sentinel
 
 READY_POLL_S: Final = 0.1
 EVERYTHING: Final = "*"
-EXTENSION: Final = 2  # how many times the deadline a replica or a consumer gets in addition, while it catches up
-COPYING_S: Final = 5.0
-"""Replicas that report unequal amounts are taken to be copying until none of these has changed for so long."""
 LAST_TRY: Final = Duration.seconds(5)
-"""For so long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
+"""How long the lab still tries to use a group that did not become Ready, or to read a topic that no replica has."""
 LEAST_WAIT_S: Final = 10.0
-"""A group whose time has passed under load gets so long without load."""
+"""The least time that a group gets to recover without load, even if its limit has expired under load."""
 BRIEF_SHARE: Final = 0.25  # of the usual time for a recovery, which is longer for nodes that start slowly
-STALLED: Final = 0.25  # part of the deadline: a replica that has not caught up at all for so long is stalled
 _LATE_CONSUMERS: Final = "the consumers still took messages out of the queue after drain.consume_within"
 
 
@@ -176,20 +173,32 @@ class DrainPhase:
         return {group.name: seconds for group in self._topology.groups}
 
     async def _restart_if_hung(self, outcome: Outcome, recovery: Recovery) -> None:
-        """If a group has not recovered in its time, restart all nodes and read everything again. A restart would only
-        disturb a replica that is catching up, and helps neither a node that cannot start nor a topic that is gone."""
-        hangs = [
-            Hang(group=group.name, sign=sign, waited_s=round(recovery.waited_s(group.name), 1))
-            for group in self._topology.groups
-            if (sign := self._hang_sign(group, outcome)) is not None and recovery.has_outlasted_timers(group.name)
-        ]
-        if not hangs or self._cluster.failed() or self._lacks_topic(views := await self._cluster.views()):
+        """If a group has not recovered in its time, restart all nodes and read everything again.
+
+        There is no restart if a node cannot start or the topic is gone, since it would not help.
+        """
+        hangs = self._hangs(outcome, recovery)
+        if not hangs or self._cluster.failed():
+            return
+        views = await self._cluster.views()
+        if self._lacks_topic(views):
             return
         self._retention(views)  # without this rule, the reading before the restart would prove no loss
         self._step(DrainRule.ALL_RUNNING, *await self._cluster.restart_after(hangs))
         await self._read_back(outcome, self._same_for_all(recovery.joining_s))
 
+    def _hangs(self, outcome: Outcome, recovery: Recovery) -> list[Hang]:
+        """Return a `Hang` for each group that has not recovered although the system's own timers have expired."""
+        hangs = []
+        for group in self._topology.groups:
+            sign = self._hang_sign(group, outcome)
+            if sign is not None and recovery.has_outlasted_timers(group.name):
+                waited_s = round(recovery.waited_s(group.name), 1)
+                hangs.append(Hang(group=group.name, sign=sign, waited_s=waited_s))
+        return hangs
+
     def _hang_sign(self, group: Group, outcome: Outcome) -> HangSign | None:
+        """Return what shows that a group hangs. None if it works, is still catching up, or cannot get a leader."""
         if not self._cluster.members(group) or group.name in self._without_leader:
             return None
         if not outcome.ready[group.name]:
@@ -235,74 +244,66 @@ class DrainPhase:
     def _lacks_topic(self, views: Mapping[str, Views]) -> bool:
         """Return whether every member of every group answers that it does not have the topic. A broker for publish and
         subscribe still acknowledges an end marker then, which no read will ever return."""
-        answers = [
-            views[group.name].get(node) for group in self._topology.groups for node in self._cluster.members(group)
-        ]
+        answers: list[View | None] = []
+        for group in self._topology.groups:
+            answers += [views[group.name].get(node) for node in self._cluster.members(group)]
         return bool(answers) and all(view is not None and view.lacks_topic for view in answers)
 
     # --- D4
 
     async def _wait_until_ready(self, limits_s: Mapping[str, float]) -> dict[str, bool]:
         """Wait until all groups are Ready; a replica that is still catching up at the deadline gets more time. Return
-        for each group whether it is Ready.
-
-        A group that cannot get a leader is only awaited until its replicas have stopped growing.
-        """
-        began = self._clock.monotonic()
-        ready_from: dict[str, float] = {}  # since when each group is Ready without a break
-        smallest_lag: dict[str, int] = {}
-        last_progress = 0.0  # when a group's lag was last smaller than ever before
-        amounts: dict[str, list[int]] = {}
-        last_copying = self._clock.monotonic()
+        for each group whether it is Ready."""
+        wait = ReadinessWait(self._bounds, limits_s, self._clock.monotonic())
         while True:
-            views, routed = await asyncio.gather(self._cluster.views(), self._cluster.routed_leaders())
-            reasons_by_group = {
-                group.name: self._cluster.reasons_not_ready(group, views[group.name], routed)
-                for group in self._topology.groups
-            }
-            for name, group_views in views.items():
-                if self._held_back is not None:
-                    others = reasons_by_group[name]
-                    reasons_by_group[name] += await self._held_back.reasons(
-                        name, group_views, others, self._clock.monotonic()
-                    )
-            self._without_leader = {one.name for one in self._topology.groups if self._cluster.cannot_get_leader(one)}
-            reasons_by_group |= dict.fromkeys(self._without_leader, ())
-            unready = [name for name, reasons in reasons_by_group.items() if reasons]
-            limit_s = max(limits_s[name] for name in unready or limits_s)
-            deadline = began + limit_s
-            final_deadline = deadline + EXTENSION * self._bounds.recover_within.s
-            now = self._clock.monotonic()
-            before = amounts
-            amounts = self._unsettled_amounts(views)
-            last_copying = now if amounts != before else last_copying
-            is_copying = bool(amounts) and now < min(last_copying + COPYING_S, deadline)
-            for group in self._topology.groups:
-                lag = replication_lag(self._cluster.members(group), views[group.name])
-                if lag is not None and lag < smallest_lag.get(group.name, lag + 1):
-                    smallest_lag[group.name] = lag
-                    last_progress = now
-            ready_from = {name: ready_from.get(name, now) for name in reasons_by_group if name not in unready}
-            ready_since = None if unready else max(ready_from.values())
-            if ready_since is not None and now - ready_since >= self._bounds.ready_for.s and not is_copying:
+            await self._poll_readiness(wait)
+            if wait.has_succeeded():
                 break
-            stalled = now - last_progress >= STALLED * limit_s
-            self._is_catching_up = not stalled or (bool(amounts) and now < last_copying + STALLED * limit_s)
-            if ready_since is None and self._waits_in_vain(reasons_by_group):
-                break
-            may_release = self._held_back is not None and self._held_back.may_release(final_deadline, now)
-            if ready_since is None and now >= deadline and (stalled or now >= final_deadline) and not may_release:
-                break
-            if ready_since is None:
-                missing = "; ".join(f"{name}: {', '.join(why)}" for name, why in reasons_by_group.items() if why)
-                self._waits.note(f"not ready: {missing}", int((deadline if now < deadline else final_deadline) * 1e9))
-            else:
+            self._is_catching_up = wait.is_catching_up()
+            if not wait.unready_groups():
                 self._waits.end()
+            elif self._gives_up(wait):
+                break
+            else:
+                self._show_unready(wait)
             await asyncio.sleep(self._poll_s)
         if self._held_back is not None:
-            self._held_back.record_overdue(now)
-        steady = {name for name, since in ready_from.items() if now - since >= self._bounds.ready_for.s}
-        return self._report_readiness(reasons_by_group, amounts, steady.difference(amounts) if is_copying else steady)
+            self._held_back.record_overdue(wait.now)
+        return self._report_readiness(wait.reasons, wait.amounts, wait.steady_groups())
+
+    async def _poll_readiness(self, wait: ReadinessWait) -> None:
+        """Ask all nodes and name servers once, and update `wait` with their answers."""
+        groups = self._topology.groups
+        views, routed = await asyncio.gather(self._cluster.views(), self._cluster.routed_leaders())
+        reasons = await self._reasons_not_ready(views, routed)
+        self._without_leader = {group.name for group in groups if self._cluster.cannot_get_leader(group)}
+        for name in self._without_leader:
+            reasons[name] = ()  # such a group is only awaited until its replicas have stopped growing
+        lags = {group.name: replication_lag(self._cluster.members(group), views[group.name]) for group in groups}
+        wait.note_poll(self._clock.monotonic(), reasons, self._unsettled_amounts(views), lags)
+
+    async def _reasons_not_ready(self, views: Mapping[str, Views], routed: RoutedLeaders) -> dict[str, tuple[str, ...]]:
+        """Return for each group why it is not Ready, including messages that its leader still holds back."""
+        reasons = {}
+        for group in self._topology.groups:
+            reasons[group.name] = self._cluster.reasons_not_ready(group, views[group.name], routed)
+        if self._held_back is not None:
+            for name, answers in views.items():
+                reasons[name] += await self._held_back.reasons(name, answers, reasons[name], self._clock.monotonic())
+        return reasons
+
+    def _gives_up(self, wait: ReadinessWait) -> bool:
+        """Return whether to stop waiting for the groups that are not Ready."""
+        if self._waits_in_vain(wait.reasons):
+            return True
+        if self._held_back is not None and self._held_back.may_release(wait.extended_deadline(), wait.now):
+            return False
+        return wait.has_timed_out()
+
+    def _show_unready(self, wait: ReadinessWait) -> None:
+        """Tell the progress output which groups the drain waits for, why, and until when."""
+        descriptions = [f"{name}: {', '.join(wait.reasons[name])}" for name in wait.unready_groups()]
+        self._waits.note(f"not ready: {'; '.join(descriptions)}", int(wait.next_deadline() * 1e9))
 
     def _report_readiness(
         self, reasons_by_group: Mapping[str, Sequence[str]], amounts: Mapping[str, list[int]], steady: set[str]
@@ -328,24 +329,30 @@ class DrainPhase:
         return ready
 
     def _waits_in_vain(self, reasons_by_group: Mapping[str, Sequence[str]]) -> bool:
-        """Return whether every group lacks nothing but nodes that cannot start, or has no others."""
-        failed = self._cluster.failed()
-        silences = {f"{node} does not answer" for node in failed}
-        return bool(failed) and all(
-            silences.issuperset(reasons_by_group[group.name]) or set(self._cluster.members(group)) <= set(failed)
-            for group in self._topology.groups
-        )
+        """Return whether some nodes cannot start, and no group waits for anything else."""
+        failed = set(self._cluster.failed())
+        if not failed:
+            return False
+        lasting_reasons = {f"{node} does not answer" for node in failed}
+        for group in self._topology.groups:
+            has_other_reason = not lasting_reasons.issuperset(reasons_by_group[group.name])
+            has_other_member = not failed.issuperset(self._cluster.members(group))
+            if has_other_reason and has_other_member:
+                return False
+        return True
 
     def _unsettled_amounts(self, views: Mapping[str, Views]) -> dict[str, list[int]]:
-        """Return how much each member holds, for the groups in which that differs, or which have no leader to compare
-        with. A follower may still be storing what its leader had sent."""
-        amounts = {
-            group.name: [
-                view.amount or 0 for node in self._cluster.members(group) if (view := views[group.name].get(node))
-            ]
-            for group in self._topology.groups
-        }
-        unsettled = {name: held for name, held in amounts.items() if len(set(held)) > 1}
+        """Return how much each replica holds, for the groups in which a follower may still be storing messages.
+
+        These are the groups whose members report different amounts, and those without a leader to compare with.
+        """
+        unsettled = {}
+        for group in self._topology.groups:
+            answers = views[group.name]
+            answering_members = [node for node in self._cluster.members(group) if node in answers]
+            amounts = [answers[node].amount or 0 for node in answering_members]
+            if len(set(amounts)) > 1:
+                unsettled[group.name] = amounts
         for name in self._without_leader:
             unsettled[name] = [view.end or view.amount or 0 for view in views[name].values()]
         return unsettled
@@ -353,6 +360,7 @@ class DrainPhase:
     # --- D5 to D7
 
     async def _sentinels(self, outcome: Outcome, deadline_ns: int) -> None:
+        """Carry out rule D5: send an end marker to each queue, and record which ones were acknowledged."""
         # A group that never became Ready may still accept sentinels, but must not use up the time of the others.
         ready_queues = [queue for queue in self._topology.queues if outcome.ready.get(queue.group)]
         unserved_queues = [queue for queue in self._topology.queues if queue.group in self._without_leader]
@@ -440,6 +448,7 @@ class DrainPhase:
             await asyncio.sleep(READY_POLL_S)
 
     async def _dumps(self, views: Mapping[str, Views], outcome: Outcome, turn: int) -> None:
+        """Carry out rule D7: dump the log of each replica, and record for each group whether all are complete."""
         for group in self._topology.groups:
             sentinels = [sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name]
             if self._is_brief and not outcome.ready.get(group.name):
@@ -464,6 +473,7 @@ class DrainPhase:
     # --- D9, D10
 
     async def _consume(self, outcome: Outcome, *, is_late: bool) -> None:
+        """Carry out rule D9: wait until the consumers have passed the end markers, and record the result by queue."""
         if not self._consumes:
             return
         is_in_vain = not outcome.sentinels and await self._has_nothing_to_consume()
@@ -489,16 +499,23 @@ class DrainPhase:
         return (bool(failed) and members.issubset(failed)) or self._lacks_topic(await self._cluster.views())
 
     def _retention(self, views: Mapping[str, Views]) -> None:
+        """Record rule D10: no replica has deleted the beginning of a queue, and each group has one that says so."""
         if self._read_keys is not None:
             return
-        trimmed = [text for answers in views.values() for view in answers.values() for text in view.trimmed]
-        trimmed += [
-            f"no replica of {group.name} reported the first offsets of its queues"
-            for group in self._topology.groups
-            if not any(node in views[group.name] for node in self._cluster.members(group))
-        ]
-        limits = f"the checks compare what is missing with {', '.join(self._limits)}" if self._limits else ""
-        self._step(DrainRule.RETAINED, not trimmed, "; ".join(trimmed) or limits or "nothing was trimmed")
+        problems: list[str] = []
+        for answers in views.values():
+            for view in answers.values():
+                problems += view.trimmed
+        for group in self._topology.groups:
+            if views[group.name].keys().isdisjoint(self._cluster.members(group)):
+                problems.append(f"no replica of {group.name} reported the first offsets of its queues")
+        if problems:
+            detail = "; ".join(problems)
+        elif self._limits:
+            detail = f"the checks compare what is missing with {', '.join(self._limits)}"
+        else:
+            detail = "nothing was trimmed"
+        self._step(DrainRule.RETAINED, not problems, detail)
 
     def _step(self, rule: str, ok: bool, detail: str) -> None:
         self._record.step(rule, EVERYTHING, ok, detail, self._cluster.excluded())

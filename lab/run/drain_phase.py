@@ -1,11 +1,12 @@
 """The third phase of a run: heals all faults, reads every message back, and records the evidence that is left on the
 nodes. `lab.run.drain` has the rules of the reading."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from checkers.drain_rules import EARLY_END
 from lab.errors import SetupError
+from lab.plans.plan import Drain as Bounds
 from lab.run.drain import READY_POLL_S, DrainPhase, Outcome, brief_bounds, drain_bounds
 from lab.run.drain_reporting import PhaseRecordingWorkers, ShownSteps
 from lab.run.drain_target import DrainTarget
@@ -53,40 +54,51 @@ async def _read_back(load: LoadPhase) -> Outcome:
     """Carry out the rules of the drain: heal all faults, wait until the cluster is ready, and read all messages
     back."""
     cluster = load.cluster
-    plan = load.cluster.plan
     record = load.recording.record
-    assert load.scheduler is not None, "the load has begun"
-    calls = cluster.system.abilities.calls
-    data = "messages" if calls is None else "keys"
+    data = "messages" if cluster.system.abilities.calls is None else "keys"
     load.show.line(f"load ends; now all faults are healed, the cluster gets ready, and all {data} are read back")
     claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
     record.differences(claims.differences)
-    workers = PhaseRecordingWorkers(load.pool, plan, record)
-    ask = cluster.system.abilities.held_back
-    bounds = drain_bounds(plan.drain, cluster.system.declaration)
+    bounds = drain_bounds(cluster.plan.drain, cluster.system.declaration)
     if violation := load.certain_violation():
         bounds = brief_bounds(bounds, claims.election_s)
         record.note(EARLY_END, violation)
         load.show.line(f"{violation}, so the cluster gets only {bounds.recover_within} to recover")
-    rules = DrainPhase(
+    limit_settings = [limit.setting for limit in claims.limits]
+    return await _drain_phase(load, bounds, limit_settings, is_brief=bool(violation)).run()
+
+
+def _drain_phase(load: LoadPhase, bounds: Bounds, limit_settings: Sequence[str], *, is_brief: bool) -> DrainPhase:
+    """Set up the drain for a run's cluster and workers. A brief drain does not restart a cluster that hangs."""
+    assert load.scheduler is not None, "the load has begun"
+    cluster = load.cluster
+    abilities = cluster.system.abilities
+    record = load.recording.record
+    workers = PhaseRecordingWorkers(load.pool, cluster.plan, record)
+    held_messages = None
+    if abilities.held_back is not None:
+        held_messages = HeldMessages(abilities.held_back, abilities.release_within_s, record.note)
+    key_reader = None
+    if abilities.calls is not None:
+        key_reader = partial(read_keys, cluster, workers, abilities.calls.traits)
+    return DrainPhase(
         cluster.topology,
         bounds,
         DrainTarget(cluster, load.scheduler, record, load.waits),
         workers,
         ShownSteps(record, load.show),
-        consumes=plan.load.consumes,
-        consuming_removes=cluster.system.abilities.consuming_removes,
-        held_back=None if ask is None else HeldMessages(ask, cluster.system.abilities.release_within_s, record.note),
-        limits=[limit.setting for limit in claims.limits],
+        consumes=cluster.plan.load.consumes,
+        consuming_removes=abilities.consuming_removes,
+        held_back=held_messages,
+        limits=limit_settings,
         clock=cluster.clock,
         waits=load.waits,
-        recovery=None if violation else load.limits,
-        record_vanished=None if violation else load.holdings.record_vanished,
-        read_keys=None if calls is None else partial(read_keys, cluster, workers, calls.traits),
-        is_brief=bool(violation),
-        poll_s=plan.poll_pause_s(READY_POLL_S),
+        recovery=None if is_brief else load.limits,
+        record_vanished=None if is_brief else load.holdings.record_vanished,
+        read_keys=key_reader,
+        is_brief=is_brief,
+        poll_s=cluster.plan.poll_pause_s(READY_POLL_S),
     )
-    return await rules.run()
 
 
 async def _record_consumer_group(cluster: TestCluster, recording: RunRecording, outcome: Outcome) -> None:

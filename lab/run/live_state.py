@@ -37,8 +37,15 @@ def cuts_between_living(cluster: TestCluster) -> Cuts:
 
 def log_end(views: Views) -> int | None:
     """Return the sum of a node's log ends in all its groups; None unless it has reported each."""
-    ends = [view.amount if view.end is None else view.end for view in views.values()]
-    return None if None in ends or not ends else sum(end or 0 for end in ends)
+    if not views:
+        return None
+    total = 0
+    for view in views.values():
+        end = view.amount if view.end is None else view.end
+        if end is None:
+            return None
+        total += end
+    return total
 
 
 def _node_state(cluster: TestCluster, node: str) -> NodeState:

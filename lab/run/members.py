@@ -40,32 +40,32 @@ class Members:
         self._guarantees = guarantees
         self._calls = calls
         self._added: set[str] = set()  # spares that were made voters
-        self._may_be_out: set[str] = (
-            set()
-        )  # nodes whose removal was requested, successfully or not, and that were not added again
+        # Nodes whose removal was requested, successfully or not, and that were not added again.
+        self._may_be_out: set[str] = set()
 
     async def configurations(self, group: str) -> Mapping[str, Configuration]:
         """Return the configuration that every running node of the group reports. Removed nodes are left out, because
         they may never learn of their removal."""
         broker_group = self._cluster.topology.group(group)
-        running = self._cluster.supervisor.running_pids()
-        nodes = [
-            node
-            for node in (*broker_group.nodes, *broker_group.spares)
-            if node in running and node not in self._roles.left
-        ]
+        nodes = [node for node in self._running_nodes(broker_group) if node not in self._roles.left]
+        configurations = {}
+        for view in await self._views(broker_group, nodes):
+            if view.voters is not None:
+                voters = frozenset(view.voters)
+                learners = frozenset(view.learners)
+                configurations[view.node] = Configuration(view.node, voters, learners, self._is_committed(view))
+        return configurations
+
+    def _is_committed(self, view: View) -> bool:
+        """Return whether the configuration that a node reports is in force."""
         # Where nodes only claim who leads, a new member is listed before it has caught up, and names no leader.
-        needs_leader = self._cluster.system.declaration.leaders_are_claimed
-        return {
-            view.node: Configuration(
-                view.node,
-                frozenset(view.voters),
-                frozenset(view.learners),
-                view.is_settled and (bool(view.leader) or not needs_leader),
-            )
-            for view in await self._views(broker_group, nodes)
-            if view.voters is not None
-        }
+        if self._cluster.system.declaration.leaders_are_claimed and not view.leader:
+            return False
+        return view.is_settled
+
+    def _running_nodes(self, group: Group) -> list[str]:
+        running = self._cluster.supervisor.running_pids()
+        return [node for node in (*group.nodes, *group.spares) if node in running]
 
     async def spare(self, group: str) -> str | None:
         """Return the next node that was never started. Each node is returned only once, so that simultaneous callers
@@ -186,9 +186,9 @@ class Members:
             await asyncio.sleep(PAUSE_S)
 
     async def _leader(self, group: Group) -> View | None:
-        running = self._cluster.supervisor.running_pids()
-        nodes = [node for node in (*group.nodes, *group.spares) if node in running]
-        leaders = [view for view in await self._views(group, nodes) if view.leads]
+        """Ask the running nodes of a group, and return the answer of the leader with the newest term."""
+        views = await self._views(group, self._running_nodes(group))
+        leaders = [view for view in views if view.leads]
         return max(leaders, key=lambda view: view.term or 0, default=None)
 
     async def _views(self, group: Group, nodes: Sequence[str]) -> list[View]:
@@ -196,6 +196,7 @@ class Members:
         return [views[group.name] for views in answers if views is not None]
 
     async def _answers(self, node: str) -> None:
+        """Wait until a node that was just started answers. Raises LeverError if it exits or takes too long."""
         declaration = self._cluster.system.declaration
         deadline = self._cluster.clock.monotonic() + max(START_S, declaration.start_s)
         while await self._roles.ask(node) is None:

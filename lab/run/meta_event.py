@@ -1,11 +1,13 @@
 """The first event of a history: what the run is, what its groups guarantee, and what checkers may expect of it."""
 
 import dataclasses
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
 import msgspec
 
+from checkers.claims import Claims
 from checkers.history.meta import with_declared
 from checkers.workload_traits import Traits
 from lab.generator.faults import fault_schedule
@@ -22,76 +24,134 @@ from lab.settings.sentences import shadowed_sentences, shown_settings
 
 LINUX_TCP: Final = "Downtimes include the back-off of Linux's own TCP, which may be as long as the cut before it."
 
+_Fields = Iterator[tuple[str, Any]]
+"""Keys and values of the meta event, in the order in which they are recorded."""
+
 
 def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[str, Any]:
-    """Return the value of the meta event for a cluster that has started. The plan's gates overrule the system's."""
+    """Return the value of the meta event for a cluster that has started."""
     plan = cluster.plan
-    topology = cluster.topology
-    declaration = cluster.system.declaration
-    workload = plan.load.declared
-    replicas = {group.name: cluster.roles.replicas(group) for group in topology.groups}
-    fields = cluster.system.description(replicas)
-    gates = {key: (int(value) if value >= 1 or value == 0 else value) for key, value in plan.judge.gates.items()}
-    others = {role: nodes for role, nodes in topology.roles.items() if role not in (topology.broker_role, NAMESRV)}
-    others |= topology.others
-    has_faults = plan.fault or plan.nemesis.faults
-    claims = cluster.system.claims(replicas)
-    caveats = [*claims.caveats, *([] if plan.cluster.tcp == FAST_HEAL else [LINUX_TCP])]
+    replicas = {group.name: cluster.roles.replicas(group) for group in cluster.topology.groups}
+    description = cluster.system.description(replicas)
+    value: dict[str, Any] = {
+        "format": FORMAT,
+        "run": run,
+        "workload": Path(plan.load.workload).name,
+        "traits": _traits(cluster).to_json(),
+        "system": cluster.system.declaration.name,
+        "claims": _with_warnings(cluster, cluster.system.claims(replicas)).to_json(),
+        "words": dataclasses.asdict(cluster.system.declaration.words),
+        "seed": seed,
+    }
+    value.update(_setting_fields(cluster))
+    value.update(_host_fields(cluster))
+    value.update(_placement_fields(plan, cluster.topology, threads))
+    value.update(_load_fields(plan))
+    value.update(_experiment_fields(plan, seed))
+    value.update(description)
+    value.update(_check_fields(plan, description))
+    return with_declared(value)
+
+
+def _with_warnings(cluster: TestCluster, claims: Claims) -> Claims:
+    """Return a system's claims with the caveats and restart hazards that follow from the plan and the settings."""
+    plan = cluster.plan
+    caveats = list(claims.caveats)
+    if plan.cluster.tcp != FAST_HEAL:
+        caveats.append(LINUX_TCP)
     caveats += shadowed_sentences(cluster.settings)
     if claims.transactions != "checked-back" and (open_s := plan.load.transaction_time.s):
         caveats.append(f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open.")
     hazards = {f"{name}={hazard.value}": hazard.warning for name, hazard in possible_hazards(cluster.settings).items()}
-    claims = msgspec.structs.replace(claims, caveats=caveats, restart_hazards=hazards)
+    return msgspec.structs.replace(claims, caveats=caveats, restart_hazards=hazards)
+
+
+def _setting_fields(cluster: TestCluster) -> _Fields:
+    """Yield the settings of the nodes, and the TCP settings unless they are the lab's default."""
+    yield "started", {"settings": [setting.to_json() for setting in shown_settings(cluster.settings)]}
+    if cluster.plan.cluster.tcp != FAST_HEAL:
+        yield "tcp", cluster.plan.cluster.tcp
+
+
+def _host_fields(cluster: TestCluster) -> _Fields:
+    """Yield the nodes and client hosts, with their roles and addresses."""
+    topology = cluster.topology
+    declaration = cluster.system.declaration
+    yield "roles", {role: list(nodes) for role, nodes in topology.roles.items()}
+    yield "supervised", [node for node in topology.nodes if declaration.restarts(node, topology.role_of(node))]
+    yield "name_servers", list(topology.namesrvs)
+    yield "clients", list(topology.clients)
+    yield "hosts", {node: node for node in _other_nodes(topology)}  # no other key of format 1 names them
+    yield "apart", bool(site_latencies(cluster.plan, topology))
+    yield "addresses", cluster.broker_addresses()
+
+
+def _other_nodes(topology: Topology) -> list[str]:
+    """Return the nodes that are neither brokers nor name servers."""
+    by_role = {role: nodes for role, nodes in topology.roles.items() if role not in (topology.broker_role, NAMESRV)}
+    by_role |= topology.others
+    return [node for nodes in by_role.values() for node in nodes]
+
+
+def _placement_fields(plan: Plan, topology: Topology, threads: int) -> _Fields:
+    """Yield the number of client threads, the threads that start late, and the hosts of each zone."""
+    yield "threads", threads
     late_threads = [thread.number for thread in threads_of(plan, topology).of(Kind.LATE)]
-    zones = {zone: list(hosts) for zone, hosts in topology.sites.items()}
-    calls = cluster.system.abilities.calls
-    traits = workload.traits if calls is None else msgspec.structs.replace(workload.traits, model=calls.traits)
-    value = {
-        "format": FORMAT,
-        "run": run,
-        "workload": Path(plan.load.workload).name,
-        "traits": _with_routes(plan, topology, traits).to_json(),
-        "system": declaration.name,
-        "claims": claims.to_json(),
-        "words": dataclasses.asdict(declaration.words),
-        "seed": seed,
-        "started": {"settings": [setting.to_json() for setting in shown_settings(cluster.settings)]},
-        **({} if plan.cluster.tcp == FAST_HEAL else {"tcp": plan.cluster.tcp}),
-        "roles": {role: list(nodes) for role, nodes in topology.roles.items()},
-        "supervised": [node for node in topology.nodes if declaration.restarts(node, topology.role_of(node))],
-        "name_servers": list(topology.namesrvs),
-        "clients": list(topology.clients),
-        "hosts": {node: node for nodes in others.values() for node in nodes},  # no other key of format 1 names them
-        "apart": bool(site_latencies(plan, topology)),
-        "addresses": cluster.broker_addresses(),
-        "threads": threads,
-        **({"late_threads": late_threads} if late_threads else {}),
-        **({"zones": zones} if zones else {}),
-        "operation_timeout_ns": plan.load.operation_timeout.ns,
-        **({} if plan.load.handling is None else {"handling_ns": max(plan.load.handling.ns, plan.load.lag_ns)}),
-        **({"delay_ns": workload.longest_delay_s * NS_PER_S} if workload.longest_delay_s else {}),
-        "rate": float(plan.load.rate),
-        "time_limit_ns": plan.time_limit.ns,
-        "bounds": bounds(plan),
-        **({"simulated": True} if plan.simulated else {}),
-        "expected_faults": expected_faults(plan, seed),
-        **({"skip_missed": True} if plan.nemesis.skip_missed and has_faults else {}),
-        "flaws": [*plan.flaws, *plan.lever_flaws, *plan.client_flaws],
-        **fields,
-        "gates": {**fields["gates"], **workload.gates, **gates},
-        "required": [*plan.judge.add, *workload.checks, *fields.get("required", ())],
-        "not_applicable": waived_by_load(plan)
-        | fields["not_applicable"]
-        | (dict(NOT_JUDGED) if plan.simulated else {}),
-    }
-    return with_declared(value)
+    if late_threads:
+        yield "late_threads", late_threads
+    if topology.sites:
+        yield "zones", {zone: list(hosts) for zone, hosts in topology.sites.items()}
 
 
-def _with_routes(plan: Plan, topology: Topology, traits: Traits) -> Traits:
-    """Return the traits with the topics, subscriptions and members of a workload that declares its own."""
-    if not plan.load.declared.has_routes:
-        return traits
-    return msgspec.structs.replace(traits, routes=routes_with_members(plan, topology))
+def _load_fields(plan: Plan) -> _Fields:
+    """Yield the timing, the rate and the duration of the load."""
+    load = plan.load
+    yield "operation_timeout_ns", load.operation_timeout.ns
+    if load.handling is not None:
+        yield "handling_ns", max(load.handling.ns, load.lag_ns)
+    if load.declared.longest_delay_s:
+        yield "delay_ns", load.declared.longest_delay_s * NS_PER_S
+    yield "rate", float(load.rate)
+    yield "time_limit_ns", plan.time_limit.ns
+
+
+def _experiment_fields(plan: Plan, seed: int) -> _Fields:
+    """Yield the plan's bounds, whether it is simulated, its faults and its planted flaws."""
+    yield "bounds", bounds(plan)
+    if plan.simulated:
+        yield "simulated", True
+    yield "expected_faults", expected_faults(plan, seed)
+    has_faults = plan.fault or plan.nemesis.faults
+    if plan.nemesis.skip_missed and has_faults:
+        yield "skip_missed", True
+    yield "flaws", [*plan.flaws, *plan.lever_flaws, *plan.client_flaws]
+
+
+def _check_fields(plan: Plan, description: Mapping[str, Any]) -> _Fields:
+    """Yield the gates, the required checks and the waived checks of the system's `description`, the workload and the
+    plan together. The plan's gates overrule the others."""
+    workload = plan.load.declared
+    gates = {**description["gates"], **workload.gates}
+    for name, value in plan.judge.gates.items():
+        is_count = value >= 1 or value == 0
+        gates[name] = int(value) if is_count else value
+    yield "gates", gates
+    yield "required", [*plan.judge.add, *workload.checks, *description.get("required", ())]
+    waived = waived_by_load(plan) | description["not_applicable"]
+    if plan.simulated:
+        waived.update(NOT_JUDGED)
+    yield "not_applicable", waived
+
+
+def _traits(cluster: TestCluster) -> Traits:
+    """Return the workload's traits, with its model and with its own topics and subscriptions, if it has these."""
+    workload = cluster.plan.load.declared
+    traits = workload.traits
+    if (calls := cluster.system.abilities.calls) is not None:
+        traits = msgspec.structs.replace(traits, model=calls.traits)
+    if workload.has_routes:
+        traits = msgspec.structs.replace(traits, routes=routes_with_members(cluster.plan, cluster.topology))
+    return traits
 
 
 def bounds(plan: Plan) -> dict[str, float]:

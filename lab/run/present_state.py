@@ -67,18 +67,25 @@ class PresentState:
         return self._is_level(group) and confirmed in ([None], [len(self._cluster.members(group)) - 1])
 
     def _is_level(self, group: Group) -> bool:
+        """Return whether all members of a group serve, follow one leader, and have reached the group's goal.
+
+        The goal is the leader's log end at the first call that finds such a leader.
+        """
         views = self._views(group)
-        if len(views) < len(self._cluster.members(group)) or any(view.gave_up or not view.serves for view in views):
+        if len(views) < len(self._cluster.members(group)):
+            return False
+        if any(view.gave_up or not view.serves for view in views):
             return False
         if not self._cluster.system.has_leaders:
             return True
-        leaders = [view for view in views if view.leads]
-        if len(leaders) != 1 or any(view.leader not in (None, leaders[0].node) for view in views):
+        leader = _undisputed_leader(views)
+        if leader is None:
             return False
-        goal = self._goals.setdefault(group.name, leaders[0].end or 0)
-        return all(view.end is None or view.end >= goal for view in views)
+        goal = self._goals.setdefault(group.name, leader.end or 0)
+        return all(view.end >= goal for view in views if view.end is not None)
 
     def _views(self, group: Group) -> list[View]:
+        """Return the last answers of a group's free nodes, except those that `forget_answers` has discarded."""
         last = self._cluster.roles.last
         return [
             view
@@ -89,3 +96,13 @@ class PresentState:
     def _is_free(self, node: str) -> bool:
         is_held = any(node in nodes for nodes in self._held.values())
         return not is_held and self._cluster.supervisor.state(node) is NodeState.RUNNING
+
+
+def _undisputed_leader(views: Collection[View]) -> View | None:
+    """Return the view of the leader if exactly one node leads, and no node reports another leader."""
+    leaders = [view for view in views if view.leads]
+    if len(leaders) != 1:
+        return None
+    (leader,) = leaders
+    is_undisputed = all(view.leader in (None, leader.node) for view in views)
+    return leader if is_undisputed else None

@@ -26,7 +26,7 @@ def reasons_not_ready(
         return (*reasons, *(f"{view.node} does not have the {words.topic}" for view in answers if view.lacks_topic))
     leaders = [view for view in answers if view.leads]
     if len(leaders) != 1:
-        return (*reasons, f"{many(len(leaders), words.leader)}: {', '.join(view.node for view in leaders) or 'none'}")
+        return (*reasons, _render_leaders(leaders, words))
     (leader,) = leaders
     reasons += [difference for view in answers for difference in _differences(view, leader, members, words)]
     if leader.followers_caught_up is not None and leader.followers_caught_up < len(answers) - 1:
@@ -57,22 +57,35 @@ def reasons_not_level(
     reasons = [f"{node} does not answer" for node in members if node not in views]
     reasons += [f"{view.node} does not serve" for view in answers if view.gave_up or not view.serves]
     reasons += [f"{view.node} does not have the {words.topic}" for view in answers if view.lacks_topic]
-    leaders = [view for view in answers if view.leads]
-    if has_leaders and len(leaders) != 1:
-        reasons.append(f"{many(len(leaders), words.leader)}: {', '.join(view.node for view in leaders) or 'none'}")
-    elif has_leaders:
-        reasons += [difference for view in answers for difference in _other_leaders(view, leaders[0], words)]
+    if has_leaders:
+        reasons += _leader_disputes(answers, words)
     if reasons or not has_leaders:
         goals.pop(group.name, None)
         return tuple(reasons)
-    (leader,) = leaders
-    goal = min(goals.setdefault(group.name, leader.end or 0), leader.end or 0)
+    (leader,) = [view for view in answers if view.leads]
+    leader_end = leader.end or 0
+    goal = min(goals.setdefault(group.name, leader_end), leader_end)  # a new leader may have a shorter log
     behind = [view for view in answers if view.end is not None and view.end < goal]
     reasons += [f"{view.node} ends at {view.end}, the {words.leader} at {leader.end}" for view in behind]
     return (*reasons, *_wrong_routes(group, leader, routed, words))
 
 
+def _leader_disputes(answers: Sequence[View], words: Words) -> list[str]:
+    """Return why the nodes of a group do not all follow one leader in one term; empty if they do."""
+    leaders = [view for view in answers if view.leads]
+    if len(leaders) != 1:
+        return [_render_leaders(leaders, words)]
+    return [difference for view in answers for difference in _other_leaders(view, leaders[0], words)]
+
+
+def _render_leaders(leaders: Sequence[View], words: Words) -> str:
+    """Return a text such as "2 leaders: a, b"."""
+    names = ", ".join(view.node for view in leaders)
+    return f"{many(len(leaders), words.leader)}: {names or 'none'}"
+
+
 def _wrong_routes(group: Group, leader: View, routed: RoutedLeaders, words: Words) -> list[str]:
+    """Return a reason for each name server that does not answer, or does not name this leader."""
     reasons = []
     for namesrv, named in routed.items():
         if named is None:
@@ -83,6 +96,7 @@ def _wrong_routes(group: Group, leader: View, routed: RoutedLeaders, words: Word
 
 
 def _other_leaders(view: View, leader: View, words: Words) -> list[str]:
+    """Describe how a node disagrees with the leader about the term and about who leads."""
     differences = []
     if (view.term, view.term_id) != (leader.term, leader.term_id):
         differences.append(f"{view.node} is in {words.term} {view.term}, the {words.leader} in {leader.term}")
@@ -92,6 +106,7 @@ def _other_leaders(view: View, leader: View, words: Words) -> list[str]:
 
 
 def _differences(view: View, leader: View, members: Sequence[str], words: Words) -> list[str]:
+    """Describe how a replica differs from its leader in term, log end, commit position and members."""
     differences = _other_leaders(view, leader, words)
     if None not in (view.end, leader.end) and view.end != leader.end:
         differences.append(f"{view.node} ends at {view.end}, the {words.leader} at {leader.end}")
@@ -108,12 +123,23 @@ def _differences(view: View, leader: View, members: Sequence[str], words: Words)
 
 
 def replication_lag(members: Sequence[str], views: Views) -> int | None:
-    """Return how much the other replicas lack of the leader's log, or do not know to be committed; None if there is not
-    exactly one leader, or if a member does not report its end."""
-    ends = {node: end for node in members if node in views and (end := views[node].end) is not None}
-    leader_ends = [end for node, end in ends.items() if views[node].leads]
-    if len(leader_ends) != 1 or len(ends) < len(members):
+    """Return the sum of what the members lack of the leader's log and of what they hold uncommitted.
+
+    Return None unless exactly one member leads and all report the end of their log.
+    """
+    ends = []
+    leader_ends = []
+    uncommitted = 0
+    for node in members:
+        view = views.get(node)
+        if view is None or view.end is None:
+            return None
+        ends.append(view.end)
+        if view.leads:
+            leader_ends.append(view.end)
+        if view.commit is not None:
+            uncommitted += max(0, view.end - view.commit)
+    if len(leader_ends) != 1:
         return None
-    commits = {node: commit for node in ends if (commit := views[node].commit) is not None}
-    uncommitted = sum(max(0, ends[node] - commit) for node, commit in commits.items())
-    return uncommitted + sum(max(0, leader_ends[0] - end) for end in ends.values())
+    uncopied = sum(max(0, leader_ends[0] - end) for end in ends)
+    return uncopied + uncommitted

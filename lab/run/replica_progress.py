@@ -1,6 +1,6 @@
 """Tells from the nodes' answers which replicas are behind their leader, and which are catching up. Pure."""
 
-from collections import deque
+from collections import defaultdict, deque
 from dataclasses import dataclass
 from typing import Final
 
@@ -20,35 +20,55 @@ class _Answer:
     gained_from: int | None  # its previous end, if it was behind then and has gained without arriving
 
 
+@dataclass(frozen=True, slots=True)
+class _LeaderEnd:
+    at_s: float
+    end: int
+
+
 class ReplicaProgress:
     """Remembers the recent ends of each group's leader, and the last end of each replica."""
 
     def __init__(self) -> None:
-        self._leader_ends: dict[str, deque[tuple[float, int]]] = {}  # by group: when each was seen, oldest first
+        self._leader_ends: defaultdict[str, deque[_LeaderEnd]] = defaultdict(deque)  # by group, oldest first
         self._terms: dict[str, int] = {}  # by group: the newest term in which a node has led
         self._answers: dict[str, dict[str, _Answer]] = {}  # by node and group
 
     def note(self, node: str, incarnation: int, views: Views, now_s: float) -> None:
-        """Take in what a node has just answered."""
+        """Remember the log end that a node has just reported for each group, and whether it lags there."""
         answers = self._answers.setdefault(node, {})
         for group, view in views.items():
-            if (end := _end_of(view)) is None or (view.voters and node not in (*view.voters, *view.learners)):
+            end = _end_of(view)
+            is_outside_group = view.voters and node not in (*view.voters, *view.learners)
+            if end is None or is_outside_group:
                 answers.pop(group, None)
                 continue
-            if not end and view.leader == "":  # many nodes tell no end while they know no leader
+            if end == 0 and view.leader == "":  # many nodes tell no end while they know no leader
                 continue
-            before = answers.get(group)
-            ends = self._leader_ends.setdefault(group, deque())
-            if view.leads and (view.term or 0) >= self._terms.get(group, 0):
-                self._terms[group] = view.term or 0
-                ends.append((now_s, end))
-                while len(ends) > 1 and ends[1][0] <= now_s - BEHIND_S:
-                    ends.popleft()
-            gained_from = None
-            if before is not None and before.is_behind and before.incarnation == incarnation:
-                # An end that grows from 0 may only show that a starting node has read its own files.
-                gained_from = before.end if 0 < before.end < end < ends[-1][1] else None
-            answers[group] = _Answer(now_s, incarnation, end, end < self._due(group, now_s), gained_from)
+            if view.leads:
+                self._note_leader_end(group, view.term or 0, end, now_s)
+            is_behind = end < self._due(group, now_s)
+            gained_from = self._gained_from(group, answers.get(group), incarnation, end)
+            answers[group] = _Answer(now_s, incarnation, end, is_behind, gained_from)
+
+    def _note_leader_end(self, group: str, term: int, end: int, now_s: float) -> None:
+        """Remember a leader's log end, unless its term is outdated. Of the ends older than `BEHIND_S`, keep one."""
+        if term < self._terms.get(group, 0):
+            return
+        self._terms[group] = term
+        ends = self._leader_ends[group]
+        ends.append(_LeaderEnd(now_s, end))
+        while len(ends) > 1 and ends[1].at_s <= now_s - BEHIND_S:
+            ends.popleft()
+
+    def _gained_from(self, group: str, previous: _Answer | None, incarnation: int, end: int) -> int | None:
+        """Return a replica's previous end if it is catching up: it was behind, has grown, and still lacks something."""
+        if previous is None or not previous.is_behind or previous.incarnation != incarnation:
+            return None
+        # An end that grows from 0 may only show that a starting node has read its own files.
+        if 0 < previous.end < end < self._leader_ends[group][-1].end:
+            return previous.end
+        return None
 
     def lag_of(self, node: str, lag: Lag, now_s: float, since_s: float) -> str:
         """Return what shows that a node lags in this way; empty if it does not.
@@ -60,15 +80,17 @@ class ReplicaProgress:
             if lag is Lag.BEHIND and answer.end < (due := self._due(group, now_s)):
                 return f"its end in {group} is {answer.end}, and its leader's was {due} at least {BEHIND_S:g} s ago"
             if lag is Lag.CATCHING_UP and answer.gained_from is not None and answer.at_s >= since_s:
-                goal = self._leader_ends[group][-1][1]
+                goal = self._leader_ends[group][-1].end
                 return f"its end in {group} grew from {answer.gained_from} to {answer.end}, and its leader's is {goal}"
         return ""
 
     def _due(self, group: str, now_s: float) -> int:
         """Return the end that a replica must have reached by now, or it is behind."""
-        ends = self._leader_ends.get(group) or deque([(now_s, 0)])
-        due = next((end for at_s, end in reversed(ends) if at_s <= now_s - BEHIND_S), 0)
-        return min(due, ends[-1][1])  # a new leader may have a shorter log
+        ends = self._leader_ends[group]
+        if not ends:
+            return 0
+        old_ends = (seen.end for seen in reversed(ends) if seen.at_s <= now_s - BEHIND_S)
+        return min(next(old_ends, 0), ends[-1].end)  # a new leader may have a shorter log
 
 
 def _end_of(view: View) -> int | None:

@@ -2,8 +2,8 @@
 
 import asyncio
 import re
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from lab.generator.threads import client_reports
 from lab.plans.topology import NAMESRV, PROXY, Group, controller_parts, groups_of_faults
@@ -17,6 +17,16 @@ from nemesis.world import NodeState, Part, Role, RoleReport
 
 KNOWN_ROLES = {NAMESRV: Role.NAME_SERVER, PROXY: Role.PROXY}
 """The roles beside the brokers for which faults have words of their own."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Survey:
+    """The results of one round of questions to all nodes."""
+
+    answers: Mapping[str, Views]  # by node
+    controllers: Mapping[str, tuple[Part, ...]]  # by name server: its role among the controllers
+    coordinators: Collection[str]  # the brokers that coordinate the consumers
+    running: Collection[str]  # the nodes that still ran after the last answer
 
 
 class Roles:
@@ -74,11 +84,9 @@ class Roles:
     def excluded(self) -> tuple[str, ...]:
         """Return the nodes that a fault destroyed or removed; not those that were only added and removed again."""
         topology = self._cluster.topology
-        return tuple(
-            node
-            for node in (*topology.brokers, *topology.spares)
-            if self._is_destroyed(node) or (node in self.left and node in topology.brokers)
-        )
+        removed = set(self.left).intersection(topology.brokers)
+        gone = removed.union(self.destroyed())
+        return tuple(node for node in topology.brokers + topology.spares if node in gone)
 
     def destroyed(self) -> tuple[str, ...]:
         """Return the brokers that a fault destroyed."""
@@ -116,22 +124,29 @@ class Roles:
 
     async def ask_all(self) -> dict[str, dict[str, View]]:
         """Return for each group the view of every broker that answers; all are asked at the same time."""
-        topology = self._cluster.topology
         running = self._cluster.supervisor.running_pids()
-        brokers = dict.fromkeys(node for group in topology.groups for node in (*group.nodes, *group.spares))
-        answers = await self._answers([node for node in brokers if node in running and node not in self.left])
-        return {
-            group.name: {node: views[group.name] for node, views in answers.items() if group.name in views}
-            for group in topology.groups
-        }
+        brokers = [node for node in self._brokers() if node in running and node not in self.left]
+        answers = await self._answers(brokers)
+        by_group = {}
+        for group in self._cluster.topology.groups:
+            by_group[group.name] = {node: views[group.name] for node, views in answers.items() if group.name in views}
+        return by_group
+
+    def _brokers(self) -> list[str]:
+        """Return the nodes and spares of all groups, each once."""
+        brokers: list[str] = []
+        for group in self._cluster.topology.groups:
+            brokers += [*group.nodes, *group.spares]
+        return list(dict.fromkeys(brokers))
 
     async def routed_leaders(self) -> RoutedLeaders:
         """Return the leaders that each name server reports; nothing in a system without routes."""
         routes = self._cluster.system.abilities.routes
-        names = self._cluster.topology.namesrvs
-        return (
-            {} if routes is None else dict(zip(names, await asyncio.gather(*map(routes.masters, names)), strict=True))
-        )
+        if routes is None:
+            return {}
+        name_servers = self._cluster.topology.namesrvs
+        answers = await asyncio.gather(*map(routes.masters, name_servers))
+        return dict(zip(name_servers, answers, strict=True))
 
     def reasons_not_ready(self, group: Group, views: Views, routed: RoutedLeaders) -> tuple[str, ...]:
         """Return why the members of a group are not Ready, given their views."""
@@ -141,58 +156,95 @@ class Roles:
 
     async def reports(self) -> Mapping[str, RoleReport]:
         """Return every node and client host with its role, as the nodes themselves report it."""
-        topology = self._cluster.topology
-        supervisor = self._cluster.supervisor
-        observed = {role.name for role in self._cluster.system.declaration.roles if role.is_observed}
-        brokers = dict.fromkeys(node for group in topology.groups for node in (*group.nodes, *group.spares))
-        others = [node for node in topology.nodes if node not in brokers and node not in topology.namesrvs]
-        nodes = [
-            node
-            for node in (*topology.namesrvs, *brokers, *others)
-            if node not in brokers or (supervisor.state(node) is not NodeState.ABSENT and node not in self.left)
-        ]
-        running = supervisor.running_pids()
-        awake = [node for node in nodes if node in running and supervisor.state(node) is not NodeState.PAUSED]
-        answers = await self._answers([node for node in awake if topology.role_of(node) in observed])
-        controllers = controller_parts(topology, await self._leading_controller(awake))
-        coordinators = await self._coordinators([node for node in answers if node in brokers])
-        running = supervisor.running_pids()
+        brokers = self._brokers()
+        nodes = self._present_nodes(brokers)
+        survey = await self._survey(nodes, brokers)
         reports: dict[str, RoleReport] = {}
         for node in nodes:
-            kind = topology.role_of(node)
-            parts = controllers.get(node) or self._parts(node)
-            role = Role.OTHER if kind in topology.others else KNOWN_ROLES.get(kind, Role.OTHER)
-            group = ""
-            epoch = None
             if node in brokers:
-                groups = [group.name for group in topology.aimed_groups if node in (*group.nodes, *group.spares)]
-                first = min(parts, key=lambda part: part.role is not Role.MASTER, default=Part("", Role.UNKNOWN))
-                role = first.role
-                group = groups[0] if len(groups) == 1 else kind
-                epoch = first.epoch
-            reports[node] = RoleReport(
-                node, node, group, role, epoch,
-                alive=node in (answers if kind in observed else running),
-                running=node in running,
-                gave_up=any(view.gave_up for view in answers.get(node, {}).values()),
-                site=topology.site_of(node),
-                kind=kind,
-                parts=parts,
-                end=own.end if (own := answers.get(node, {}).get(group)) else None,
-                coordinates=node in coordinators,
-                restarted_ns=starts[-1] if len(starts := supervisor.starts.get(node, [])) > 1 else None,
-                hosted=topology.hosted_part(leads=self.leads_hosted_role(node)) if node in brokers else None,
-            )  # fmt: skip
-        for client in client_reports(self._cluster.plan, topology):
-            state = self.client_state(client.node)
-            received = self.client_received(client.node)
-            reports[client.node] = replace(
-                client, alive=state is NodeState.RUNNING, running=state is not NodeState.DEAD, received=received
-            )
+                reports[node] = self._broker_report(node, survey)
+            else:
+                reports[node] = self._node_report(node, survey)
+        for client in client_reports(self._cluster.plan, self._cluster.topology):
+            reports[client.node] = self._with_client_state(client)
         return reports
 
+    def _present_nodes(self, brokers: Sequence[str]) -> list[str]:
+        """Return the name servers, brokers and other nodes, without brokers that were never started or were removed."""
+        topology = self._cluster.topology
+        state = self._cluster.supervisor.state
+        absent = {node for node in brokers if state(node) is NodeState.ABSENT or node in self.left}
+        others = [node for node in topology.nodes if node not in brokers and node not in topology.namesrvs]
+        return [node for node in (*topology.namesrvs, *brokers, *others) if node not in absent]
+
+    async def _survey(self, nodes: Sequence[str], brokers: Sequence[str]) -> _Survey:
+        """Ask those of the nodes that run, and are not paused, for their roles."""
+        topology = self._cluster.topology
+        supervisor = self._cluster.supervisor
+        running = supervisor.running_pids()
+        awake = [node for node in nodes if node in running and supervisor.state(node) is not NodeState.PAUSED]
+        answers = await self._answers([node for node in awake if self._is_observed(node)])
+        controllers = controller_parts(topology, await self._leading_controller(awake))
+        coordinators = await self._coordinators([node for node in answers if node in brokers])
+        return _Survey(answers, controllers, coordinators, running=supervisor.running_pids())
+
+    def _is_observed(self, node: str) -> bool:
+        """Return whether the nodes of this node's role answer status questions."""
+        role_name = self._cluster.topology.role_of(node)
+        return any(role.is_observed for role in self._cluster.system.declaration.roles if role.name == role_name)
+
+    def _node_report(self, node: str, survey: _Survey) -> RoleReport:
+        """Return the report of a node, without the fields that only brokers have."""
+        topology = self._cluster.topology
+        kind = topology.role_of(node)
+        role = Role.OTHER if kind in topology.others else KNOWN_ROLES.get(kind, Role.OTHER)
+        is_running = node in survey.running
+        is_alive = node in survey.answers if self._is_observed(node) else is_running
+        views = survey.answers.get(node, {})
+        gave_up = any(view.gave_up for view in views.values())
+        starts_ns = self._cluster.supervisor.starts.get(node, [])
+        restarted_ns = starts_ns[-1] if len(starts_ns) > 1 else None
+        return RoleReport(
+            node=node,
+            host=node,
+            group="",
+            role=role,
+            epoch=None,
+            alive=is_alive,
+            running=is_running,
+            gave_up=gave_up,
+            site=topology.site_of(node),
+            kind=kind,
+            parts=survey.controllers.get(node) or self._parts(node),
+            restarted_ns=restarted_ns,
+        )
+
+    def _broker_report(self, node: str, survey: _Survey) -> RoleReport:
+        """Return the report of a broker. If it is in several groups, the name of its role stands for its group."""
+        topology = self._cluster.topology
+        report = self._node_report(node, survey)
+        groups = [group.name for group in topology.aimed_groups if node in (*group.nodes, *group.spares)]
+        group_name = groups[0] if len(groups) == 1 else report.kind
+        view = survey.answers.get(node, {}).get(group_name)
+        main_part = _main_part(report.parts)
+        return replace(
+            report,
+            group=group_name,
+            role=main_part.role,
+            epoch=main_part.epoch,
+            end=view.end if view else None,
+            coordinates=node in survey.coordinators,
+            hosted=topology.hosted_part(leads=self.leads_hosted_role(node)),
+        )
+
+    def _with_client_state(self, client: RoleReport) -> RoleReport:
+        """Return the report of a client host with the state of its process and the count of its received messages."""
+        state = self.client_state(client.node)
+        received = self.client_received(client.node)
+        return replace(client, alive=state is NodeState.RUNNING, running=state is not NodeState.DEAD, received=received)
+
     def leads_hosted_role(self, node: str) -> bool:
-        """Return whether a broker has last said that it is the active one of the role that the brokers fill."""
+        """Return whether a broker last reported that it leads its second role, as Kafka's active controller does."""
         return any(view.leads_hosted_role for view in self.last.get(node, {}).values())
 
     async def _leading_controller(self, awake: Sequence[str]) -> str | None:
@@ -209,7 +261,10 @@ class Roles:
         return [node for node, coordinates in zip(brokers, answers, strict=True) if coordinates]
 
     def _may_be_target(self, pattern: str) -> bool:
-        """Return whether a fault may have such a target. A question that none needs would only delay each of them."""
+        """Return whether a fault of this run may match a pattern; always true if the plan announces no faults.
+
+        Callers use this to skip questions that would delay every injection, although no fault needs the answer.
+        """
         plan = self._cluster.plan
         faults = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
         if not (faults or plan.nemesis.adaptive):
@@ -217,17 +272,31 @@ class Roles:
         return any(re.search(pattern, fault) for fault in (*faults, *self.unplanned_faults))
 
     def _parts(self, node: str) -> tuple[Part, ...]:
-        """Return what a node has last said of each group that it belongs to. Without leaders any broker takes
-        messages, as a leader does."""
-        outside = {g.name for g in self._cluster.topology.groups if node not in (*self.replicas(g), *g.spares)}
-        outside |= {group.name for group in self._cluster.topology.groups if group.further_topic}
-        takes_messages = not self._cluster.system.has_leaders and self._cluster.topology.group_of(node) is not None
-        return tuple(
-            Part(name, Role.MASTER if view.leads or takes_messages else Role.SLAVE, view.term)
-            for name, view in self.last.get(node, {}).items()
-            if name not in outside
-        )
+        """Return the role that a node last reported in each of its groups, except those of additional topics.
+
+        In a system without leaders every broker counts as a leader, since each accepts messages.
+        """
+        topology = self._cluster.topology
+        views = dict(self.last.get(node, {}))
+        for group in topology.groups:
+            is_member = node in (*self.replicas(group), *group.spares)
+            if group.further_topic or not is_member:
+                views.pop(group.name, None)
+        counts_as_leader = not self._cluster.system.has_leaders and topology.group_of(node) is not None
+        parts = []
+        for group_name, view in views.items():
+            role = Role.MASTER if view.leads or counts_as_leader else Role.SLAVE
+            parts.append(Part(group_name, role, view.term))
+        return tuple(parts)
 
     async def _answers(self, nodes: list[str]) -> dict[str, Views]:
         answers = await asyncio.gather(*map(self.ask, nodes))
         return {node: views for node, views in zip(nodes, answers, strict=True) if views is not None}
+
+
+def _main_part(parts: Sequence[Part]) -> Part:
+    """Return the part that decides a broker's overall role: the first group that it leads, or else its first group."""
+    for part in parts:
+        if part.role is Role.MASTER:
+            return part
+    return parts[0] if parts else Part("", Role.UNKNOWN)

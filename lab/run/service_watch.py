@@ -55,7 +55,7 @@ class SteadyCounts:
             self._first_ns = None
         if now_ns < self._from_ns:
             self._marks = counts
-        elif all(count > self._marks.get(group, 0) for group, count in counts.items()):
+        elif _have_all_grown(counts, self._marks):
             self._marks = counts
             self._last_ns = now_ns
             self._first_ns = now_ns if self._first_ns is None else self._first_ns
@@ -89,7 +89,7 @@ class ServiceWatch:
         self._has_consumers = cluster.plan.load.consumes and not cluster.plan.load.pops
 
     async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
-        """See `Service`."""
+        """Wait until the cluster serves steadily, for `longest_ns` at most. Return its state for the fault's record."""
         deadline_ns = clock.now() + longest_ns
         sends = self._sends(clock)
         deliveries = self._deliveries(clock)
@@ -106,7 +106,7 @@ class ServiceWatch:
         return {**seen, "acknowledged": acknowledged, "behind": self._behind()}
 
     def leaders(self) -> frozenset[tuple[str, str]]:
-        """See `Service`."""
+        """Return each (group, node) in which the node's last answer says that it leads the group."""
         roles = self._cluster.roles
         hosted_role = self._cluster.topology.hosted_role
         of_groups = {(name, node) for node, views in roles.last.items() for name, view in views.items() if view.leads}
@@ -115,51 +115,80 @@ class ServiceWatch:
     async def reaction(
         self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
     ) -> Mapping[str, object]:
-        """See `Service`. If the targets led nothing, no failover can be seen, and the fault lasts to its deadline."""
+        """Wait until the cluster has reacted to a fault in the way that `until` names, and return what was seen.
+
+        `leaders` has each (group, leader) from before the fault. If the targets led nothing, no failover can be seen,
+        and a wait for one lasts to its deadline.
+        """
         if record.verified is not Verified.TRUE:
             return {}
         if until in OF_DISKS:
             return await self._reaction_to_disk(clock, until, record, leaders, deadline_ns)
-        led = {name for name, node in leaders if node in record.targets}
-        has_rival = any(name in led and node not in record.targets for name, node in leaders)
-        deposed = frozenset() if has_rival and self._claims().may_split else leaders  # another side goes on as it is
-
-        def has_failed_over() -> bool:
-            successors = {name for name, node in self.leaders() - deposed if node not in record.targets}
-            return bool(led) and led <= successors
-
-        seen = {"failover": await _await(clock, has_failed_over, deadline_ns)} if until == FAILOVER else {}
-        if not all(seen.values()):
-            return seen
-        if seen and self.resuming_ns is not None:
+        led_groups = {name for name, node in leaders if node in record.targets}
+        has_successors = self._successors(led_groups, record.targets, leaders)
+        if until != FAILOVER:
+            return await self._await_service(clock, has_successors, deadline_ns, after_failover=False)
+        if not await _await(clock, lambda: has_successors() and bool(led_groups), deadline_ns):
+            return {"failover": False}
+        if self.resuming_ns is not None:
             deadline_ns = min(deadline_ns, clock.now() + self.resuming_ns)
-        sends = self._sends(clock)
-        detours = self._detours(clock)
-        shortest_ns = 0 if until == FAILOVER else clock.now() + SERVING.ns
+        service = await self._await_service(clock, has_successors, deadline_ns, after_failover=True)
+        return {"failover": True, **service}
 
-        def is_led_while_idle() -> bool:
-            return self._is_idle() and clock.now() >= shortest_ns and (not led or has_failed_over())
+    def _successors(
+        self, groups: set[str], targets: Collection[str], old_leaders: frozenset[tuple[str, str]]
+    ) -> Callable[[], bool]:
+        """Return a test of whether each of the groups has a new leader that is no target of the fault.
 
-        has_reacted = await _await(clock, lambda: any([sends(), detours(), is_led_while_idle()]), deadline_ns)
+        If the system may split and a group already had a second leader, the old leaders count, too.
+        """
+        has_rival = any(name in groups and node not in targets for name, node in old_leaders)
+        ignored = frozenset() if has_rival and self._claims().may_split else old_leaders
+
+        def has_successors() -> bool:
+            new_leaders = self.leaders() - ignored
+            return groups <= {name for name, node in new_leaders if node not in targets}
+
+        return has_successors
+
+    async def _await_service(
+        self, clock: LoadClock, has_successors: Callable[[], bool], deadline_ns: int, *, after_failover: bool
+    ) -> dict[str, bool]:
+        """Wait until producers, and then consumers, are served during a fault. Return which of them were."""
+        all_groups_serve = self._sends(clock)
+        other_groups_serve = self._detours(clock)
+        earliest_idle_end_ns = 0 if after_failover else clock.now() + SERVING.ns
+
+        def serves() -> bool:
+            if any([all_groups_serve(), other_groups_serve()]):  # a list, so that both update their counts
+                return True
+            return self._is_idle() and clock.now() >= earliest_idle_end_ns and has_successors()
+
+        are_producers_served = await _await(clock, serves, deadline_ns)
         if self._is_idle():
-            return seen | {"idle": True}
-        if has_reacted:
-            if not sends():  # a group without new messages shows nothing about its consumers
-                return seen | {"producers": True}
-            if until == FAILOVER:
-                deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
-            # A healing may fail sends, too. If it came sooner, the checks would count them to the same outage.
-            back_ns = min(deadline_ns, clock.now() + HOLD_NS - SERVING.ns)
-            # Earlier deliveries prove nothing: a deposed leader delivers messages until the producers have left it.
-            has_deliveries = await _await(clock, self._deliveries(clock), deadline_ns)
-            await clock.until(back_ns)
-            return seen | {"producers": True, "consumers": has_deliveries}
-        return seen | {"producers": False}
+            return {"idle": True}
+        if not are_producers_served:
+            return {"producers": False}
+        if not all_groups_serve():  # a group without new messages shows nothing about its consumers
+            return {"producers": True}
+        if after_failover:
+            deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
+        return {"producers": True, "consumers": await self._await_deliveries(clock, deadline_ns)}
+
+    async def _await_deliveries(self, clock: LoadClock, deadline_ns: int) -> bool:
+        """Wait until consumers get messages, and sends have worked for `HOLD_NS`. Return whether messages arrived."""
+        # A healing may fail sends, too. If it came sooner, the checks would count them to the same outage.
+        earliest_healing_ns = min(deadline_ns, clock.now() + HOLD_NS - SERVING.ns)
+        # Earlier deliveries prove nothing: a deposed leader delivers messages until the producers have left it.
+        has_deliveries = await _await(clock, self._deliveries(clock), deadline_ns)
+        await clock.until(earliest_healing_ns)
+        return has_deliveries
 
     async def takeover(
         self, clock: LoadClock, sends: int, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
     ) -> Mapping[str, object]:
-        """See `Service`. Each group that a target belongs to must acknowledge some of the sends."""
+        """Wait until other nodes lead the groups that a fault's targets led, and then until `sends` more sends are
+        acknowledged, some by each group of the targets. Return what was seen."""
         groups = self._cluster.roles.used_groups()
         targets = set(record.targets)
         led = {name for name, node in leaders if node in targets} & {group.name for group in groups}
@@ -184,12 +213,12 @@ class ServiceWatch:
         return seen | {"producers": await _await(clock, has_acknowledged, deadline_ns)}
 
     def leader_beside(self, node: str) -> str:
-        """See `Service`."""
+        """Return the leader of a node's group, or "" if there is none."""
         group = self._cluster.topology.group_of(node)
         return "" if group is None else self._state.leader(group) or ""
 
     async def after_fault(self, record: Record) -> None:
-        """See `Service`. An operator who has promoted a follower makes a follower of the leader that returns."""
+        """Discard the old answers of a healed fault's targets, and demote a leader that returns after a promotion."""
         self._state.forget_answers(record.targets)
         self._has_hit_clients |= not set(record.targets).isdisjoint(self._cluster.topology.clients)
         if (disks := self._disk_watches.pop(record.id, None)) is not None:
@@ -244,11 +273,11 @@ class ServiceWatch:
         producers that cannot turn to another group."""
         if self._cluster.plan.load.routing == PINNED or len(self._cluster.topology.groups) == 1:
             return lambda: False
-        counts = SteadyCounts(
-            lambda: {"": sum(worker.ok - worker.weak for worker in self._progress())},
-            clock.now() + int(COUNT_LAG_S * 1e9),
-            self._longest_round_ns,
-        )
+
+        def total_acknowledged() -> dict[str, int]:
+            return {"all groups": sum(worker.ok - worker.weak for worker in self._progress())}
+
+        counts = SteadyCounts(total_acknowledged, clock.now() + int(COUNT_LAG_S * 1e9), self._longest_round_ns)
         no_failures = self._no_failures(clock, HOLD_NS)
         return lambda: all([counts.have_grown_for(HOLD_NS, clock.now()), no_failures()])
 
@@ -276,16 +305,19 @@ class ServiceWatch:
 
     def _disturbance(self, clock: LoadClock, leaders: frozenset[tuple[str, str]]) -> Callable[[], bool]:
         """Return a test of whether there is another leader, or a group has stopped acknowledging."""
-        marks, since_ns = self._by_group([self._acknowledged()]), clock.now()
+        last_counts = self._by_group([self._acknowledged()])
+        last_growth_ns = clock.now()
 
-        def holds() -> bool:
-            nonlocal marks, since_ns
+        def is_disturbed() -> bool:
+            nonlocal last_counts, last_growth_ns
             counts = self._by_group([self._acknowledged()])
-            if self._is_idle() or all(count > marks.get(group, 0) for group, count in counts.items()):
-                marks, since_ns = counts, clock.now()
-            return clock.now() - since_ns > self._longest_round_ns or bool(self.leaders() - leaders)
+            if self._is_idle() or _have_all_grown(counts, last_counts):
+                last_counts = counts
+                last_growth_ns = clock.now()
+            has_stalled = clock.now() - last_growth_ns > self._longest_round_ns
+            return has_stalled or bool(self.leaders() - leaders)
 
-        return holds
+        return is_disturbed
 
     def _acknowledged(self) -> Counter[str]:
         return sum((Counter(worker.acknowledged) for worker in self._progress()), Counter[str]())
@@ -332,6 +364,7 @@ class ServiceWatch:
     def _steady(
         self, clock: LoadClock, of_worker: Callable[[Progress], Mapping[str, int]], *, has_pauses: bool = False
     ) -> SteadyCounts:
+        """Start to watch one of the workers' counts by group. With `has_pauses`, no pause counts as an interruption."""
         return SteadyCounts(
             lambda: self._by_group(map(of_worker, self._progress())),
             clock.now() + int(COUNT_LAG_S * 1e9),
@@ -356,6 +389,10 @@ class ServiceWatch:
         return [
             node for node in cluster.topology.brokers if cluster.roles.progress.lag_of(node, Lag.BEHIND, now_s, now_s)
         ]
+
+
+def _have_all_grown(counts: Mapping[str, int], earlier: Mapping[str, int]) -> bool:
+    return all(count > earlier.get(group, 0) for group, count in counts.items())
 
 
 async def _await(clock: LoadClock, holds: Callable[[], bool], deadline_ns: int) -> bool:

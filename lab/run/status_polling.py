@@ -8,7 +8,7 @@ shows what clients could know.
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from lab.run.lab_journal import LabJournal
 from lab.run.testcluster import TestCluster
@@ -23,6 +23,12 @@ VISIT_EVERY_S: Final = 0.25
 this way, because the clients of the load stay connected."""
 
 
+class _Membership(NamedTuple):
+    commit: int
+    voters: list[str]
+    learners: list[str]
+
+
 class StatusPoller:
     """All polling tasks of one run. Call `start` in the event loop, and `stop` before the last events are written."""
 
@@ -32,7 +38,7 @@ class StatusPoller:
         self._now_ns = now_ns
         self._tasks: list[asyncio.Task[None]] = []
         self._failed: BaseException | None = None
-        self._memberships: dict[str, tuple[int, tuple[str, ...], tuple[str, ...]]] = {}
+        self._memberships: dict[str, _Membership] = {}  # by group: the last one that was recorded
 
     def start(self) -> None:
         """Start all polling tasks."""
@@ -78,6 +84,7 @@ class StatusPoller:
             self._failed = self._failed or error
 
     async def _poll_status(self, node: str) -> None:
+        """Ask a node for its status, and record the answer, or its absence, once for each of the node's groups."""
         cluster = self._cluster
         if cluster.supervisor.state(node) is NodeState.ABSENT:
             return
@@ -97,13 +104,18 @@ class StatusPoller:
                 self._record_membership(name, view)
 
     def _record_membership(self, group: str, view: View) -> None:
-        """Record a configuration that is newer than the last one: its commit position is higher or, in a system without
-        one, the leader reports it."""
-        membership = (view.commit or 0, tuple(sorted(view.voters or ())), tuple(sorted(view.learners)))
-        before = self._memberships.get(group)
-        is_newer = view.leads if view.commit is None else before is None or membership[0] > before[0]
-        if is_newer and (before is None or membership[1:] != before[1:]):
-            self._memberships[group] = membership
+        """Record the members that a node reports, if they differ from the last recorded ones and are newer."""
+        voters = sorted(view.voters or ())
+        learners = sorted(view.learners)
+        last = self._memberships.get(group)
+        if last is not None and (voters, learners) == (last.voters, last.learners):
+            return
+        if view.commit is None:  # without commit positions, only the leader is known to be up to date
+            is_newer = view.leads
+        else:
+            is_newer = last is None or view.commit > last.commit
+        if is_newer:
+            self._memberships[group] = _Membership(view.commit or 0, voters, learners)
             self._record.membership(group, view)
 
     async def _connect_briefly(self, visit: Callable[[str], Awaitable[None]], node: str) -> None:
@@ -111,6 +123,7 @@ class StatusPoller:
             await visit(node)
 
     async def _poll_route(self, routes: Routes, namesrv: str, asker: str | None) -> None:
+        """Ask a name server for the topic's route and record it, unless the name server restarted meanwhile."""
         cluster = self._cluster
         asked_ns = self._now_ns()
         incarnation = cluster.supervisor.incarnation(namesrv)

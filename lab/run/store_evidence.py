@@ -14,10 +14,10 @@ import errno
 import os
 import shutil
 import stat
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import psutil
 
@@ -68,69 +68,132 @@ async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:
 
 
 async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) -> dict[str, Any]:
-    """Return the same for the messages of any program, whose bodies have one of these beginnings."""
+    """Return the value of the event ``stores`` for messages whose bodies have one of these beginnings."""
     return await _evidence(cluster, beginnings, partial(has_message, cluster, tuple(beginnings)), "messages")
 
 
 async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe | None, noun: str) -> dict[str, Any]:
     """Look for the texts in the stores. If they are in none, restart the nodes and ask the probe."""
-    pids = cluster.running_nodes()
-    running = list(pids)
-    brokers = [node for node in running if cluster.topology.group_of(node) is not None]
-    needles = [needle for text in texts if len(text) >= SHORTEST_TEXT for needle in spellings(text)]
-    store_of = cluster.system.store_of
-
-    def holders(folders: dict[str, Path], patterns: Sequence[bytes] | None, *without: str) -> list[str]:
-        """Return the nodes whose folder has one of the patterns; with None, any data."""
-        return [node for node, folder in folders.items() if patterns != [] and holds(folder, patterns or (), without)]
-
-    # A node that did not start cannot be probed, so its store counts only if something is found there.
-    dead = [node for node in cluster.topology.nodes if cluster.supervisor.state(node) is NodeState.DEAD]
-    dead_brokers = [node for node in dead if cluster.topology.group_of(node) is not None]
-    dead_with_data: list[str] = []
-    dead_with_messages: list[str] = []
-    with contextlib.suppress(OSError):  # its disk may still fail
-        dead_with_data = await asyncio.to_thread(holders, {node: store_of(node) for node in dead}, None)
-        dead_with_messages = await asyncio.to_thread(holders, {node: store_of(node) for node in dead_brokers}, needles)
-
-    with_data = await asyncio.to_thread(holders, {node: store_of(node) for node in running}, None)
-    with_messages = await asyncio.to_thread(holders, {node: store_of(node) for node in brokers}, needles)
+    search = _MessageSearch(cluster, texts)
+    dead_with_data, dead_with_messages = await search.in_dead_nodes()
+    with_data = await search.nodes_with_data(search.running)
+    with_messages = await search.brokers_with_messages(search.running)
     how = f"the {noun} were looked for in the files of each store"
-    containers = {node: one for node in brokers if (one := cluster.supervisor.spec(node).container) is not None}
-    if probe is not None and not with_messages and containers:
-        places = await asyncio.to_thread(_tmpfs_with, containers, pids, needles)
-        if places:
-            how = f"they are in the tmpfs mount {places[0]}, which is memory"
-        elif await _is_readable_after_restart(cluster, running, probe):
-            with_messages = [node for node in brokers if node in with_data]
-            how = "they could still be read after all containers were restarted"
-        else:
-            how = "they could not be read after all containers were restarted, so they were in memory"
-    elif probe is not None and not with_messages and (candidates := [node for node in brokers if node in with_data]):
-        folders = {node: cluster.folder.node(node) for node in brokers}
-        stores = [(folder / "store").resolve() for folder in folders.values()]
-        broker_pids = [pids[node] for node in brokers]
-        binary_files = await asyncio.to_thread(_open_files_with, broker_pids, [b"\0"])
-        binary_files = [path for path in binary_files if not any(map(Path(path).is_relative_to, stores))]
-        if elsewhere := await asyncio.to_thread(holders, folders, needles, "store", "stderr"):
-            how = f"they are in node.folder of {', '.join(elsewhere)}"
-        elif paths := await asyncio.to_thread(_open_files_with, broker_pids, needles):
-            how = f"they are in {paths[0]}"
-        elif links := await asyncio.to_thread(_links_to_data, [store_of(node) for node in brokers]):
-            how = f"they may be behind the link {links[0]}, which leads out of the store"
-        elif await _is_readable_without_stores(cluster, running, probe):
-            how = "they could still be read after all stores were emptied"
-        elif binary_files:  # the store may hold only their index
-            how = f"they may be compressed in {binary_files[0]}"
-        else:
-            with_messages = candidates
-            how = "they could not be read after all stores were emptied"
+    if probe is not None and not with_messages:
+        candidates = [node for node in search.brokers if node in with_data]
+        location = await search.locate(probe, candidates)
+        if location is not None:
+            how = location.how
+            with_messages = candidates if location.is_store else []
     return {
         "with_messages": [*with_messages, *dead_with_messages],
         "with_data": [*with_data, *dead_with_data],
-        "asked": running,
+        "asked": search.running,
         "how": how,
     }
+
+
+class _Location(NamedTuple):
+    """Where messages are that no store has in a readable form, and the evidence for it."""
+
+    how: str
+    is_store: bool = False
+
+
+class _MessageSearch:
+    """Looks for the messages that contain one of some texts, in the files of a cluster's nodes."""
+
+    def __init__(self, cluster: TestCluster, texts: Sequence[bytes]) -> None:
+        self._cluster = cluster
+        self._pids = cluster.running_nodes()
+        self.running = list(self._pids)
+        self.brokers = self._brokers_among(self.running)
+        long_texts = [text for text in texts if len(text) >= SHORTEST_TEXT]
+        self._needles = [needle for text in long_texts for needle in spellings(text)]
+
+    async def nodes_with_data(self, nodes: Sequence[str]) -> list[str]:
+        """Return those of the nodes whose store has data of any kind."""
+        return await asyncio.to_thread(_holders, self._stores(nodes), ())
+
+    async def brokers_with_messages(self, nodes: Sequence[str]) -> list[str]:
+        """Return the brokers among the nodes whose store has one of the messages."""
+        return await self._with_messages(self._stores(self._brokers_among(nodes)))
+
+    async def in_dead_nodes(self) -> tuple[list[str], list[str]]:
+        """Return the dead nodes with data in their store, and those with messages. Dead nodes cannot be probed."""
+        state = self._cluster.supervisor.state
+        dead = [node for node in self._cluster.topology.nodes if state(node) is NodeState.DEAD]
+        with_data: list[str] = []
+        with_messages: list[str] = []
+        with contextlib.suppress(OSError):  # the disk of a dead node may still fail
+            with_data = await self.nodes_with_data(dead)
+            with_messages = await self.brokers_with_messages(dead)
+        return with_data, with_messages
+
+    async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _Location | None:
+        """Find messages that no store shows, which may end all nodes. Return None if there is nothing to test."""
+        containers = {}
+        for node in self.brokers:
+            if (container := self._cluster.supervisor.spec(node).container) is not None:
+                containers[node] = container
+        if containers:
+            return await self._locate_in_containers(containers, probe)
+        if brokers_with_data:
+            return await self._locate_on_hosts(probe)
+        return None
+
+    async def _locate_in_containers(self, containers: Mapping[str, Container], probe: Probe) -> _Location:
+        """Tell memory from the store, the only two places to which a container can write."""
+        if mounts := await asyncio.to_thread(_tmpfs_with, containers, self._pids, self._needles):
+            return _Location(f"they are in the tmpfs mount {mounts[0]}, which is memory")
+        if await _is_readable_after_restart(self._cluster, self.running, probe):
+            return _Location("they could still be read after all containers were restarted", is_store=True)
+        return _Location("they could not be read after all containers were restarted, so they were in memory")
+
+    async def _locate_on_hosts(self, probe: Probe) -> _Location:
+        """Try each place outside the stores. The messages count as being in the stores only if all are ruled out."""
+        folders = {node: self._cluster.folder.node(node) for node in self.brokers}
+        pids = [self._pids[node] for node in self.brokers]
+        stores = list(self._stores(self.brokers).values())
+        binary_files = await asyncio.to_thread(_binary_files_outside_stores, pids, folders.values())  # before the kill
+        if nodes := await self._with_messages(folders, without=("store", "stderr")):
+            return _Location(f"they are in node.folder of {', '.join(nodes)}")
+        if paths := await asyncio.to_thread(_open_files_with, pids, self._needles):
+            return _Location(f"they are in {paths[0]}")
+        if links := await asyncio.to_thread(_links_to_data, stores):
+            return _Location(f"they may be behind the link {links[0]}, which leads out of the store")
+        if await _is_readable_without_stores(self._cluster, self.running, probe):
+            return _Location("they could still be read after all stores were emptied")
+        if binary_files:  # the store may hold only their index
+            return _Location(f"they may be compressed in {binary_files[0]}")
+        return _Location("they could not be read after all stores were emptied", is_store=True)
+
+    async def _with_messages(self, folders: Mapping[str, Path], without: Sequence[str] = ()) -> list[str]:
+        """Return the nodes whose folder has one of the messages, outside the top-level names in `without`."""
+        if not self._needles:  # `holds` would accept any data
+            return []
+        return await asyncio.to_thread(_holders, folders, self._needles, without)
+
+    def _brokers_among(self, nodes: Sequence[str]) -> list[str]:
+        return [node for node in nodes if self._cluster.topology.group_of(node) is not None]
+
+    def _stores(self, nodes: Sequence[str]) -> dict[str, Path]:
+        return {node: self._cluster.system.store_of(node) for node in nodes}
+
+
+def _holders(folders: Mapping[str, Path], needles: Sequence[bytes], without: Sequence[str] = ()) -> list[str]:
+    """Return the nodes whose folder has one of the needles, or any data if there are no needles."""
+    return [node for node, folder in folders.items() if holds(folder, needles, without)]
+
+
+def _binary_files_outside_stores(pids: Sequence[int], node_folders: Iterable[Path]) -> list[str]:
+    """Return the files with a zero byte that these processes have open for writing, except those in a node's store."""
+    stores = [(folder / "store").resolve() for folder in node_folders]
+
+    def is_in_store(path: str) -> bool:
+        return any(Path(path).is_relative_to(store) for store in stores)
+
+    return [path for path in _open_files_with(pids, [b"\0"]) if not is_in_store(path)]
 
 
 def spellings(text: bytes) -> list[bytes]:
@@ -157,9 +220,13 @@ def holds(folder: Path, needles: Sequence[bytes], without: Sequence[str] = ()) -
 
 
 def _has(path: Path, needles: Sequence[bytes]) -> bool:
+    """Return whether a path is a regular file with one of the needles, or with any content if there are none."""
     status = path.stat()
-    is_filled = stat.S_ISREG(status.st_mode) and status.st_size > 0
-    return is_filled and (not needles or any(one in piece for piece in _pieces(path) for one in needles))
+    if not stat.S_ISREG(status.st_mode) or status.st_size == 0:
+        return False
+    if not needles:
+        return True
+    return any(needle in piece for piece in _pieces(path) for needle in needles)
 
 
 def _open_files_with(pids: Sequence[int], needles: Sequence[bytes]) -> list[str]:
@@ -191,12 +258,20 @@ def _links_to_data(stores: Sequence[Path]) -> list[str]:
     """Return the names of the links in these stores that lead to data outside of their store."""
     links = []
     for store in stores:
-        for link in (Path(parent, name) for parent, folders, names in os.walk(store) for name in (*folders, *names)):
-            with contextlib.suppress(OSError, RuntimeError):  # it leads nowhere, or in a circle
-                leads_out = link.is_symlink() and not link.resolve().is_relative_to(store.resolve())
-                if leads_out and (holds(link, ()) if link.is_dir() else _has(link, ())):
-                    links.append(str(link.relative_to(store)))
+        for parent, folders, files in os.walk(store):
+            paths = [Path(parent, name) for name in folders + files]
+            links += [str(path.relative_to(store)) for path in paths if _is_link_to_data(path, store)]
     return links
+
+
+def _is_link_to_data(path: Path, store: Path) -> bool:
+    """Return whether a path is a link to a file or folder that has data and lies outside of the store."""
+    try:
+        if not path.is_symlink() or path.resolve().is_relative_to(store.resolve()):
+            return False
+        return holds(path, ()) if path.is_dir() else _has(path, ())
+    except (OSError, RuntimeError):  # the link leads nowhere, or in a circle
+        return False
 
 
 def _pieces(path: Path, overlap: int = 64) -> Iterator[bytes]:
@@ -267,6 +342,7 @@ async def _kill(cluster: TestCluster, nodes: Sequence[str]) -> None:
 
 
 def _set_aside(store: Path) -> None:
+    """Make a store look empty, by moving its content into a hidden folder inside it."""
     entries = list(store.iterdir())
     (store / SET_ASIDE).mkdir()
     for entry in entries:
@@ -274,6 +350,7 @@ def _set_aside(store: Path) -> None:
 
 
 def _put_back(store: Path) -> None:
+    """Undo `_set_aside`: delete what a node has written since, and move its earlier files back into the store."""
     for entry in store.iterdir():
         if entry.is_dir() and not entry.is_symlink():
             if entry.name != SET_ASIDE:

@@ -529,7 +529,7 @@ def test_unequal_amounts_are_waited_for_and_prove_nothing(
     copying_s: float, last_amount: int, remark: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The follower holds one unit more in each poll, up to its last amount."""
-    monkeypatch.setattr("lab.run.drain.COPYING_S", copying_s)
+    monkeypatch.setattr("lab.run.drain_readiness.COPYING_S", copying_s)
     amounts = iter(range(1 if copying_s else last_amount, last_amount))
 
     class Copying(FakeCluster):
@@ -565,7 +565,7 @@ def test_a_topic_that_no_replica_has_is_not_read_for_long(lacking: Collection[st
 
 
 def test_a_follower_without_a_leader_is_read_once_it_has_stopped_growing(monkeypatch) -> None:
-    monkeypatch.setattr("lab.run.drain.COPYING_S", 0.2)
+    monkeypatch.setattr("lab.run.drain_readiness.COPYING_S", 0.2)
     ends = iter(range(96, 100))
     cluster = FakeCluster()
     cluster.gone = (MASTER.node,)
