@@ -8,7 +8,7 @@ from typing import Final
 
 from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
-from checkers.verdict import Record, Severity
+from checkers.verdict import Anomaly, Record, Severity
 
 _FINDINGS: Final = {
     ExcuseKind.NODE_EXIT: ("supervised-exit", "exit-of-a-hurt-node"),
@@ -32,19 +32,28 @@ _SOURCES: Final = {
 
 
 def noted_excuses(facts: Facts, record: Record) -> Iterator[Excuse]:
-    """Yield an excuse for each such type of note in a record. Its examples give the evidence and the time."""
+    """Yield an excuse for each type of finding that a check tolerated as a note, such as a duplicate after a retry."""
     notes = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.NOTE and anomaly.ops]
     for kind, findings in _FINDINGS.items():
         for finding in findings:
             examples = [note for note in notes if note.type == finding]
-            if not examples:
-                continue
-            events = sorted(set(chain.from_iterable(note.ops for note in examples)))
-            yield Excuse(
-                kind=kind,
-                source=_SOURCES[kind],
-                harm=f"{record.counts.get(f'{finding} (note)', len(examples)):,} × {finding} in {record.name}",
-                evidence=tuple(events[:LISTED]),
-                values=tuple(chain.from_iterable(note.values for note in examples))[:LISTED],
-                span_s=span_s(facts.history.time_of(events[0]), facts.history.time_of(events[-1])),
-            )
+            if examples:
+                yield _excuse_for(facts, record, kind, examples)
+
+
+def _excuse_for(facts: Facts, record: Record, kind: ExcuseKind, examples: list[Anomaly]) -> Excuse:
+    """Return the excuse for all notes of one type in a record. The `examples` of them give its evidence and time."""
+    finding = examples[0].type
+    count = record.counts.get(f"{finding} (note)", len(examples))
+    events = sorted(set(chain.from_iterable(note.ops for note in examples)))
+    values = tuple(chain.from_iterable(note.values for note in examples))
+    first_ns = facts.history.time_of(events[0])
+    last_ns = facts.history.time_of(events[-1])
+    return Excuse(
+        kind=kind,
+        source=_SOURCES[kind],
+        harm=f"{count:,} × {finding} in {record.name}",
+        evidence=tuple(events[:LISTED]),
+        values=values[:LISTED],
+        span_s=span_s(first_ns, last_ns),
+    )

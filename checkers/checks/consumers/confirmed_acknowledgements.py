@@ -58,24 +58,33 @@ def judge_acknowledgements(facts: Facts, findings: Findings) -> None:
 
 
 def _forgotten(history: History, group: str, queue: str, acks: list[Operation]) -> Iterator[tuple[Operation, int, int]]:
-    """Yield each confirmed acknowledgement in one queue with two later events, between which the server delivered its
-    message again."""
+    """Yield the confirmed acknowledgements whose message was delivered again, each with the two events between which
+    that happened. A redelivery does not count if an acknowledgement of an older message can explain it."""
     deliveries = list(_deliveries(history, group, queue))
     positions: dict[str, set[int]] = {}
     for value, position, _, _ in deliveries:
         positions.setdefault(value, set()).add(position)
     confirmed = {ack.argument: ack for ack in reversed(acks) if ack.type == "ok"}
-    lowest = np.array([min(positions.get(ack.argument, [-1])) for ack in acks])
-    begins = np.array([ack.invoked.time for ack in acks])
-    ends = np.array([history.time_of(ack.ops[-1]) + (0 if ack.type == "ok" else LATE_NS) for ack in acks])
+    ack_positions = np.array([min(positions.get(ack.argument, [-1])) for ack in acks])
+    ack_begins = np.array([ack.invoked.time for ack in acks])
+    ack_ends = np.array([_latest_effect_ns(history, ack) for ack in acks])
     for value, position, event, made_after in deliveries:
         ack = confirmed.get(value)
-        if ack is None or made_after <= ack.ops[-1] or position < 0 or len(positions[value]) > 1:
+        if ack is None or made_after <= ack.ops[-1]:
+            continue
+        if position < 0 or len(positions[value]) > 1:  # this may be another copy of the message
             continue
         del confirmed[value]
-        may_move_back = (lowest < position) & (ends >= ack.invoked.time) & (begins <= history.time_of(event))
+        is_in_between = (ack_ends >= ack.invoked.time) & (ack_begins <= history.time_of(event))
+        may_move_back = is_in_between & (ack_positions < position)
         if not may_move_back.any():
             yield ack, made_after, event
+
+
+def _latest_effect_ns(history: History, ack: Operation) -> int:
+    """Return the latest time at which an acknowledgement may have taken effect on the server."""
+    ended_ns = history.time_of(ack.ops[-1])
+    return ended_ns if ack.type == "ok" else ended_ns + LATE_NS
 
 
 def _deliveries(history: History, group: str, queue: str) -> Iterator[tuple[str, int, int, int]]:

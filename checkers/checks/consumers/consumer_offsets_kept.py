@@ -28,9 +28,10 @@ from checkers.checks.consumers.confirmed_acknowledgements import (
 from checkers.checks.declaration import Checker
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
 from checkers.facts.observations import as_integer
 from checkers.facts.text import seconds_text
-from checkers.history.columns import NEVER, OK
+from checkers.history.columns import NEVER, OK, Int
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -41,7 +42,7 @@ KINDS: Final = ("commit", "fetch-offset")
 
 
 def check_consumer_offsets(facts: Facts) -> Record:
-    """Run C11."""
+    """Check that each consumer group finds its committed offsets again, also after faults."""
     findings = Findings(NAME, TITLE)
     by_place: dict[tuple[str, str], list[_Step]] = {}
     for kind in KINDS:
@@ -99,42 +100,50 @@ class _Answer:
 
 
 def _recoveries(facts: Facts, place: _GroupQueue) -> list[dict[str, Any]]:
-    """Return for each fault on the group of a queue when its offset was answered rightly for good, in seconds.
-
-    `right after` is an interval: from the end of the injection to the last question that got no right answer, and from
-    the beginning of the injection to the first right answer after that question. Its upper end is null if there was
-    none before the next fault or the end.
-    """
-    broker_group = split_queue(place.queue)[1]
-    configured = facts.history.meta.groups.get(broker_group)
-    names = {*(configured.nodes if configured else ()), broker_group}
-    group_windows = sorted(
-        (window for window in facts.windows if window.touches(names)), key=lambda window: window.inject_begin
-    )
+    """Return a table row for each fault of a queue's brokers: how long a consumer group then got wrong offsets."""
+    faults = _faults_of_queue(facts, place.queue)
+    injections = [fault.inject_begin for fault in faults] + [int(NEVER)]
     answers = sorted(place.answers, key=lambda answer: answer.asked)
     rows: list[dict[str, Any]] = []
-    for number, window in enumerate(group_windows):
-        until = group_windows[number + 1].inject_begin if number + 1 < len(group_windows) else int(NEVER)
-        mine = [answer for answer in answers if window.inject_begin <= answer.asked < until]
-        if not mine:
+    for fault, next_injection in zip(faults, injections[1:], strict=True):
+        after_fault = [answer for answer in answers if fault.inject_begin <= answer.asked < next_injection]
+        if not after_fault:
             continue
-        wrong = [answer for answer in mine if not answer.right]
-        last = wrong[-1].asked if wrong else window.inject_begin - 1
-        first = next((answer for answer in mine if answer.right and answer.asked > last), None)
-        lower = max(0.0, (last - window.inject_end) / 1e9) if wrong else 0.0
-        upper = None if first is None else round((first.answered - window.inject_begin) / 1e9, 3)
+        wrong = [answer for answer in after_fault if not answer.right]
         rows.append(
             {
-                "fault": window.id,
+                "fault": fault.id,
                 "group": place.group,
                 "queue": place.queue,
-                "asked": len(mine),
+                "asked": len(after_fault),
                 "not right": len(wrong),
                 "by": sorted({answer.node for answer in wrong if answer.node}),
-                "right after": [round(lower, 3), upper],
+                "right after": _seconds_until_right(fault, after_fault),
             }
         )
     return rows
+
+
+def _faults_of_queue(facts: Facts, queue: str) -> list[Window]:
+    """Return the faults that touch the broker group of a queue, in the order of their injection."""
+    broker_group = split_queue(queue)[1]
+    names = {broker_group}
+    if configured := facts.history.meta.groups.get(broker_group):
+        names.update(configured.nodes)
+    faults = [fault for fault in facts.windows if fault.touches(names)]
+    return sorted(faults, key=lambda fault: fault.inject_begin)
+
+
+def _seconds_until_right(fault: Window, answers: list[_Answer]) -> list[float | None]:
+    """Return the least and the most time from a fault until all further `answers` were right. The most is None if no
+    right answer follows the last wrong one."""
+    least_s = 0.0
+    if wrong := [answer for answer in answers if not answer.right]:
+        last_wrong = wrong[-1].asked
+        least_s = max(0.0, (last_wrong - fault.inject_end) / 1e9)
+        answers = [answer for answer in answers if answer.asked > last_wrong]
+    most_s = round((answers[0].answered - fault.inject_begin) / 1e9, 3) if answers else None
+    return [round(least_s, 3), most_s]
 
 
 @dataclass(frozen=True, slots=True)
@@ -376,20 +385,26 @@ class _GroupQueue:
         end = fetch.returned.time
         if any(begin <= event.time <= end for event in history.lab("node-exit")):
             return False
+        by_this_broker, by_others = self._times_of_answered_sends(address)
+        was_master_at = int(by_this_broker[by_this_broker < begin].max(initial=-1))
+        had_other_master = ((by_others > was_master_at) & (by_others < end)).any()
+        if had_other_master:
+            return False
+        faults = [fault for fault in self.facts.windows if fault.inject_begin <= end]
+        fault_ends = [fault.inject_end if fault.permanent else fault.heal_end for fault in faults]
+        return all(fault_end < was_master_at for fault_end in fault_ends)
+
+    def _times_of_answered_sends(self, address: str) -> tuple[Int, Int]:
+        """Return when the successful sends to the queue's group began: those that the broker at `address` answered,
+        and those that another one did."""
+        history = self.facts.history
         sends = history.sends
         broker_group = split_queue(self.queue)[1]
         in_group = np.array([split_queue(name)[1] == broker_group for name in history.queues] + [False])
         answered = (sends.type == OK) & (sends.node >= 0) & in_group[self.facts.send_queue]
         is_own = sends.node == (history.nodes.index(address) if address in history.nodes else -2)
         sent_at = history.events.time[sends.invoked]
-        master_at = int(sent_at[answered & is_own & (sent_at < begin)].max(initial=-1))
-        if bool((answered & ~is_own & (sent_at > master_at) & (sent_at < end)).any()):
-            return False
-        return all(
-            (window.inject_end if window.permanent else window.heal_end) < master_at
-            for window in self.facts.windows
-            if window.inject_begin <= end
-        )
+        return sent_at[answered & is_own], sent_at[answered & ~is_own]
 
     def _severity(self, lost: int, stored: Operation, fetch: Operation) -> Severity:
         promised = self.facts.history.meta.offsets

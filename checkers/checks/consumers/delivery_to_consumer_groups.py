@@ -42,7 +42,7 @@ TITLE: Final = "consumers get every promised message"
 
 
 def check_delivery(facts: Facts) -> Record:
-    """Judge each consumer group."""
+    """Check that each consumer group handled every acknowledged message that it subscribes to, and no other one."""
     findings = Findings(NAME, TITLE)
     history = facts.history
     proven = _judge_groups(facts, findings)
@@ -71,8 +71,9 @@ def never_handled(facts: Facts) -> dict[str, list[Unhandled]]:
 
 
 def _judge_groups(facts: Facts, findings: Findings) -> dict[str, list[Unhandled]]:
+    """Judge every consumer group of the run, and return the messages that each is proven never to have handled."""
     finals = _final_states(facts)
-    groups = dict.fromkeys([*facts.history.meta.consumer_groups, *sorted({*finals, *_handling(facts)})])
+    groups = dict.fromkeys([*facts.history.meta.consumer_groups, *sorted({*finals, *_groups_with_handlers(facts)})])
     return {group: _judge_group(facts, group, finals.get(group), findings) for group in groups}
 
 
@@ -85,16 +86,23 @@ def _final_states(facts: Facts) -> dict[str, dict[str, Any]]:
     return final_states
 
 
-def _handling(facts: Facts) -> list[str]:
+def _groups_with_handlers(facts: Facts) -> list[str]:
     """Return the groups whose handlers took messages, whether the run names them or not."""
     reads = facts.history.reads
     names = facts.history.groups
     return [names[number] for number in np.unique(reads.group[reads.kind == HANDLE]).tolist() if number >= 0]
 
 
+def _listed(final: dict[str, Any] | None, key: str) -> list[Any]:
+    """Return the items under a key of a group's final state, or none if they were not recorded."""
+    if final is None:
+        return []
+    return list(final.get(key) or ())
+
+
 def _retried_or_dead(final: dict[str, Any] | None) -> list[Any]:
     """Return the values that a group's retry and dead-letter topics held in the end."""
-    return [name for part in ("retry", "dead") for name in (final or {}).get(part) or ()]
+    return _listed(final, "retry") + _listed(final, "dead")
 
 
 def _served(facts: Facts, group: str, final: dict[str, Any] | None) -> tuple[Mask, Mask, set[int]]:
@@ -113,16 +121,18 @@ def _served(facts: Facts, group: str, final: dict[str, Any] | None) -> tuple[Mas
     return handled, perhaps, set(np.unique(reads.queue[mine]).tolist())
 
 
-def _subscribed(facts: Facts, used: set[int], final: dict[str, Any] | None) -> Mask:
-    """Mark the queues of every topic that the group reads. It skipped those queues that it never read."""
+def _subscribed_queues(facts: Facts, used: set[int], final: dict[str, Any] | None) -> Mask:
+    """Mark the queues that a group must read: all queues of the topics that it `used` or that its final state names."""
     names = facts.history.queues
-    topics = {split_queue(names[queue])[0] for queue in used}
-    topics.update(split_queue(str(name))[0] for name in (final or {}).get("lag") or ())
-    topics.update(str(name) for name in (final or {}).get("topics") or ())
+    known_queues = [names[queue] for queue in used] + _listed(final, "lag")
+    topics = {split_queue(str(name))[0] for name in known_queues}
+    topics.update(map(str, _listed(final, "topics")))
     topics.discard("")
-    every = not topics or facts.history.meta.traits.routes is not None  # recorded subscriptions decide for each send
-    read: Mask = np.array([every or split_queue(name)[0] in topics for name in names], dtype=bool)
-    return read & ~facts.logs.alias
+    is_original: Mask = ~facts.logs.alias
+    if not topics or facts.history.meta.traits.routes is not None:  # recorded subscriptions decide for each send
+        return is_original
+    is_in_topics: Mask = np.array([split_queue(name)[0] in topics for name in names], dtype=bool)
+    return is_in_topics & is_original
 
 
 def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, findings: Findings) -> list[Unhandled]:
@@ -130,7 +140,7 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
     history = facts.history
     values = facts.history.sends.value
     handled, perhaps, used = _served(facts, group, final)
-    promised = _promised_and_retained(facts, _subscribed(facts, used, final)) & _owed_sends(facts, group)
+    promised = _promised_and_retained(facts, _subscribed_queues(facts, used, final)) & _owed_sends(facts, group)
     waits = _waits_for(facts, group)
     finished = max((step.time for step in waits), default=0)
     end_doubt = _why_not_caught_up(facts, final, waits, delivering_queues(history, facts.send_queue, group)[promised])
@@ -162,8 +172,11 @@ def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, finding
 
 
 def _owed_sends(facts: Facts, group: str) -> Mask:
-    """Mark the sends that a group must get. A later filter does not excuse a message of the first filter that the
-    group had gone past well before the run's first step."""
+    """Mark the sends that match a group's subscription.
+
+    If a deployment changed the filter, the first filter still applies to the messages that the group had read past well
+    before the run's first step.
+    """
     history = facts.history
     owed = subscribed_sends(history, group)
     routes = history.meta.traits.routes
@@ -262,12 +275,14 @@ def _group_counts(
     facts: Facts, group: str, final: dict[str, Any] | None, required: Mask, handled: Mask
 ) -> dict[str, int]:
     """Return the counts of a group for the record. `required` marks sends, and `handled` marks values."""
+    required_and_handled = required & handled[facts.history.sends.value]
+    repetitions = occurrences(facts.history, group, HANDLE).repetitions()
     return {
         "required": int(np.count_nonzero(required)),
-        "handled": int(np.count_nonzero(required & handled[facts.history.sends.value])),
-        "retry": len((final or {}).get("retry") or ()),
-        "dead": len((final or {}).get("dead") or ()),
-        "duplicates": len(occurrences(facts.history, group, HANDLE).repetitions().value),
+        "handled": int(np.count_nonzero(required_and_handled)),
+        "retry": len(_listed(final, "retry")),
+        "dead": len(_listed(final, "dead")),
+        "duplicates": len(repetitions.value),
     }
 
 

@@ -67,7 +67,7 @@ class _Consumption:
 
 
 def check_received(facts: Facts) -> Record:
-    """Run C24."""
+    """Check that each message is redelivered until it is acknowledged, and to one consumer at a time."""
     findings = Findings(NAME, TITLE)
     consumption = _Consumption(facts)
     is_calm = _calm_test(facts)
@@ -108,7 +108,11 @@ def _calm_test(facts: Facts) -> Callable[[int, int], bool]:
             troubles.append((0, facts.span.end))
         elif t_ns > facts.span.load_begin:
             troubles.append((t_ns, t_ns))
-    return lambda begin_ns, end_ns: not any(end_ns >= on and begin_ns <= off + AFTERMATH_NS for on, off in troubles)
+
+    def is_calm(begin_ns: int, end_ns: int) -> bool:
+        return all(end_ns < since or begin_ns > until + AFTERMATH_NS for since, until in troubles)
+
+    return is_calm
 
 
 def _report(findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> None:

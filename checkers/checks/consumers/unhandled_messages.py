@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -39,8 +40,10 @@ class Unhandled:
 
 
 def unknown_outcomes(facts: Facts, group: str, kind: int) -> Mask:
-    """Mark the values that a group may have handled in a read of this kind without an outcome. A handling that a kill
-    of its consumer has cut off is none of them: a consumer records its end before it acknowledges the message."""
+    """Mark the values that a group may have handled, because their read or handling (`kind`) has an unknown outcome.
+
+    A handling that a kill interrupted does not count: it cannot have been acknowledged, so the message must come again.
+    """
     history = facts.history
     unknown = occurrences(history, group, kind, INFO)
     ended = history.events.time[unknown.event]
@@ -72,11 +75,22 @@ def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
         elif refusal >= receipt:
             result.append(Unhandled(row, refusal, REFUSED))
         else:
-            own = [kill for kill in kills if hit_processes(history, kill, history.events.process[[receipt]])[0]]
-            kill = next((kill for kill in own if history.time_of(receipt) <= kill.inject_end), None)
-            kill = kill or next((kill for kill in own if kill.covers(history.time_of(receipt))), None)
+            kill = _kill_after_receipt(facts, kills, receipt)
             result.append(Unhandled(row, receipt, RECEIVED if kill is None else KILLED, kill))
     return result
+
+
+def _kill_after_receipt(facts: Facts, kills: Sequence[Window], receipt: int) -> Window | None:
+    """Return the first kill of the consumer after it received a message in the event `receipt`, or else a kill of it
+    that was in force at that time."""
+    history = facts.history
+    consumer = history.events.process[[receipt]]
+    received_ns = history.time_of(receipt)
+    of_consumer = [kill for kill in kills if hit_processes(history, kill, consumer)[0]]
+    for kill in of_consumer:
+        if received_ns <= kill.inject_end:
+            return kill
+    return next((kill for kill in of_consumer if kill.covers(received_ns)), None)
 
 
 def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
@@ -106,37 +120,37 @@ def _may_be_held(facts: Facts, message: Unhandled) -> bool:
 def report_unhandled(
     facts: Facts, findings: Findings, group: str, messages: list[Unhandled], severity: Severity
 ) -> None:
-    """Add a finding for each message. Unless the severity is UNDECIDED, it is proven that they will not come again."""
+    """Add a finding for each message that a group did not handle: "unfinished" after a kill, and else "skipped"."""
+    unfinished = [message for message in messages if message.kill is not None]
+    skipped = [message for message in messages if message.kill is None]
+    for kind, of_kind in (("unfinished", unfinished), ("skipped", skipped)):
+        for message in of_kind[:KEPT_PER_TYPE]:
+            findings.found(_unhandled_anomaly(facts, kind, severity, group, message))
+        findings.more(kind, severity, len(of_kind) - KEPT_PER_TYPE)
+
+
+def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, message: Unhandled) -> Anomaly:
+    """Return the finding for one message that a group did not handle, with the kill or the limit that caused it."""
     history = facts.history
-    sends = facts.history.sends
-    is_proven = severity is not Severity.UNDECIDED
-    ending = "has caught up and never handled it" if is_proven else "has not been seen to handle it"
-    for kind, is_killed in (("unfinished", True), ("skipped", False)):
-        mine = [message for message in messages if (message.kill is not None) == is_killed]
-        for message in mine[:KEPT_PER_TYPE]:
-            row = message.row
-            kill = message.kill
-            ops = tuple(int(i) for i in (sends.invoked[row], sends.returned[row]) if i >= 0)
-            text = f"{send_text(history, row)}; "
-            if kill is not None:
-                ops += (message.last_seen, *kill.ops)
-                text += f"a consumer had received it before {kill.kind} ({kill.id}); "
-            elif message.cause == EXPIRED:
-                text += f"{facts.retention.settings(history, sends.value[[row]])[0]} removed it; "
-            findings.found(
-                Anomaly(
-                    kind,
-                    severity,
-                    f"{text}group {group} {ending}",
-                    scope=group,
-                    values=(value_text(history, int(sends.value[row])),),
-                    offsets=(int(sends.offset[row]),) if sends.offset[row] >= 0 else (),
-                    ops=ops,
-                    core=ops,
-                    fault=None if kill is None else kill.id,
-                )
-            )
-        findings.more(kind, severity, len(mine) - KEPT_PER_TYPE)
+    sends = history.sends
+    row = message.row
+    ops = sends.events_of(row)
+    text = f"{send_text(history, row)}; "
+    fault = None
+    if message.kill is not None:
+        fault = message.kill.id
+        ops += (message.last_seen, *message.kill.ops)
+        text += f"a consumer had received it before {message.kill.kind} ({fault}); "
+    elif message.cause == EXPIRED:
+        text += f"{facts.retention.settings(history, sends.value[[row]])[0]} removed it; "
+    if severity is Severity.UNDECIDED:
+        text += f"group {group} has not been seen to handle it"
+    else:
+        text += f"group {group} has caught up and never handled it"
+    value = value_text(history, int(sends.value[row]))
+    offset = int(sends.offset[row])
+    offsets = (offset,) if offset >= 0 else ()
+    return Anomaly(kind, severity, text, group, (value,), offsets, ops=ops, core=ops, fault=fault)
 
 
 def cause_rows(group: str, messages: list[Unhandled]) -> list[dict[str, Any]]:

@@ -6,6 +6,7 @@ messages that were answered with a weaker status are counted if they are gone, a
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 import numpy as np
@@ -21,7 +22,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import undelivered_loss_count
 from checkers.facts.queue_logs import first_seen
 from checkers.facts.text import names_text, send_text, value_text
-from checkers.history.columns import FAIL, INFO, OK, Int
+from checkers.history.columns import FAIL, INFO, OK, Int, Mask, mask_of
 from checkers.history.event import DAMAGED
 from checkers.history.rare_operations import operations_of
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
@@ -32,49 +33,44 @@ TITLE: Final = "acknowledged messages survive"
 EVERYTHING: Final = ("*", "")
 """The scopes of drain steps that concern a whole run."""
 
+_OUTCOME_NAMES: Final = {OK: "ok", FAIL: "failed", INFO: "unknown outcome"}
+_PROMISE_ORDER: Final = ("must survive", "nothing", "must not appear")
 _LOSSES: Final = frozenset({"lost", "vanished", "lost-weak"})
 
 
 def check_acknowledged_survive(facts: Facts) -> Record:
-    """Run C1."""
+    """Check that no acknowledged message is lost or duplicated, and that no message appears that nobody sent."""
     findings = Findings(NAME, TITLE)
     _report_losses(facts, findings)
+    _count_sends(facts, findings)
     _report_never_sent(facts, findings)
+    _report_unreadable(facts, findings)
+    _report_unacknowledged(facts, findings)
     _report_duplicates(facts, findings)
+    _report_unstable_drains(facts, findings)
     _report_undecidable(facts, findings)
     findings.excuses += removal_excuses(facts)
     return findings.record()
 
 
-def _send_events(facts: Facts, row: int) -> tuple[int, ...]:
+def _report_sends(facts: Facts, findings: Findings, kind: str, severity: Severity, rows: Int, outcome: str) -> None:
+    """Add a finding for each of these rows of `Sends`. The text `outcome` says what became of the message."""
     sends = facts.history.sends
-    return tuple(index for index in (int(sends.invoked[row]), int(sends.returned[row])) if index >= 0)
-
-
-def _report_sends(facts: Facts, findings: Findings, kind: str, severity: Severity, rows: Int, tail: str) -> None:
-    """Report sends, the earliest first, each with a description of the send and what became of its message (`tail`)."""
-    sends = facts.history.sends
-    faults = causing_faults(facts, rows[:KEPT_PER_TYPE]) if kind in _LOSSES else [None] * KEPT_PER_TYPE
-    for row, fault in zip(rows[:KEPT_PER_TYPE].tolist(), faults, strict=False):
-        ops = _send_events(facts, row)
-        queue = int(facts.send_queue[row])
-        findings.found(
-            Anomaly(
-                kind,
-                severity,
-                f"{send_text(facts.history, row)}; {tail}",
-                scope=facts.queue_name(queue),
-                values=(value_text(facts.history, int(sends.value[row])),),
-                offsets=(int(sends.offset[row]),) if sends.offset[row] >= 0 else (),
-                ops=ops,
-                core=ops,
-                fault=fault,
-            )
-        )
+    examples = rows[:KEPT_PER_TYPE]
+    faults = causing_faults(facts, examples) if kind in _LOSSES else [None] * KEPT_PER_TYPE
+    for row, fault in zip(examples.tolist(), faults, strict=False):
+        text = f"{send_text(facts.history, row)}; {outcome}"
+        queue = facts.queue_name(int(facts.send_queue[row]))
+        value = value_text(facts.history, int(sends.value[row]))
+        offset = int(sends.offset[row])
+        offsets = (offset,) if offset >= 0 else ()
+        ops = sends.events_of(row)
+        findings.found(Anomaly(kind, severity, text, queue, (value,), offsets, ops=ops, core=ops, fault=fault))
     findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
 
 
 def _report_losses(facts: Facts, findings: Findings) -> None:
+    """Report the sends that got an answer and whose messages are missing from the final read."""
     lost = facts.lost
     is_damaged = facts.is_damaged(lost.lost)
     _report_sends(
@@ -98,12 +94,17 @@ def _report_losses(facts: Facts, findings: Findings) -> None:
         "that status promises nothing, and the message is gone",
     )  # fmt: skip
     findings.more("lost-weak-undecided", Severity.NOTE, len(lost.weak_undecided))
+
+
+def _count_sends(facts: Facts, findings: Findings) -> None:
+    """Record the number of sends with each outcome, and the share of the acknowledged ones that could be judged."""
+    lost = facts.lost
     sends = facts.history.sends
     findings.counts["attempted"] = len(sends)
-    findings.counts["SEND_OK"] = int(np.count_nonzero(facts.promised))
-    findings.counts["weaker status"] = int(np.count_nonzero(facts.weak))
-    findings.counts["failed"] = int(np.count_nonzero(sends.type == FAIL))
-    findings.counts["unknown outcome"] = int(np.count_nonzero(sends.type == INFO))
+    findings.counts["SEND_OK"] = _count(facts.promised)
+    findings.counts["weaker status"] = _count(facts.weak)
+    findings.counts["failed"] = _count(sends.type == FAIL)
+    findings.counts["unknown outcome"] = _count(sends.type == INFO)
     if len(lost.removed):
         findings.counts["removed by a limit"] = len(lost.removed)
     if count := facts.excused_count:
@@ -111,54 +112,65 @@ def _report_losses(facts: Facts, findings: Findings) -> None:
     if (undelivered := undelivered_loss_count(facts)) is not None:
         findings.counts["lost and never delivered"] = undelivered
     findings.details["by status"] = status_table(facts)
-    judged = np.ones(len(sends), dtype=bool)
-    judged[lost.undecided] = False
-    if promised := int(np.count_nonzero(facts.promised)):
-        findings.coverage["promised messages"] = int(np.count_nonzero(facts.promised & judged)) / promised
+    is_judged = ~mask_of(lost.undecided, len(sends))
+    if promised := _count(facts.promised):
+        findings.coverage["promised messages"] = _count(facts.promised & is_judged) / promised
 
 
 def status_table(facts: Facts) -> list[dict[str, object]]:
-    """Count by outcome and status how many messages were sent, and how many of them are proven kept, lost or
-    undecided."""
-    history = facts.history
+    """Return a table row for each status of sends, with the numbers of messages sent, kept, lost and undecided."""
     sends = facts.history.sends
-    lost = np.zeros(len(sends), dtype=bool)
-    undecided = np.zeros(len(sends), dtype=bool)
-    for rows in (facts.lost.lost, facts.lost.vanished, facts.lost.weak):
-        lost[rows] = True
-    for rows in (facts.lost.undecided, facts.lost.weak_undecided):
-        undecided[rows] = True
-    seen = facts.logs.seen[sends.value] if len(sends) else np.zeros(0, dtype=bool)
-    excused = facts.retention.by_commands.excused[sends.value]
+    lost = facts.lost
+    is_lost = mask_of(np.concatenate([lost.lost, lost.vanished, lost.weak]), len(sends))
+    is_undecided = mask_of(np.concatenate([lost.undecided, lost.weak_undecided]), len(sends))
+    is_removed = facts.retention.by_commands.excused[sends.value]
+    was_stored = facts.logs.seen[sends.value] | (sends.type == OK)
+    is_kept = was_stored & ~(is_lost | is_undecided | is_removed)
     table: list[dict[str, object]] = []
-    status = np.where(sends.type == OK, sends.status.astype(np.int64), -1)
-    for kind in (OK, FAIL, INFO):
-        for number in np.unique(status[sends.type == kind]).tolist():
-            mine = (sends.type == kind) & (status == number)
-            word = (
-                history.statuses[number] if number >= 0 else {OK: "ok", FAIL: "failed", INFO: "unknown outcome"}[kind]
-            )
-            promise = bool(facts.promised[mine].all())
-            table.append(
-                {
-                    "status": word,
-                    "promise": "must survive" if promise else "must not appear" if kind == FAIL else "nothing",
-                    "promised": promise,
-                    "sent": int(np.count_nonzero(mine)),
-                    "kept": int(np.count_nonzero(mine & ~lost & ~undecided & ~excused & (seen | (kind == OK)))),
-                    "lost": int(np.count_nonzero(mine & lost)) if kind == OK else 0,
-                    "undecided": int(np.count_nonzero(mine & undecided)),
-                }
-            )
-    order = {"must survive": 0, "nothing": 1, "must not appear": 2}
-    return sorted(table, key=lambda row: (order[str(row["promise"])], str(row["status"])))
+    for outcome, status, has_status in _sends_by_status(facts):
+        is_promised = bool(facts.promised[has_status].all())
+        lost_count = _count(has_status & is_lost) if outcome == OK else 0
+        table.append(
+            {
+                "status": status,
+                "promise": _promise_text(outcome, is_promised),
+                "promised": is_promised,
+                "sent": _count(has_status),
+                "kept": _count(has_status & is_kept),
+                "lost": lost_count,
+                "undecided": _count(has_status & is_undecided),
+            }
+        )
+    return sorted(table, key=lambda row: (_PROMISE_ORDER.index(row["promise"]), str(row["status"])))
+
+
+def _sends_by_status(facts: Facts) -> Iterator[tuple[int, str, Mask]]:
+    """Group the sends by outcome, and the successful ones also by the broker's status. Yields the outcome, a name
+    such as "SEND_OK" or "failed", and a mask of the sends."""
+    sends = facts.history.sends
+    statuses = np.where(sends.type == OK, sends.status.astype(np.int64), -1)
+    for outcome, outcome_name in _OUTCOME_NAMES.items():
+        has_outcome = sends.type == outcome
+        for status in np.unique(statuses[has_outcome]).tolist():
+            name = facts.history.statuses[status] if status >= 0 else outcome_name
+            yield outcome, name, has_outcome & (statuses == status)
+
+
+def _promise_text(outcome: int, is_promised: bool) -> str:
+    """Return what the outcome of a send promises about its message."""
+    if is_promised:
+        return "must survive"
+    return "must not appear" if outcome == FAIL else "nothing"
+
+
+def _count(mask: Mask) -> int:
+    return int(np.count_nonzero(mask))
 
 
 def _report_never_sent(facts: Facts, findings: Findings) -> None:
-    """Report values that were delivered although they were never sent, or although their send had certainly failed."""
+    """Report delivered values that nobody sent, that were rolled back, or that have a damaged body."""
     history = facts.history
     logs = facts.logs
-    sends = history.sends
     entries = history.entries
     reads = history.reads
     when = first_seen(history)
@@ -179,7 +191,12 @@ def _report_never_sent(facts: Facts, findings: Findings) -> None:
             text += " with another body than was sent" if kind == "damaged" else origin
             findings.found(Anomaly(kind, Severity.VIOLATION, text, queue, (name,), (offset,), ops, ops))
         findings.more(kind, Severity.VIOLATION, len(values) - KEPT_PER_TYPE)
-    _unreadable(facts, findings)
+
+
+def _report_unacknowledged(facts: Facts, findings: Findings) -> None:
+    """Report delivered messages whose send had failed (a violation) or had an unknown outcome (a note)."""
+    sends = facts.history.sends
+    logs = facts.logs
     if not len(sends):
         return
     failed = np.flatnonzero((sends.type == FAIL) & logs.seen[sends.value])
@@ -191,8 +208,8 @@ def _report_never_sent(facts: Facts, findings: Findings) -> None:
     findings.more("recovered", Severity.NOTE, len(recovered))
 
 
-def _unreadable(facts: Facts, findings: Findings) -> None:
-    """Report bodies that no reader could decode: nobody sent them, whatever was sent in their place."""
+def _report_unreadable(facts: Facts, findings: Findings) -> None:
+    """Report delivered bodies that no reader could decode, as messages that nobody sent."""
     logs = facts.logs
     position = facts.history.meta.words.position
     rows = np.flatnonzero(logs.observed & (logs.value < 0))
@@ -206,8 +223,11 @@ def _unreadable(facts: Facts, findings: Findings) -> None:
 
 
 def _copy_counts(facts: Facts, rows: Int) -> Int:
-    """Return for each value in how many of these rows of the logs it stands. Each queue behind an exchange may have a
-    copy, so only the one with the most counts."""
+    """Return how often each value occurs in these rows of the logs.
+
+    An exchange rightly copies a message to each bound queue, so of those queues only the one with the most copies
+    counts.
+    """
     values = facts.logs.value[rows]
     queues = facts.logs.queue[rows].astype(np.int64)
     is_copied = is_bound(facts.history, queues)
@@ -218,57 +238,61 @@ def _copy_counts(facts: Facts, rows: Int) -> Int:
 
 
 def _report_duplicates(facts: Facts, findings: Findings) -> None:
-    """Report values that stand at several offsets, and assert that the counts of deliveries add up."""
+    """Report values that were read at several offsets. It is only a note if the client's retries explain the copies."""
     history = facts.history
     logs = facts.logs
-    rows = np.flatnonzero(logs.observed & (logs.value >= 0))
-    copies = _copy_counts(facts, rows)
-    # Values that were read only from topics of duplicates count as delivered once.
-    only_alias = logs.seen & (copies == 0)
-    copies = copies + only_alias
-    known = logs.attempted & (copies > 0)
-    ok = int(np.count_nonzero(known))
-    unexpected = int(copies[~logs.attempted].sum())
-    duplicated = int((copies[known] - 1).sum())
-    delivered = int(copies.sum())
-    assert delivered == ok + unexpected + duplicated, (delivered, ok, unexpected, duplicated)
-    findings.counts.update({"delivered": delivered, "delivered ok": ok})
-    several = np.flatnonzero(known & (copies > 1))
-    if not len(several):
+    read_rows = np.flatnonzero(logs.observed & (logs.value >= 0))
+    copies = _copy_counts(facts, read_rows)
+    copies[logs.seen & (copies == 0)] = 1  # these were read only from topics of duplicates, such as a retry topic
+    _count_deliveries(facts, findings, copies)
+    duplicated = np.flatnonzero(logs.attempted & (copies > 1))
+    if not len(duplicated):
         return
-    attempts = history.sends.attempts[logs.sender[several]]
-    retried = (attempts > 1) & (copies[several] <= attempts) | history.meta.allows_copies
+    attempts = history.sends.attempts[logs.sender[duplicated]]
+    is_allowed = (copies[duplicated] <= attempts) | history.meta.allows_copies
     for values, kind, severity in (
-        (several[~retried], "duplicated", Severity.VIOLATION),
-        (several[retried], "retry-duplicate", Severity.NOTE),
+        (duplicated[~is_allowed], "duplicated", Severity.VIOLATION),
+        (duplicated[is_allowed], "retry-duplicate", Severity.NOTE),
     ):
         for value in values[:KEPT_PER_TYPE].tolist():
-            mine = rows[logs.value[rows] == value]
-            offsets = tuple(int(offset) for offset in logs.offset[mine])
-            send = int(logs.sender[value])
-            ops = tuple(
-                dict.fromkeys(
-                    (*_send_events(facts, send), *(i for row in mine[:2] for i in events_of_row(facts, int(row))))
-                )
-            )
-            findings.found(
-                Anomaly(
-                    kind,
-                    severity,
-                    f"{value_text(history, value)} was sent with {int(history.sends.attempts[send])} attempt(s), and "
-                    f"readers found it at {history.meta.words.position}s {', '.join(map(str, offsets))}",
-                    scope=facts.queue_name(int(logs.queue[mine[0]])),
-                    values=(value_text(history, value),),
-                    offsets=offsets,
-                    ops=ops,
-                    core=ops,
-                )
-            )
+            rows = read_rows[logs.value[read_rows] == value]
+            findings.found(_duplicate_anomaly(facts, kind, severity, value, rows))
         findings.more(kind, severity, len(values) - KEPT_PER_TYPE)
 
 
-def _report_undecidable(facts: Facts, findings: Findings) -> None:
-    """Report the queues in which a missing message proves nothing, and those whose two drains differ."""
+def _count_deliveries(facts: Facts, findings: Findings, copies: Int) -> None:
+    """Record the counts of deliveries, and assert that they add up. `copies` has the number for each value."""
+    was_sent = facts.logs.attempted
+    is_expected = was_sent & (copies > 0)
+    ok = _count(is_expected)
+    unexpected = int(copies[~was_sent].sum())
+    duplicated = int((copies[is_expected] - 1).sum())
+    delivered = int(copies.sum())
+    assert delivered == ok + unexpected + duplicated, (delivered, ok, unexpected, duplicated)
+    findings.counts.update({"delivered": delivered, "delivered ok": ok})
+
+
+def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, rows: Int) -> Anomaly:
+    """Return the finding for a value that readers found in several `rows` of the logs."""
+    history = facts.history
+    logs = facts.logs
+    send = int(logs.sender[value])
+    events = history.sends.events_of(send)
+    for row in rows[:2].tolist():
+        events += events_of_row(facts, row)
+    ops = tuple(dict.fromkeys(events))
+    name = value_text(history, value)
+    queue = facts.queue_name(int(logs.queue[rows[0]]))
+    offsets = tuple(logs.offset[rows].tolist())
+    text = (
+        f"{name} was sent with {int(history.sends.attempts[send])} attempt(s), and "
+        f"readers found it at {history.meta.words.position}s {', '.join(map(str, offsets))}"
+    )
+    return Anomaly(kind, severity, text, queue, (name,), offsets, ops=ops, core=ops)
+
+
+def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
+    """Report the queues for which two reads after the load differ. It is a violation if the cluster was ready."""
     drain = facts.drain
     history = facts.history
     for unstable in drain.unstable:
@@ -287,8 +311,15 @@ def _report_undecidable(facts: Facts, findings: Findings) -> None:
                 core=unstable.ops,
             )
         )
-    # A message whose send failed must not be in any queue, so queues without a promise have to be read to their end as
-    # well.
+
+
+def _report_undecidable(facts: Facts, findings: Findings) -> None:
+    """Report the queues that the drain did not read well enough to prove that a missing message is lost.
+
+    This includes queues without an acknowledged message, since they may hold a message whose send failed.
+    """
+    drain = facts.drain
+    history = facts.history
     configured = history.meta.queues()
     numbers = {history.queue_numbers[name] for name in configured if name in history.queue_numbers}
     used = sorted(numbers | {int(queue) for queue in np.unique(facts.send_queue) if queue >= 0})

@@ -9,9 +9,10 @@ violation of C1, under every configuration. This check tells whether the configu
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 import numpy as np
@@ -28,7 +29,7 @@ from checkers.facts.splits import possible_splits
 from checkers.facts.term_leaders import acknowledgements
 from checkers.facts.text import send_text, value_text
 from checkers.facts.weaker_promises import weaker_promises
-from checkers.history.columns import NEVER, OK, Int, Mask
+from checkers.history.columns import NEVER, OK, Int, Mask, mask_of
 from checkers.history.meta import GroupMeta
 from checkers.reasons import ReasonKind
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
@@ -59,76 +60,110 @@ class Level:
         return self.kind + (", synced" if self.flushed and self.kind != WEAK else "")
 
 
+class _JudgedSend(NamedTuple):
+    """A row of `Sends`, and the reason why its message had to survive or did not have to."""
+
+    row: int
+    reason: str
+
+
 def level_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claims = _WRITTEN) -> str:
-    """Return a text that says what a level promises in a group of this configuration."""
-    in_page_cache = claims.written
+    """Return a text that says which faults a message survives if a group has acknowledged it at this level."""
     if level.kind == WEAK:
         return "nothing"
-    outlives = "kills, pauses, partitions" if level.flushed or in_page_cache else "pauses and partitions"
+    survives_kills = level.flushed or claims.written
+    faults = "kills, pauses, partitions" if survives_kills else "pauses and partitions"
     if claims.may_split and len(meta.nodes) > 1:
-        if not level.flushed and not in_page_cache:
+        if not survives_kills:
             return "nothing: a kill may lose it, and a pause or a partition may leave two leaders"
-        outlives = "kills (but no pause or partition, which may leave two leaders)"
-    outlives += " and power loss" if level.flushed else ""
-    because = "" if claims.to_sync is None else claims.to_sync.because
-    unsynced = because if in_page_cache else ", and a kill may do the same harm"
+        faults = "kills (but no pause or partition, which may leave two leaders)"
+    if level.flushed:
+        faults += " and power loss"
     if level.kind == LOCAL:
-        if meta.unclean:
-            return "nothing: unclean elections are allowed"
-        held = f"survives {outlives}, if its node returns with its disk and nobody else takes over"
-        if claims.successor_has_all:
-            held = f"on every replica in sync, which may be one: survives {outlives}, if these keep their disks"
-        weaker = f"; weaker, not power loss{unsynced}" if in_page_cache else "; a power loss or a kill may lose it"
-        return held + ("" if level.flushed else weaker)
-    held = f"on {meta.copies} nodes: survives {outlives}"
-    if meta.partial or (elects == "any" and meta.copies < len(meta.nodes)):
-        held += ", if a replica that holds it takes over"
-    if elects == "by-hand":
-        held += "" if meta.copies >= len(meta.nodes) else ", if one of them is promoted"
-    most = meta.copies + meta.votes - len(meta.electors) - 1 if elects == "majority" else 0
-    held += f" and the loss of {most} of their disks" if most > 0 else ""
+        return _local_promise_text(level, meta, claims, faults)
+    return _replicated_promise_text(level, meta, elects, claims, faults)
+
+
+def _local_promise_text(level: Level, meta: GroupMeta, claims: Claims, faults: str) -> str:
+    """Return the conditions under which a message with only one promised copy survives `faults`."""
+    if meta.unclean:
+        return "nothing: unclean elections are allowed"
+    if claims.successor_has_all:
+        text = f"on every replica in sync, which may be one: survives {faults}, if these keep their disks"
+    else:
+        text = f"survives {faults}, if its node returns with its disk and nobody else takes over"
+    if level.flushed:
+        return text
+    if claims.written:
+        return f"{text}; weaker, not power loss{_why_unsynced(claims)}"
+    return f"{text}; a power loss or a kill may lose it"
+
+
+def _replicated_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claims, faults: str) -> str:
+    """Return the conditions under which a message with several promised copies survives `faults`."""
+    text = f"on {meta.copies} nodes: survives {faults}"
+    some_node_may_lack_it = meta.copies < len(meta.nodes)
+    if meta.partial or (elects == "any" and some_node_may_lack_it):
+        text += ", if a replica that holds it takes over"
+    if elects == "by-hand" and some_node_may_lack_it:
+        text += ", if one of them is promoted"
+    if elects == "majority":
+        spare_disks = meta.copies + meta.votes - len(meta.electors) - 1
+        if spare_disks > 0:
+            text += f" and the loss of {spare_disks} of their disks"
     if not level.flushed:
-        held += f"; weaker, power loss counts as the loss of a disk{unsynced}"
-    return held + ("; not if all are down at once (unclean elections are allowed)" if meta.unclean else "")
+        text += "; weaker, power loss counts as the loss of a disk"
+        text += _why_unsynced(claims) if claims.written else ", and a kill may do the same harm"
+    if meta.unclean:
+        text += "; not if all are down at once (unclean elections are allowed)"
+    return text
+
+
+def _why_unsynced(claims: Claims) -> str:
+    """Return the end of a sentence that says why the system does not sync each message, or "" if that is unknown."""
+    return "" if claims.to_sync is None else claims.to_sync.because
 
 
 def check_acknowledgement_levels(facts: Facts) -> Record:
-    """Run C10."""
+    """Check that no message is lost which the cluster's settings promised to keep under the faults of this run."""
     findings = Findings(NAME, TITLE)
-    sends = facts.history.sends
     lost = facts.lost
     gone = np.concatenate([lost.lost, lost.vanished, lost.weak])
     open_rows = np.concatenate([lost.undecided, lost.weak_undecided])
     judge = _Judge(facts)
-    held = {row: judge.must_survive(row) for row in np.concatenate([gone, open_rows]).tolist()}
-    broken = [row for row in np.sort(gone).tolist() if held[row][0]]
-    excused = [row for row in np.sort(gone).tolist() if not held[row][0]]
-    undecided = [row for row in np.sort(open_rows).tolist() if held[row][0]]
-    for kind, severity, rows in (
-        ("lost-promised", Severity.VIOLATION, broken),
-        ("promised-undecided", Severity.UNDECIDED, undecided),
-        ("lost-weak", Severity.NOTE, excused),
-    ):
-        faults = causing_faults(facts, np.array(rows[:KEPT_PER_TYPE], dtype=np.int64))
-        for row, fault in zip(rows, faults, strict=False):
-            ops = tuple(index for index in (int(sends.invoked[row]), int(sends.returned[row])) if index >= 0)
-            end = "and it is gone" if severity is not Severity.UNDECIDED else "and the drain cannot tell where it is"
-            text = f"{send_text(facts.history, row)}; {held[row][1]}; {end}"
-            findings.found(
-                Anomaly(kind, severity, text, facts.queue_name(int(facts.send_queue[row])),
-                        (value_text(facts.history, int(sends.value[row])),), (), ops, ops, fault)
-            )  # fmt: skip
-        findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+    broken, excused = judge.split_by_promise(gone)
+    undecided, _ = judge.split_by_promise(open_rows)
+    _report_missing(facts, findings, "lost-promised", Severity.VIOLATION, broken)
+    _report_missing(facts, findings, "promised-undecided", Severity.UNDECIDED, undecided)
+    _report_missing(facts, findings, "lost-weak", Severity.NOTE, excused)
     findings.details["durability"] = _table(facts, judge, gone, open_rows)
     if weaker := weaker_promises(facts):
         findings.details["weaker promises"] = msgspec.to_builtins(weaker)
     promise = facts.history.meta.words.acknowledgement or "acknowledged message"
     findings.details["promise"] = f"acknowledged-survive decides whether a lost {promise} is a violation: it always is"
-    _doubts(facts, judge, findings)
+    _add_doubts(facts, judge, findings)
     return findings.record()
 
 
-def _doubts(facts: Facts, judge: _Judge, findings: Findings) -> None:
+def _report_missing(
+    facts: Facts, findings: Findings, kind: str, severity: Severity, missing: list[_JudgedSend]
+) -> None:
+    """Add a finding for each send whose message is missing, with the fault that caused the loss."""
+    sends = facts.history.sends
+    examples = missing[:KEPT_PER_TYPE]
+    faults = causing_faults(facts, np.array([send.row for send in examples], dtype=np.int64))
+    ending = "and the drain cannot tell where it is" if severity is Severity.UNDECIDED else "and it is gone"
+    for (row, reason), fault in zip(examples, faults, strict=False):
+        text = f"{send_text(facts.history, row)}; {reason}; {ending}"
+        queue = facts.queue_name(int(facts.send_queue[row]))
+        value = value_text(facts.history, int(sends.value[row]))
+        ops = sends.events_of(row)
+        findings.found(Anomaly(kind, severity, text, queue, (value,), ops=ops, core=ops, fault=fault))
+    findings.more(kind, severity, len(missing) - KEPT_PER_TYPE)
+
+
+def _add_doubts(facts: Facts, judge: _Judge, findings: Findings) -> None:
+    """Make the check undecided if an acknowledged message has no known broker group, or its queue was not drained."""
     if not facts.history.meta.groups:
         findings.doubt("the run names no broker group, so nothing says what an acknowledgement promised")
     without_group = facts.promised & (judge.group < 0)
@@ -143,8 +178,10 @@ def _doubts(facts: Facts, judge: _Judge, findings: Findings) -> None:
 
 
 def _successions(facts: Facts) -> dict[str, list[tuple[int, str]]]:
-    """Return the changes of each group's leader by the nodes' statuses, where acknowledgements name no node: the last
-    instant at which the old leader may have acknowledged, and a node that took over."""
+    """Return each group's changes of leader as (last time at which the old leader may have acknowledged, new leader).
+
+    They come from the nodes' statuses, and are needed only if acknowledgements do not name their node.
+    """
     changes: dict[str, list[tuple[int, str]]] = {}
     if facts.history.meta.abilities.acknowledgements_name_node:
         return changes
@@ -159,35 +196,72 @@ def _successions(facts: Facts) -> dict[str, list[tuple[int, str]]]:
     return changes
 
 
+def _group_of_sends(facts: Facts, groups: list[str]) -> Int:
+    """Return for each send the index of its broker group in `groups`, or -1 if the group is unknown."""
+    index_of = {name: index for index, name in enumerate(groups)}
+    queues = range(len(facts.history.queues))
+    group_of_queue = [index_of.get(facts.group_of(queue), -1) for queue in queues]
+    group_of_queue.append(-1)  # for the queue -1
+    return np.array(group_of_queue, dtype=np.int64)[facts.send_queue]
+
+
+def _last_acknowledgements(facts: Facts) -> dict[str, list[tuple[int, str]]]:
+    """Return for each group a pair (time, node) for each node: when the last send that it acknowledged began."""
+    acks = acknowledgements(facts)
+    by_group: dict[str, list[tuple[int, str]]] = {}
+    for number, name in enumerate(acks.groups):
+        of_group = np.flatnonzero((acks.group == number) & (acks.node >= 0) & acks.strong)
+        for node in np.unique(acks.node[of_group]).tolist():
+            of_node = of_group[acks.node[of_group] == node]
+            last = int(acks.begin[of_node].max())
+            by_group.setdefault(name, []).append((last, acks.nodes[node]))
+    return by_group
+
+
+def _unpromised_losses(facts: Facts) -> dict[int, str]:
+    """Return the lost sends whose explanation says that the settings allow the loss: the reason by row."""
+    reasons: dict[int, str] = {}
+    for loss, explanation in explained_losses(facts):
+        if explanation.unpromised:
+            reasons |= dict.fromkeys(loss.rows.tolist(), explanation.unpromised)
+    return reasons
+
+
 class _Judge:
     """Decides for single sends whether they were promised to survive, and gives the reason."""
 
     def __init__(self, facts: Facts) -> None:
         self.facts = facts
         self.names = sorted(facts.history.meta.groups)
-        place = {name: number for number, name in enumerate(self.names)}
-        of_queue = np.array(
-            [place.get(facts.group_of(queue), -1) for queue in range(len(facts.history.queues))] + [-1], dtype=np.int64
-        )
-        self.group: Int = of_queue[facts.send_queue]
+        self.group = _group_of_sends(facts, self.names)
         self._levels = list(facts.history.acks)
-        self._later: dict[str, list[tuple[int, str]]] = {}
-        self._known: dict[tuple[Level, int, int, int, int], tuple[bool, str]] = {}
-        acks = acknowledgements(facts)
-        for number, name in enumerate(acks.groups):
-            mine = np.flatnonzero((acks.group == number) & (acks.node >= 0) & acks.strong)
-            for node in np.unique(acks.node[mine]).tolist():
-                last = int(acks.begin[mine[acks.node[mine] == node]].max())
-                self._later.setdefault(name, []).append((last, acks.nodes[node]))
+        self._last_acknowledgements = _last_acknowledgements(facts)
         self._successions = _successions(facts)
         self._splits = [possible_splits(facts, name) for name in self.names]
-        self._unpromised: dict[int, str] = {}
-        for loss, explanation in explained_losses(facts):
-            if explanation.unpromised:
-                self._unpromised |= dict.fromkeys(loss.rows.tolist(), explanation.unpromised)
-        marks = {instant for window in facts.windows for instant in (window.inject_end, window.heal_end)}
-        marks |= {until for changes in self._successions.values() for until, _ in changes}
-        self._marks = sorted({*marks, *(last for acknowledgers in self._later.values() for last, _ in acknowledgers)})
+        self._unpromised = _unpromised_losses(facts)
+        self._turning_points = self._times_of_changes()
+        self._decisions: dict[tuple[Level, int, int, int, int], tuple[bool, str]] = {}
+
+    def _times_of_changes(self) -> list[int]:
+        """Return the sorted times of faults and changes of leader. Like sends between two of them share a decision."""
+        times: set[int] = set()
+        for window in self.facts.windows:
+            times.update((window.inject_end, window.heal_end))
+        for changes in (*self._successions.values(), *self._last_acknowledgements.values()):
+            times.update(time for time, _ in changes)
+        return sorted(times)
+
+    def split_by_promise(self, rows: Int) -> tuple[list[_JudgedSend], list[_JudgedSend]]:
+        """Divide rows of `Sends` into those whose messages had to survive and the others, each in ascending order."""
+        promised: list[_JudgedSend] = []
+        unpromised: list[_JudgedSend] = []
+        for row in rows.tolist():
+            must_survive, reason = self.must_survive(row)
+            if must_survive:
+                promised.append(_JudgedSend(row, reason))
+            else:
+                unpromised.append(_JudgedSend(row, reason))
+        return sorted(promised), sorted(unpromised)
 
     def level(self, row: int) -> Level:
         """Return the level of one acknowledged send. A SEND_OK without a recorded level has the one that its group
@@ -218,19 +292,22 @@ class _Judge:
         if row in self._unpromised:
             return False, self._unpromised[row]
         node = int(self.facts.history.sends.node[row])
-        key = (level, number, node, bisect_left(self._marks, acked), bisect_left(self._marks, self._stored(row)))
-        if key not in self._known:
-            self._known[key] = self._decide(row, level, number, acked)
-        return self._known[key]
+        acked_period = bisect_left(self._turning_points, acked)
+        stored_period = bisect_left(self._turning_points, self._stored_from_ns(row))
+        key = (level, number, node, acked_period, stored_period)
+        if key not in self._decisions:
+            self._decisions[key] = self._decide(row, level, number, acked)
+        return self._decisions[key]
 
     def _decide(self, row: int, level: Level, number: int, acked: int) -> tuple[bool, str]:
+        """Tell whether a send had to survive, and why. `number` is its group, and `acked` the time of its answer."""
         name = self.names[number]
         meta = self.facts.history.meta.groups[name]
         if level.kind == REPLICATED:
-            return self._replicated(level, row, name, meta, acked)
-        return self._local(level, row, name, meta, acked)
+            return self._must_replicated_survive(level, row, name, meta, acked)
+        return self._must_local_survive(level, row, name, meta, acked)
 
-    def _stored(self, row: int) -> int:
+    def _stored_from_ns(self, row: int) -> int:
         """Return from when on a message may have been stored. A fault may strike while the answer is on its way."""
         history = self.facts.history
         sent, acked = (history.time_of(int(events[row])) for events in (history.sends.invoked, history.sends.returned))
@@ -248,46 +325,62 @@ class _Judge:
                 destroyed.update({node: window for node in targets if node in meta.nodes or node in meta.electors})
         return destroyed
 
-    def _replicated(self, level: Level, row: int, name: str, meta: GroupMeta, acked: int) -> tuple[bool, str]:
-        destroyed = self._damage(meta, self._stored(row), level.flushed)
-        node = self._node(row)
+    def _must_replicated_survive(
+        self, level: Level, row: int, name: str, meta: GroupMeta, acked: int
+    ) -> tuple[bool, str]:
+        """Tell whether a message with several promised copies had to survive, and why."""
+        if excuse := self._election_excuse(row, name, meta, acked):
+            return False, excuse
+        if destroyed := self._damage(meta, self._stored_from_ns(row), level.flushed):
+            return self._must_survive_disk_loss(row, name, meta, sorted(destroyed))
+        may_promote_any = self.facts.history.meta.elects(name) == "by-hand" and meta.copies < len(meta.nodes)
+        if may_promote_any and (promoted := self._promoted(meta, acked)):
+            return False, f"{promoted} was promoted by hand, which need not have been one of the {meta.copies} holders"
+        return True, f"it was on {meta.copies} copies and no disk of the group was lost"
+
+    def _election_excuse(self, row: int, name: str, meta: GroupMeta, acked: int) -> str:
+        """Return why the settings allowed a node without a replicated message to become leader; "" if they did not."""
+        if meta.unclean and self._all_down(meta, acked):
+            return "all replicas were down at once and unclean elections are allowed"
+        if meta.partial and (successor := self._later_master(name, self._node(row), acked)):
+            return f"{successor} took over, which was in sync and need not have held it"
+        elects = self.facts.history.meta.elects(name)
+        voters_without_copy = len(meta.electors) - meta.copies
+        if elects == "majority":
+            winner_may_lack_it = voters_without_copy >= meta.votes
+        else:
+            winner_may_lack_it = elects == "any" and voters_without_copy > 0
+        if winner_may_lack_it and (successor := self._successor(name, acked)):
+            return f"{successor} took over, which need not have been one of the {meta.copies} holders"
+        return ""
+
+    def _must_survive_disk_loss(self, row: int, name: str, meta: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
+        """Tell whether a replicated message had to survive although the `destroyed` nodes lost their data, and why."""
         copies = meta.copies
         voters = len(meta.electors)
         quorum = meta.votes
         elects = self.facts.history.meta.elects(name)
-        if meta.unclean and self._all_down(meta, acked):
-            return False, "all replicas were down at once and unclean elections are allowed"
-        if meta.partial and self._later_master(name, node, acked):
-            return (
-                False,
-                f"{self._later_master(name, node, acked)} took over, which was in sync and need not have held it",
-            )
-        may_lack_it = copies + quorum <= voters if elects == "majority" else elects == "any" and copies < voters
-        if may_lack_it and (successor := self._successor(name, acked)):
-            return False, f"{successor} took over, which need not have been one of the {copies} holders"
-        if not destroyed:
-            promoted = elects == "by-hand" and copies < len(meta.nodes) and self._promoted(meta, acked)
-            if promoted:
-                return False, f"{promoted} was promoted by hand, which need not have been one of the {copies} holders"
-            return True, f"it was on {copies} copies and no disk of the group was lost"
-        lost = ", ".join(sorted(destroyed))
+        copies_left = copies - len(destroyed)
+        lost = ", ".join(destroyed)
         if elects == "majority":
-            if (copies - len(destroyed)) + quorum > voters:
+            if copies_left + quorum > voters:
                 meets = f"every quorum of {quorum} of {voters} still meets a holder"
                 return True, f"of {copies} copies at most {len(destroyed)} were destroyed ({lost}), and {meets}"
             return False, f"{lost} lost its copy, and {quorum} of {voters} that never held it may elect each other"
         if elects == "leaderless":
-            return copies > len(destroyed), f"of {copies} copies up to {len(destroyed)} were destroyed ({lost})"
-        if elects == "by-hand" and copies >= len(meta.nodes) and len(destroyed) < len(meta.nodes):
+            return copies_left > 0, f"of {copies} copies up to {len(destroyed)} were destroyed ({lost})"
+        if elects == "by-hand" and len(destroyed) < len(meta.nodes) <= copies:
             return True, f"every replica held it, and only {lost} lost its disk"
-        leader = "primary" if node is not None else self.facts.history.meta.words.leader
+        leader = "primary" if self._node(row) is not None else self.facts.history.meta.words.leader
         return False, f"{lost} lost its copy, and no majority elects the next {leader}"
 
-    def _local(self, level: Level, row: int, name: str, meta: GroupMeta, acked: int) -> tuple[bool, str]:
+    def _must_local_survive(self, level: Level, row: int, name: str, meta: GroupMeta, acked: int) -> tuple[bool, str]:
+        """Tell whether a message with only one promised copy had to survive, and why. In general it had to, unless its
+        node lost its disk or another node took over."""
         node = self._node(row)
         if meta.unclean:
             return False, "one copy promises nothing where unclean elections are allowed"
-        damage = self._damage(meta, self._stored(row), level.flushed)
+        damage = self._damage(meta, self._stored_from_ns(row), level.flushed)
         if self.facts.history.meta.claims.successor_has_all and not damage and not self._promoted(meta, acked):
             return True, "it was on every replica in sync, only those may take over, and no disk of the group was lost"
         if node is None:
@@ -313,8 +406,10 @@ class _Judge:
         return history.meta.node_at(history.nodes[number]) if number >= 0 else None
 
     def _later_master(self, name: str, node: str | None, acked: int) -> str:
-        """Return another node of the group that gave promises after an acknowledgement; empty if there is none."""
-        return next((other for last, other in self._later.get(name, ()) if other != node and last > acked), "")
+        """Return a node of the group, other than `node`, that acknowledged a send made after `acked`; else ""."""
+        return next(
+            (other for last, other in self._last_acknowledgements.get(name, ()) if other != node and last > acked), ""
+        )
 
     def _successor(self, name: str, acked: int) -> str:
         """Return a node that may have replaced the leader that gave an acknowledgement; empty if there is none."""
@@ -332,55 +427,78 @@ class _Judge:
 
     def _all_down(self, meta: GroupMeta, acked: int) -> bool:
         """Tell whether all replicas may have been down at one instant after an acknowledgement."""
-        down = [w for w in self.facts.windows if w.has(*SILENCES, *TAKES_STORE) and w.heal_end >= acked]
-        return any(
-            all(any(w.covers(at) and (not w.targets or node in w.targets) for w in down) for node in meta.nodes)
-            for at in (window.inject_end for window in down)
-        )
+        unhealed = [fault for fault in self.facts.windows if fault.heal_end >= acked]
+        outages = [fault for fault in unhealed if fault.has(*SILENCES, *TAKES_STORE)]
+        for outage in outages:
+            down: set[str] = set()
+            for fault in outages:
+                if fault.covers(outage.inject_end):
+                    down.update(fault.targets or meta.nodes)
+            if down.issuperset(meta.nodes):
+                return True
+        return False
 
 
 def _table(facts: Facts, judge: _Judge, gone: Int, open_rows: Int) -> list[dict[str, Any]]:
-    """Count by group and level what was acknowledged, survived, is lost or undecided, and the losses by fault."""
-    history = facts.history
-    sends = facts.history.sends
-    marks = {name: np.zeros(len(sends), dtype=bool) for name in ("lost", "undecided")}
-    marks["lost"][gone] = True
-    marks["undecided"][open_rows] = True
-    meta = history.meta
-    kinds = {window.id: window.kind for window in facts.windows}
-    rows: list[dict[str, Any]] = []
-    acked = (sends.type == OK) & (judge.group >= 0)
-    merged: dict[tuple[int, Level], Mask] = {}
-    # One number for each combination of group, sync, promise and level, so that each is judged once.
-    combinations = (
-        ((judge.group * 4 + sends.flushed + 1) * 2 + facts.promised) * (len(history.acks) + 1) + sends.ack + 1
-    )
-    combinations = np.where(acked, combinations, -1)
-    for combination in np.unique(combinations[acked]).tolist():
-        mask = combinations == combination
-        level = judge.level(int(np.argmax(mask)))
-        group = int(judge.group[np.argmax(mask)])
-        merged[group, level] = merged.get((group, level), np.zeros(len(sends), dtype=bool)) | mask
-    for (group, level), mask in sorted(merged.items(), key=lambda pair: (pair[0][0], _ORDER[pair[0][1].kind])):
+    """Return a table row for each group and level of acknowledgement, with its promise and its counts of messages.
+    `gone` has the lost sends, and `open_rows` the undecided ones."""
+    meta = facts.history.meta
+    is_lost = mask_of(gone, len(facts.history.sends))
+    is_undecided = mask_of(open_rows, len(facts.history.sends))
+    has_survived = ~is_lost & ~is_undecided
+    sends_by_level = _sends_by_group_and_level(facts, judge)
+    table: list[dict[str, Any]] = []
+    for group, level in sorted(sends_by_level, key=_table_order):
         name = judge.names[group]
-        missing = np.flatnonzero(mask & marks["lost"])
-        causes: dict[str, int] = {}
-        for blame in blames(facts, missing):
-            kind = " and ".join(dict.fromkeys(kinds.get(fault, fault) for fault in blame.faults))
-            causes[kind] = causes.get(kind, 0) + 1
-        rows.append(
+        has_level = sends_by_level[group, level]
+        lost = np.flatnonzero(has_level & is_lost)
+        promise = level_promise_text(level, meta.groups[name], meta.elects(name), meta.claims)
+        table.append(
             {
                 "group": name,
                 "level": level.text,
-                "promise": level_promise_text(level, meta.groups[name], meta.elects(name), meta.claims),
-                "acknowledged": int(mask.sum()),
-                "survived": int((mask & ~marks["lost"] & ~marks["undecided"]).sum()),
-                "lost": len(missing),
-                "undecided": int((mask & marks["undecided"]).sum()),
-                "lost by fault": dict(sorted(causes.items())),
+                "promise": promise,
+                "acknowledged": int(has_level.sum()),
+                "survived": int((has_level & has_survived).sum()),
+                "lost": len(lost),
+                "undecided": int((has_level & is_undecided).sum()),
+                "lost by fault": _losses_by_fault_kind(facts, lost),
             }
         )
-    return rows
+    return table
+
+
+def _table_order(group_and_level: tuple[int, Level]) -> tuple[int, int]:
+    """Return a key that sorts by group, and then puts the strongest level first."""
+    group, level = group_and_level
+    return group, _ORDER[level.kind]
+
+
+def _sends_by_group_and_level(facts: Facts, judge: _Judge) -> dict[tuple[int, Level], Mask]:
+    """Return a mask of the successful sends for each pair of a group's number and a level of acknowledgement."""
+    sends = facts.history.sends
+    is_answered = (sends.type == OK) & (judge.group >= 0)
+    # Pack the four columns that determine the pair into one number, so that only one send per number is looked at.
+    keys = judge.group * 4 + sends.flushed + 1
+    keys = keys * 2 + facts.promised
+    keys = keys * (len(facts.history.acks) + 1) + sends.ack + 1
+    masks: dict[tuple[int, Level], Mask] = {}
+    for key in np.unique(keys[is_answered]).tolist():
+        has_key = is_answered & (keys == key)
+        first_row = int(np.argmax(has_key))
+        pair = (int(judge.group[first_row]), judge.level(first_row))
+        masks[pair] = has_key | masks.get(pair, False)
+    return masks
+
+
+def _losses_by_fault_kind(facts: Facts, lost: Int) -> dict[str, int]:
+    """Count lost sends by the kinds of the faults that caused the loss, such as {"kill and partition": 3}."""
+    kind_of = {window.id: window.kind for window in facts.windows}
+    counts: Counter[str] = Counter()
+    for blame in blames(facts, lost):
+        kinds = dict.fromkeys(kind_of.get(fault, fault) for fault in blame.faults)
+        counts[" and ".join(kinds)] += 1
+    return dict(sorted(counts.items()))
 
 
 _ORDER: Final[Mapping[str, int]] = {REPLICATED: 0, LOCAL: 1, WEAK: 2}

@@ -32,6 +32,27 @@ class Delivery(NamedTuple):
     ops: tuple[int, ...]
 
 
+class _Arrival(NamedTuple):
+    """A timer message: the earliest time at which it was due, when it first came, and the events that show both."""
+
+    value: str
+    due_ns: int
+    received_ns: int
+    ops: tuple[int, ...]
+
+    @property
+    def late_ns(self) -> int:
+        return self.received_ns - self.due_ns
+
+    @property
+    def lateness_s(self) -> tuple[float, float]:
+        """Return the least and the most by which the message was late. The client rounds the due time up to a whole
+        second, which the history does not record."""
+        least_ns = max(0, self.late_ns - TIMER_PRECISION_NS)
+        most_ns = max(0, self.late_ns)
+        return round(least_ns / 1e9, 3), round(most_ns / 1e9, 3)
+
+
 def report_early(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:
     """Report the messages that came before their time, unless a fault has changed a clock."""
     history = facts.history
@@ -50,43 +71,61 @@ def report_early(facts: Facts, first_deliveries: Mapping[str, Delivery], finding
 
 
 def report_lateness(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:
-    """Measure how long after their time the timer messages first came, and report those that exceed the bound.
-
-    The client rounds that time up to a whole second, which the history does not have, so the figure is an interval. The
-    time after the load does not count, since the lab then lets its consumers pause.
-    """
-    history = facts.history
-    sends = facts.history.sends
+    """Measure how long after their due time the timer messages first came, and report those that exceed the bound."""
     bound = facts.history.meta.bounds.timer_lateness_s
-    timers = np.flatnonzero(facts.promised & (sends.sentinel == 0)).tolist() if history.meta.delay_ns else []
-    arrivals = [  # the earliest time at which a message was due, the row of its send, and its first delivery
-        (due_ns, row, delivery._replace(end_ns=min(delivery.end_ns, facts.span.load_end)))
-        for row in timers
-        if (due_ns := history.time_of(int(sends.invoked[row])) + history.meta.delay_ns) < facts.span.load_end
-        and (delivery := first_deliveries.get(history.values[int(sends.value[row])]))
-    ]
-    if not arrivals or any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows):
+    arrivals = _arrivals_under_load(facts, first_deliveries)
+    is_clock_shifted = any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows)
+    if not arrivals or is_clock_shifted:
         if bound is not None:
             findings.doubt(
                 "timer_lateness_s was not measured: no message was due under load, or a fault changed a clock"
             )
         return
-    arrivals.sort(key=lambda arrival: arrival[0] - arrival[2].end_ns)
-    lateness = [
-        (round(max(0, late_ns - TIMER_PRECISION_NS) / 1e9, 3), round(max(0, late_ns) / 1e9, 3))
-        for late_ns in (first.end_ns - due_ns for due_ns, _, first in arrivals)
-    ]
-    findings.metrics[LATENESS], findings.metrics[f"median {LATENESS}"] = lateness[0], lateness[len(lateness) // 2]
-    pauses = machine_pauses(facts) if bound is not None else ()
-    for (lower, upper), (due_ns, row, first) in zip(lateness, arrivals, strict=True):
-        if bound is None or upper <= bound:
-            break
-        excuse = pause_excuse(pauses, due_ns, first.end_ns, lower - bound) if lower > bound else "too close to tell"
-        text = f"came {outage_text((lower, upper))} after its time, allowed are {bound:g} s"
-        severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
+    arrivals.sort(key=lambda arrival: -arrival.late_ns)
+    findings.metrics[LATENESS] = arrivals[0].lateness_s
+    findings.metrics[f"median {LATENESS}"] = arrivals[len(arrivals) // 2].lateness_s
+    if bound is not None:
+        _report_too_late(facts, findings, arrivals, bound)
+
+
+def _arrivals_under_load(facts: Facts, first_deliveries: Mapping[str, Delivery]) -> list[_Arrival]:
+    """Return the acknowledged timer messages that were due during the load, and were delivered.
+
+    A delivery after the load counts as made at its end, since the lab then pauses its consumers.
+    """
+    history = facts.history
+    sends = history.sends
+    if not history.meta.delay_ns:
+        return []
+    arrivals = []
+    for row in np.flatnonzero(facts.promised & (sends.sentinel == 0)).tolist():
+        invoked = int(sends.invoked[row])
         value = history.values[int(sends.value[row])]
-        ops = (int(sends.invoked[row]), *first.ops)
-        _report(findings, "too-late", severity, value, f"{text} ({excuse})" if excuse else text, ops)
+        due_ns = history.time_of(invoked) + history.meta.delay_ns
+        delivery = first_deliveries.get(value)
+        if delivery is not None and due_ns < facts.span.load_end:
+            received_ns = min(delivery.end_ns, facts.span.load_end)
+            arrivals.append(_Arrival(value, due_ns, received_ns, (invoked, *delivery.ops)))
+    return arrivals
+
+
+def _report_too_late(facts: Facts, findings: Findings, worst_first: list[_Arrival], bound_s: float) -> None:
+    """Report the messages that were more than `bound_s` late. A finding is undecided if the timer's precision or a
+    pause of the machine can explain the excess."""
+    pauses = machine_pauses(facts)
+    for arrival in worst_first:
+        least_s, most_s = arrival.lateness_s
+        if most_s <= bound_s:
+            break
+        if least_s > bound_s:
+            excuse = pause_excuse(pauses, arrival.due_ns, arrival.received_ns, least_s - bound_s)
+        else:
+            excuse = "too close to tell"
+        text = f"came {outage_text((least_s, most_s))} after its time, allowed are {bound_s:g} s"
+        if excuse:
+            _report(findings, "too-late", Severity.UNDECIDED, arrival.value, f"{text} ({excuse})", arrival.ops)
+        else:
+            _report(findings, "too-late", Severity.VIOLATION, arrival.value, text, arrival.ops)
 
 
 def _report(findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> None:

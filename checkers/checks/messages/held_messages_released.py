@@ -22,7 +22,7 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 
 def check_release(facts: Facts) -> Record:
-    """Run C28."""
+    """Check that the broker releases each delayed or committed message, and none before its time."""
     findings = Findings(CHECKER.name, CHECKER.title)
     meta = facts.history.meta
     _report_stuck(facts, findings)

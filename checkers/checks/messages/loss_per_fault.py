@@ -7,7 +7,9 @@ turns a measured value into a violation. A lost message counts for every fault t
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 import numpy as np
@@ -59,55 +61,93 @@ class Loss:
         }
 
 
+@dataclass(slots=True)
+class _MissingSends:
+    """The rows of `Sends` whose messages are missing after one fault, and why the fault is blamed for them."""
+
+    promised: list[int] = field(default_factory=list)
+    weak: list[int] = field(default_factory=list)
+    undecided: list[int] = field(default_factory=list)
+    blames: set[Blame] = field(default_factory=set)
+
+
 def losses(facts: Facts) -> list[Loss]:
     """Measure what each fault cost. Losses that no fault explains come last."""
-    lost = facts.lost
-    promised = np.concatenate([lost.lost, lost.vanished])
-    by_fault: dict[str, dict[str, list[int]]] = {}
-    blames_by_fault: dict[str, set[Blame]] = {}
-    for kind, rows in (("promised", promised), ("weak", lost.weak), ("undecided", lost.undecided)):
-        for row, blame in zip(rows.tolist(), blames(facts, rows), strict=True):
-            for fault in blame.faults:
-                by_fault.setdefault(fault, {}).setdefault(kind, []).append(row)
-                blames_by_fault.setdefault(fault, set()).add(blame)
+    missing = _missing_by_fault(facts)
     windows: dict[str, Window | None] = {window.id: window for window in facts.windows}
-    windows |= dict.fromkeys(by_fault.keys() - windows.keys())
-    return [
-        _measure(facts, window, by_fault.get(fault, {}), blames_by_fault.get(fault, set()))
-        for fault, window in windows.items()
-    ]
+    windows |= dict.fromkeys(missing.keys() - windows.keys())
+    return [_measure(facts, window, missing[fault]) for fault, window in windows.items()]
 
 
-def _measure(facts: Facts, window: Window | None, rows: dict[str, list[int]], blamed: set[Blame]) -> Loss:
-    sends = facts.history.sends
-    time = facts.history.events.time
-    promised = np.array(rows.get("promised", []), dtype=np.int64)
-    acked = time[sends.returned[promised]] if len(promised) else np.zeros(0, dtype=np.int64)
-    age = (0.0, 0.0)
-    during = np.zeros(0, dtype=np.int64)
-    if window is not None and len(promised):
-        before = acked[acked < window.inject_end]
-        if len(before):
-            oldest = int(before.min())
-            age = (max(0, window.inject_begin - oldest) / 1e9, max(0, window.inject_end - oldest) / 1e9)
-        during = np.sort(acked[acked >= window.inject_end])
-    fault = window.id if window is not None else UNATTRIBUTED
+def _missing_by_fault(facts: Facts) -> defaultdict[str, _MissingSends]:
+    """Group the sends of missing messages by the id of each fault that is blamed for them."""
+    lost = facts.lost
+    missing: defaultdict[str, _MissingSends] = defaultdict(_MissingSends)
+    for row, fault, blame in _blamed_faults(facts, np.concatenate([lost.lost, lost.vanished])):
+        missing[fault].promised.append(row)
+        missing[fault].blames.add(blame)
+    for row, fault, blame in _blamed_faults(facts, lost.weak):
+        missing[fault].weak.append(row)
+        missing[fault].blames.add(blame)
+    for row, fault, blame in _blamed_faults(facts, lost.undecided):
+        missing[fault].undecided.append(row)
+        missing[fault].blames.add(blame)
+    return missing
+
+
+def _blamed_faults(facts: Facts, rows: Int) -> Iterator[tuple[int, str, Blame]]:
+    """Yield each of these rows of `Sends` once for every fault that is blamed for the loss of its message."""
+    for row, blame in zip(rows.tolist(), blames(facts, rows), strict=True):
+        for fault in blame.faults:
+            yield row, fault, blame
+
+
+def _measure(facts: Facts, window: Window | None, missing: _MissingSends) -> Loss:
+    """Return the figures of one fault's loss. `window` is None for the messages that no fault explains."""
+    promised = np.array(missing.promised, dtype=np.int64)
+    acked_ns = facts.history.events.time[facts.history.sends.returned[promised]]
+    if window is None:
+        fault = UNATTRIBUTED
+        age = (0.0, 0.0)
+        acked_during_ns = acked_ns[:0]
+    else:
+        fault = window.id
+        age = _oldest_age_s(acked_ns, window)
+        acked_during_ns = acked_ns[acked_ns >= window.inject_end]
+    blamed_faults = {name for blame in missing.blames for name in blame.faults}
+    is_proven = not missing.blames or any(blame.is_proven for blame in missing.blames)
     return Loss(
         fault=fault,
         promised=len(promised),
-        weak=len(rows.get("weak", [])),
-        undecided=len(rows.get("undecided", [])),
+        weak=len(missing.weak),
+        undecided=len(missing.undecided),
         age=age,
-        acked_during=len(during),
-        acked_during_span=(int(during[0]) / 1e9, int(during[-1]) / 1e9) if len(during) else None,
+        acked_during=len(acked_during_ns),
+        acked_during_span=_first_and_last_s(acked_during_ns),
         longest_run=_longest_run(facts, promised),
-        shared_with=tuple(sorted({name for blame in blamed for name in blame.faults} - {fault})),
-        is_proven=not blamed or any(blame.is_proven for blame in blamed),
+        shared_with=tuple(sorted(blamed_faults - {fault})),
+        is_proven=is_proven,
     )
 
 
+def _oldest_age_s(acked_ns: Int, fault: Window) -> tuple[float, float]:
+    """Return how old the oldest acknowledgement was when the injection of a fault began, and when it ended."""
+    before_fault = acked_ns[acked_ns < fault.inject_end]
+    if not len(before_fault):
+        return 0.0, 0.0
+    oldest = int(before_fault.min())
+    return max(0, fault.inject_begin - oldest) / 1e9, (fault.inject_end - oldest) / 1e9
+
+
+def _first_and_last_s(times_ns: Int) -> tuple[float, float] | None:
+    if not len(times_ns):
+        return None
+    return int(times_ns.min()) / 1e9, int(times_ns.max()) / 1e9
+
+
 def _longest_run(facts: Facts, lost: Int) -> int:
-    """Return the most acknowledged messages lost one after another in any queue, by the offsets answered."""
+    """Return the length of the longest series of `lost` sends among the acknowledged sends of one queue, in the order
+    of their offsets."""
     sends = facts.history.sends
     if not len(lost):
         return 0
@@ -126,7 +166,7 @@ def _longest_run(facts: Facts, lost: Int) -> int:
 
 
 def check_loss(facts: Facts) -> Record:
-    """Run C16."""
+    """Measure how many messages each fault lost and how old they were, and compare that with the plan's bounds."""
     findings = Findings(NAME, TITLE)
     measured = losses(facts)
     bounds = facts.history.meta.bounds
@@ -141,10 +181,19 @@ def check_loss(facts: Facts) -> Record:
     for loss in measured:
         findings.metrics[f"RPO {loss.fault} messages"] = (loss.promised, loss.promised + loss.undecided)
         findings.metrics[f"RPO {loss.fault} s"] = (round(loss.age[0], 3), round(loss.age[1], 3))
-        _bounded(facts, findings, loss, "rpo_count", loss.promised, loss.promised + loss.undecided, bounds.rpo_count)
-        _bounded(facts, findings, loss, "rpo_s", loss.age[0], loss.age[1], bounds.rpo_s)
-        _bounded(facts, findings, loss, "lost_weak", loss.weak, loss.weak, bounds.lost_weak)
-    if bounds.lost_weak is not None and len(lost.weak_undecided):
+        _check_bound(
+            facts, findings, loss, "rpo_count", loss.promised, loss.promised + loss.undecided, bounds.rpo_count
+        )
+        _check_bound(facts, findings, loss, "rpo_s", loss.age[0], loss.age[1], bounds.rpo_s)
+        _check_bound(facts, findings, loss, "lost_weak", loss.weak, loss.weak, bounds.lost_weak)
+    _doubt_incomplete_drain(facts, findings)
+    return findings.record()
+
+
+def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:
+    """Make the check undecided if the drain did not read enough to tell how many messages are lost."""
+    lost = facts.lost
+    if facts.history.meta.bounds.lost_weak is not None and len(lost.weak_undecided):
         findings.doubt(
             f"{len(lost.weak_undecided)} messages with a weaker status are missing, and the drain proves nothing"
         )
@@ -156,7 +205,6 @@ def check_loss(facts: Facts) -> Record:
     elif open_queues:
         text = f"{len(open_queues)} of {len(used)} queues were not drained so that loss could be decided"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
-    return findings.record()
 
 
 _BOUNDED: Final = {
@@ -167,27 +215,32 @@ _BOUNDED: Final = {
 
 
 def _costly_changes(facts: Facts) -> list[dict[str, Any]]:
-    """Return the changes of term that lost messages, each with the instants between which it happened, the fault and
-    the number of messages: all of them, and those with a weaker answer."""
+    """Return a table row for each change of leader that lost messages, ordered by group and term."""
     rows = np.concatenate([facts.lost.lost, facts.lost.vanished, facts.lost.weak])
-    counted: dict[Cause, list[bool]] = {}
+    lost: Counter[Cause] = Counter()
+    lost_weak: Counter[Cause] = Counter()
     for row, cause, blame in zip(rows, loss_causes(facts, rows), blames(facts, rows), strict=True):
         if cause.at is not None:
-            counted.setdefault(replace(cause, fault=blame.faults[-1]), []).append(bool(facts.weak[row]))
-    return [
-        {
-            "group": change.group,
-            "term": change.term,
-            "at": [round(t / 1e9, 3) for t in change.at or ()],
-            "fault": change.fault,
-            "lost": len(weak),
-            "weaker": sum(weak),
-        }
-        for change, weak in sorted(counted.items(), key=lambda pair: (pair[0].group, pair[0].term or 0))
-    ]
+            change = replace(cause, fault=blame.faults[-1])
+            lost[change] += 1
+            lost_weak[change] += int(facts.weak[row])
+    changes = sorted(lost, key=lambda change: (change.group, change.term or 0))
+    return [_change_row(change, lost[change], lost_weak[change]) for change in changes]
 
 
-def _bounded(
+def _change_row(change: Cause, lost: int, lost_weak: int) -> dict[str, Any]:
+    """Return a change of leader as JSON values. Of the `lost` messages, `lost_weak` had no full acknowledgement."""
+    return {
+        "group": change.group,
+        "term": change.term,
+        "at": [round(time_ns / 1e9, 3) for time_ns in change.at or ()],
+        "fault": change.fault,
+        "lost": lost,
+        "weaker": lost_weak,
+    }
+
+
+def _check_bound(
     facts: Facts, findings: Findings, loss: Loss, bound_name: str, lower: float, upper: float, bound: float | None
 ) -> None:
     """Compare a measured value with its bound in the plan: proven above it is a violation, possibly above it is

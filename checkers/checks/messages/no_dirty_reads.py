@@ -27,7 +27,7 @@ NOBODY_READ: Final = "nobody read a message under load"
 
 
 def check_dirty_reads(facts: Facts) -> Record:
-    """Run C12."""
+    """Check that every message that a client has read is still in the log at the end."""
     findings = Findings(NAME, TITLE)
     history = facts.history
     logs = facts.logs

@@ -16,8 +16,10 @@ from checkers.text.formatting import many
 
 
 def removal_excuses(facts: Facts) -> Iterator[Excuse]:
-    """Yield the excuses for the acknowledged messages that the final read lacks, and for the nodes that it leaves out.
-    A command or limit has a second excuse for the messages for which it has rivals."""
+    """Yield the reasons why the final read may lack acknowledged messages or nodes, such as a retention limit.
+
+    Messages that another step of the run (a rival) may have removed as well get a separate excuse.
+    """
     retention = facts.retention
     for has_rivals in (False, True):
         is_listed = (retention.contested if has_rivals else retention.removed) & ~facts.logs.drained
@@ -32,29 +34,36 @@ def removal_excuses(facts: Facts) -> Iterator[Excuse]:
 
 
 def _excuse_for(facts: Facts, covered: Mask, source: str, command: Window | None) -> Iterator[Excuse]:
-    """Yield the excuse of a command, or else of a limit, if one of the `covered` values was acknowledged."""
+    """Yield one excuse for the acknowledged messages among the `covered` values, if there are any. `command` is the
+    command that may have removed them, or None for a retention limit."""
     history = facts.history
     rows = np.flatnonzero(facts.promised & covered[history.sends.value])
     if not len(rows):
         return
     values = history.sends.value[rows]
     sent = history.events.time[history.sends.invoked[rows]]
-    evidence = list(command.ops) if command else history.reads.returned[facts.drain.final].tolist()
-    evidence += facts.retention.events_showing(covered)
     rivals = tuple(step for step, at_stake in facts.retention.rivals.items() if np.isin(at_stake, values).any())
-    if not rivals and facts.retention.contested[values].any():  # a count contradicts the excuse
-        evidence = []
+    is_contradicted_by_count = not rivals and facts.retention.contested[values].any()
+    evidence = () if is_contradicted_by_count else _removal_events(facts, covered, command)
+    examples = tuple(history.values[value] for value in values[:LISTED])
+    sent_span_s = span_s(int(sent.min()), int(sent.max()))
     yield Excuse(
         kind=ExcuseKind.MAY_REMOVE if command else ExcuseKind.RETENTION,
         source=source,
         harm=f"the absence of {many(len(rows), 'acknowledged message')}",
-        evidence=tuple(evidence[:LISTED]),
+        evidence=evidence[:LISTED],
         steps=(command.id,) if command else (),
         messages=len(rows),
-        values=tuple(history.values[value] for value in values[:LISTED]),
-        span_s=span_s(int(sent.min()), int(sent.max())),
+        values=examples,
+        span_s=sent_span_s,
         rivals=rivals,
     )
+
+
+def _removal_events(facts: Facts, removed: Mask, command: Window | None) -> tuple[int, ...]:
+    """Return the events that show the removal of some values, beginning with the command or else the final reads."""
+    events = list(command.ops) if command else facts.history.reads.returned[facts.drain.final].tolist()
+    return (*events, *facts.retention.events_showing(removed))
 
 
 def _new_topics(facts: Facts) -> Iterator[Excuse]:
@@ -72,7 +81,7 @@ def _new_topics(facts: Facts) -> Iterator[Excuse]:
 
 
 def _emptied_nodes(facts: Facts) -> Iterator[Excuse]:
-    """Yield an excuse for each node that the drain has left out after a fault. For any other, it has a doubt."""
+    """Yield an excuse for each node that the final read left out because a proven fault had destroyed its data."""
     for fault in facts.windows:
         if not (fault.has(*TAKES_STORE) and fault.injected.holds):
             continue

@@ -11,7 +11,7 @@ a missing message counts only after the drain has seen that the masters have no 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import numpy as np
@@ -30,80 +30,126 @@ TITLE: Final = "transactions hold"
 
 
 def check_transactions(facts: Facts) -> Record:
-    """Run C23."""
+    """Check that the messages of committed transactions are in their topics, and those of rolled-back ones are not."""
     findings = Findings(NAME, TITLE)
     history = facts.history
-    sends = facts.history.sends
-    is_checked_back = history.meta.claims.transactions == "checked-back"
-    answers: dict[str, list[str]] = defaultdict(list)
-    for event in history.lab("check-back"):
-        answers[event.value["value"]].append(event.value["answer"])
-
-    def report(kind: str, value: str, text: str, ops: tuple[int, ...]) -> None:
-        asked = f"check-backs were answered {', '.join(answers[value])}" if value in answers else "nobody was asked"
-        text = f"{value} {text}; {asked}" if is_checked_back else f"{value} {text}"
-        findings.found(Anomaly(kind, Severity.VIOLATION, text, "*", (value,), (), ops, ops))
-
-    def events_by_value(rows: Int) -> dict[str, tuple[int, ...]]:
-        return {
-            str(history.values[int(sends.value[row])]): (int(sends.invoked[row]), int(sends.returned[row]))
-            for row in rows[sends.sentinel[rows] == 0].tolist()
-        }
-
-    for value, ops in events_by_value(np.concatenate((facts.lost.lost, facts.lost.vanished))).items():
-        report("committed-lost", value, "was committed, and is not in its topic", ops)
-    rolled_back = events_by_value(np.flatnonzero(sends.type == FAIL))  # their half messages got no answer
-    rolled_back |= {operation.argument: operation.ops for operation in operations_of(history, "rollback")}
-    for value, ops in rolled_back.items():
-        if value in history.value_numbers and facts.logs.seen[history.value_numbers[value]]:
-            has_stayed = is_checked_back or facts.logs.drained[history.value_numbers[value]]
-            seen = "is in its topic" if has_stayed else "a reader got it"
-            report("rolled-back-visible", value, f"was rolled back, and {seen}", ops)
-    failed_ends = history.lab("end-failed")
-    for text, count in Counter(f"{event.value['code']} {event.value['text']}" for event in failed_ends).most_common(3):
-        findings.found(Anomaly("end-failed", Severity.NOTE, f"commit() or rollback() failed {count} times: {text}"))
-    findings.counts |= {
-        "committed": int(np.count_nonzero(facts.promised & (sends.sentinel == 0))),
-        "rolled back": len(rolled_back),
-        "asked about": len(answers),
-        "failed commits and rollbacks": len(failed_ends),
-    }
+    answers = _check_back_answers(facts)
+    rolled_back = _rolled_back(facts)
+    for kind, value, text, ops in _wrong_outcomes(facts, rolled_back):
+        sentence = f"{value} {text}{_check_back_text(facts, answers.get(value))}"
+        findings.found(Anomaly(kind, Severity.VIOLATION, sentence, values=(value,), ops=ops, core=ops))
+    _note_failed_ends(facts, findings)
+    findings.counts["committed"] = int(np.count_nonzero(facts.promised & (history.sends.sentinel == 0)))
+    findings.counts["rolled back"] = len(rolled_back)
     if len(facts.lost.undecided):
         findings.doubt(f"{len(facts.lost.undecided)} committed messages are missing, and the drain proves nothing")
-    if not is_checked_back:
-        del findings.counts["asked about"], findings.counts["failed commits and rollbacks"]
+    if _is_checked_back(facts):
+        findings.counts["asked about"] = len(answers)
+        findings.counts["failed commits and rollbacks"] = len(history.lab("end-failed"))
+        if not answers:
+            findings.doubt("no broker asked about a transaction, so the run shows nothing of check-backs")
+    else:
         _judge_whole_transactions(facts, findings)
-    elif not answers:
-        findings.doubt("no broker asked about a transaction, so the run shows nothing of check-backs")
     return findings.record()
 
 
+def _is_checked_back(facts: Facts) -> bool:
+    """Tell whether the system's brokers ask a producer for the outcome of an open transaction, as RocketMQ's do."""
+    return facts.history.meta.claims.transactions == "checked-back"
+
+
+def _check_back_answers(facts: Facts) -> dict[str, list[str]]:
+    """Return for each value what producers answered when a broker asked for the outcome of its transaction."""
+    answers: dict[str, list[str]] = defaultdict(list)
+    for event in facts.history.lab("check-back"):
+        answers[event.value["value"]].append(event.value["answer"])
+    return answers
+
+
+def _check_back_text(facts: Facts, answers: list[str] | None) -> str:
+    """Return the end of a finding's sentence, with the producers' answers about one transaction."""
+    if not _is_checked_back(facts):
+        return ""
+    return f"; check-backs were answered {', '.join(answers)}" if answers else "; nobody was asked"
+
+
+def _events_by_value(facts: Facts, rows: Int) -> dict[str, tuple[int, ...]]:
+    """Return the invocation and the completion of each of these sends by its value, except for sentinels."""
+    sends = facts.history.sends
+    events: dict[str, tuple[int, ...]] = {}
+    for row in rows[sends.sentinel[rows] == 0].tolist():
+        value = str(facts.history.values[int(sends.value[row])])
+        events[value] = (int(sends.invoked[row]), int(sends.returned[row]))
+    return events
+
+
+def _rolled_back(facts: Facts) -> dict[str, tuple[int, ...]]:
+    """Return the values whose transaction was rolled back or whose send failed, each with the events that show it."""
+    events = _events_by_value(facts, np.flatnonzero(facts.history.sends.type == FAIL))
+    for rollback in operations_of(facts.history, "rollback"):
+        events[rollback.argument] = rollback.ops
+    return events
+
+
+def _wrong_outcomes(
+    facts: Facts, rolled_back: dict[str, tuple[int, ...]]
+) -> Iterator[tuple[str, str, str, tuple[int, ...]]]:
+    """Yield the committed values that are lost and the rolled-back ones that were read, as (finding, value, text,
+    events)."""
+    lost = np.concatenate((facts.lost.lost, facts.lost.vanished))
+    for value, ops in _events_by_value(facts, lost).items():
+        yield "committed-lost", value, "was committed, and is not in its topic", ops
+    for value, ops in rolled_back.items():
+        number = facts.history.value_numbers.get(value)
+        if number is not None and facts.logs.seen[number]:
+            has_stayed = _is_checked_back(facts) or facts.logs.drained[number]
+            seen = "is in its topic" if has_stayed else "a reader got it"
+            yield "rolled-back-visible", value, f"was rolled back, and {seen}", ops
+
+
+def _note_failed_ends(facts: Facts, findings: Findings) -> None:
+    """Add a note for each of the three most frequent errors of `commit()` and `rollback()`."""
+    errors = Counter(f"{event.value['code']} {event.value['text']}" for event in facts.history.lab("end-failed"))
+    for text, count in errors.most_common(3):
+        findings.found(Anomaly("end-failed", Severity.NOTE, f"commit() or rollback() failed {count} times: {text}"))
+
+
 def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
-    """Report torn transactions, and what a pipeline has not processed exactly once."""
-    history = facts.history
+    """Report transactions of which only some messages are stored, and inputs that were not processed exactly once."""
     transactions = transactions_of(facts)
-    is_atomic = history.meta.claims.transactions == "atomic"
-    for one in (one for one in transactions if one.is_torn and one.outcome != "failed"):
-        there = next(part for part in one.parts if part.is_there)
-        missing = next(part for part in one.parts if part.is_missing)
-        state = "committed" if one.outcome == "committed" else "of unknown outcome"
-        text = (
-            f"of the transaction at {seconds_text(one.time)} ({state}), {there.value} is in the topic and "
-            f"{missing.value} is not"
-        )
-        severity = Severity.VIOLATION if is_atomic or one.outcome == "committed" else Severity.NOTE
-        findings.found(_anomaly(facts, "torn", severity, text, one.parts))
-    if any(len({part.is_there for part in one.parts}) > 1 and not one.is_torn for one in transactions):
-        findings.doubt("some transactions are there in part, and the drain does not prove that the rest is missing")
-    for text, count in Counter(event.value["text"] for event in history.lab("begin-failed")).most_common(3):
+    for transaction in transactions:
+        _report_if_partial(facts, findings, transaction)
+    errors = Counter(event.value["text"] for event in facts.history.lab("begin-failed"))
+    for text, count in errors.most_common(3):
         findings.found(Anomaly("begin-failed", Severity.NOTE, f"no transaction could begin {count} times: {text}"))
-    findings.counts["transactions of several messages"] = whole = sum(
-        one.outcome == "committed" and len(one.parts) > 1 for one in transactions
-    )
-    if not whole:
+    committed = [transaction for transaction in transactions if transaction.outcome == "committed"]
+    with_several_messages = sum(len(transaction.parts) > 1 for transaction in committed)
+    findings.counts["transactions of several messages"] = with_several_messages
+    if not with_several_messages:
         findings.doubt("no transaction of several messages was committed, so the run shows nothing of atomicity")
-    if history.meta.traits.processes_inputs:
+    if facts.history.meta.traits.processes_inputs:
         _judge_pipeline(facts, findings, transactions)
+
+
+def _report_if_partial(facts: Facts, findings: Findings, transaction: Transaction) -> None:
+    """Report a transaction of which only some messages were found. It is torn if another is proven to be missing."""
+    found = [part for part in transaction.parts if part.is_there]
+    if not transaction.is_torn:
+        if 0 < len(found) < len(transaction.parts):
+            findings.doubt("some transactions are there in part, and the drain does not prove that the rest is missing")
+        return
+    if transaction.outcome == "failed":
+        return
+    missing = next(part for part in transaction.parts if part.is_missing)
+    is_committed = transaction.outcome == "committed"
+    is_atomic = facts.history.meta.claims.transactions == "atomic"
+    state = "committed" if is_committed else "of unknown outcome"
+    text = (
+        f"of the transaction at {seconds_text(transaction.time)} ({state}), {found[0].value} is in the topic and "
+        f"{missing.value} is not"
+    )
+    severity = Severity.VIOLATION if is_atomic or is_committed else Severity.NOTE
+    findings.found(_anomaly(facts, "torn", severity, text, transaction.parts))
 
 
 def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Transaction]) -> None:
@@ -121,7 +167,7 @@ def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Tra
             parts = by_input.get(position, [])
             there = [part for part in parts if part.is_there]
             findings.counts["inputs processed"] += bool(there)
-            of_copies = _without_progress(facts, there[:-1])
+            of_copies = _severity_without_progress(facts, there[:-1])
             if len(there) > 1:
                 text = f"{name} wrote {len(there)} outputs for input {position}: {', '.join(p.value for p in there)}"
                 findings.found(_anomaly(facts, "processed-twice", of_copies, text, there))
@@ -129,15 +175,15 @@ def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Tra
                 continue
             if there and name in progress and position not in progress[name]:
                 text = f"{there[-1].value} is in the topic, and {name} has not committed its input {position}"
-                findings.found(_anomaly(facts, "torn", _without_progress(facts, there), text, there))
+                findings.found(_anomaly(facts, "torn", _severity_without_progress(facts, there), text, there))
             elif position in progress.get(name, ()) and all(part.is_missing for part in parts):
                 text = f"{name} has committed its progress past input {position}, which has no output"
                 findings.found(_anomaly(facts, "never-processed", Severity.VIOLATION, text, parts))
 
 
-def _without_progress(facts: Facts, outputs: Sequence[Part]) -> Severity:
-    """Return what it means that these outputs were stored without their progress. A system that is not atomic may do
-    that in a transaction of unknown outcome, and in no other."""
+def _severity_without_progress(facts: Facts, outputs: Sequence[Part]) -> Severity:
+    """Return the severity of outputs that were stored although their input was not marked as processed. It is a note
+    only if the system does not claim atomicity and none of their transactions is known to have committed."""
     is_atomic = facts.history.meta.claims.transactions == "atomic"
     sends = facts.history.sends
     return Severity.VIOLATION if any(is_atomic or sends.type[part.row] == OK for part in outputs) else Severity.NOTE
@@ -145,8 +191,7 @@ def _without_progress(facts: Facts, outputs: Sequence[Part]) -> Severity:
 
 def _anomaly(facts: Facts, kind: str, severity: Severity, text: str, parts: Sequence[Part]) -> Anomaly:
     sends = facts.history.sends
-    events = (int(column[part.row]) for part in parts for column in (sends.invoked, sends.returned))
-    ops = tuple(index for index in events if index >= 0)
+    ops = tuple(event for part in parts for event in sends.events_of(part.row))
     return Anomaly(kind, severity, text, "*", tuple(part.value for part in parts), (), ops, ops)
 
 

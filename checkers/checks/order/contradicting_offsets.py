@@ -13,7 +13,7 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
-from checkers.history.columns import DRAIN, HANDLE, OK, Int, Mask
+from checkers.history.columns import DRAIN, HANDLE, OK, Int, Mask, equals_next
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 
@@ -36,22 +36,30 @@ class Copies:
 
 
 def find_clashes(facts: Facts) -> Clashes:
-    """Find the offsets that carry two or more values."""
+    """Find the offsets that hold two or more values.
+
+    It is only a note if the queue may rightly have been truncated, at most one of the values was acknowledged there,
+    and the others were allowed to lose the offset.
+    """
     logs = facts.logs
     rows = logs.clashes
     if not len(rows):
         return Clashes(rows, rows)
-    real = np.flatnonzero(logs.value >= 0)
-    # All rows of one (queue, offset), numbered alike.
-    new = np.ones(len(real), dtype=bool)
-    new[1:] = (logs.queue[real][1:] != logs.queue[real][:-1]) | (logs.offset[real][1:] != logs.offset[real][:-1])
-    place = np.zeros(len(logs.queue), dtype=np.int64)
-    place[real] = np.cumsum(new) - 1
-    value = logs.value[real]
-    strong = np.bincount(place[real], weights=logs.holds_promise[real])
-    firm = np.bincount(place[real], weights=~logs.revocable[real] & ~logs.holds_promise[real] & ~logs.drained[value])
-    excused = logs.rewound[logs.queue[rows]] & (strong[place[rows]] <= 1) & (firm[place[rows]] == 0)
-    return Clashes(violations=rows[~excused], notes=rows[excused])
+    is_wrongly_replaced = ~logs.revocable & ~logs.holds_promise & ~logs.drained[logs.value]
+    acknowledged = _count_at_same_offset(facts, logs.holds_promise)[rows]
+    wrongly_replaced = _count_at_same_offset(facts, is_wrongly_replaced)[rows]
+    is_excused = logs.rewound[logs.queue[rows]] & (acknowledged <= 1) & (wrongly_replaced == 0)
+    return Clashes(violations=rows[~is_excused], notes=rows[is_excused])
+
+
+def _count_at_same_offset(facts: Facts, marked: Mask) -> Int:
+    """Return for each row of the logs how many marked rows with a readable value have the same queue and offset."""
+    logs = facts.logs
+    begins_offset = np.ones(len(logs.queue), dtype=bool)
+    begins_offset[1:] = ~(equals_next(logs.queue) & equals_next(logs.offset))
+    offset_number = np.cumsum(begins_offset) - 1
+    counts = np.bincount(offset_number[marked & (logs.value >= 0)], minlength=len(offset_number))
+    return counts[offset_number]
 
 
 def find_copies(facts: Facts) -> Copies:
@@ -63,7 +71,7 @@ def find_copies(facts: Facts) -> Copies:
     value = logs.value[order]
     queue = logs.queue[order]
     repeat = np.zeros(len(order), dtype=bool)
-    repeat[1:] = (value[1:] == value[:-1]) & (queue[1:] == queue[:-1])
+    repeat[1:] = equals_next(value) & equals_next(queue)
     again = order[repeat]
     if not len(again):
         return Copies(again, again)
@@ -75,8 +83,8 @@ def find_copies(facts: Facts) -> Copies:
 
 
 def _wrong_positions(facts: Facts) -> Mask:
-    """Mark the rows that only an acknowledgement shows, while the final drain read that message elsewhere in the queue,
-    and nobody at a third position."""
+    """Mark the rows of the logs whose acknowledgement named a wrong offset: the message was sent once, nobody read it
+    there, and the final read found it at exactly one other offset of the queue."""
     logs = facts.logs
     known = logs.value >= 0
     rows_of_value = np.bincount(logs.value[known], minlength=len(logs.promised))
@@ -101,7 +109,7 @@ def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
     return tuple(events)
 
 
-def _promise(facts: Facts, value: int) -> str:
+def _promise_text(facts: Facts, value: int) -> str:
     """Return a text that says what the sender of a value was promised."""
     sender = int(facts.logs.sender[value])
     if sender < 0:
@@ -114,44 +122,37 @@ def _promise(facts: Facts, value: int) -> str:
 
 def report_clashes(facts: Facts, findings: Findings) -> None:
     """Report offsets that hold two values."""
-    logs = facts.logs
-    history = facts.history
     clashes = find_clashes(facts)
-    words = history.meta.words
     violations = clashes.violations
     if len(violations):  # `report_copies` names the cause of those that follow from a wrong position
         wrong = _wrong_positions(facts)
         violations = violations[~wrong[violations] & ~wrong[violations - 1]]
-    change = "a promotion" if history.meta.abilities.acknowledgements_name_node else f"a change of the {words.leader}"
     for rows, severity in ((violations, Severity.VIOLATION), (clashes.notes, Severity.NOTE)):
         for row in rows[:KEPT_PER_TYPE].tolist():
-            before = row - 1
-            while logs.value[before] < 0:
-                before -= 1
-            names = [value_text(history, int(logs.value[place])) for place in (before, row)]
-            marks = [_promise(facts, int(logs.value[place])) for place in (before, row)]
-            name = facts.queue_name(int(logs.queue[row]))
-            offset = int(logs.offset[row])
-            tail = (
-                ""
-                if severity is Severity.VIOLATION
-                else f"; after {change} or the loss of a store only a promise must keep its place"
-            )
-            ops = (*events_of_row(facts, before), *events_of_row(facts, row))
-            findings.found(
-                Anomaly(
-                    "inconsistent-offsets",
-                    severity,
-                    f"{words.position} {offset} of {name} is both {names[0]} ({marks[0]}) and {names[1]} ({marks[1]})"
-                    + tail,
-                    scope=name,
-                    values=tuple(names),
-                    offsets=(offset,),
-                    ops=ops,
-                    core=ops,
-                )
-            )
+            findings.found(_clash_anomaly(facts, severity, row))
         findings.more("inconsistent-offsets", severity, len(rows) - KEPT_PER_TYPE)
+
+
+def _clash_anomaly(facts: Facts, severity: Severity, row: int) -> Anomaly:
+    """Return the finding for a row of the logs that has the same offset as the readable row before it."""
+    logs = facts.logs
+    meta = facts.history.meta
+    before = row - 1
+    while logs.value[before] < 0:
+        before -= 1
+    values = (int(logs.value[before]), int(logs.value[row]))
+    names = tuple(value_text(facts.history, value) for value in values)
+    promises = [_promise_text(facts, value) for value in values]
+    queue = facts.queue_name(int(logs.queue[row]))
+    offset = int(logs.offset[row])
+    text = (
+        f"{meta.words.position} {offset} of {queue} is both {names[0]} ({promises[0]}) and {names[1]} ({promises[1]})"
+    )
+    if severity is not Severity.VIOLATION:
+        change = "a promotion" if meta.abilities.acknowledgements_name_node else f"a change of the {meta.words.leader}"
+        text += f"; after {change} or the loss of a store only a promise must keep its place"
+    ops = events_of_row(facts, before) + events_of_row(facts, row)
+    return Anomaly("inconsistent-offsets", severity, text, queue, names, (offset,), ops=ops, core=ops)
 
 
 def report_copies(facts: Facts, findings: Findings) -> None:
@@ -191,97 +192,99 @@ def report_wrong_queues(facts: Facts, findings: Findings) -> None:
     stored.
     """
     logs = facts.logs
-    history = facts.history
-    sends = history.sends
+    sends = facts.history.sends
     if not len(sends):
         return
+    is_requested = sends.requested_queue >= 0
+    target = np.where(is_requested, sends.requested_queue, sends.queue)
+    has_one_target = (target >= 0) & (is_requested | (sends.attempts <= 1))
     rows = np.flatnonzero((logs.value >= 0) & (logs.sender[logs.value] >= 0))
     sender = logs.sender[logs.value[rows]]
-    expected = np.where(sends.requested_queue[sender] >= 0, sends.requested_queue[sender], sends.queue[sender])
-    chosen_by_client = (sends.requested_queue[sender] < 0) & (sends.attempts[sender] > 1)
-    stray = rows[(expected >= 0) & (expected != logs.queue[rows]) & ~chosen_by_client]
-    for row in stray[:KEPT_PER_TYPE].tolist():
-        value = int(logs.value[row])
-        send = int(logs.sender[value])
-        asked = int(sends.requested_queue[send]) if sends.requested_queue[send] >= 0 else int(sends.queue[send])
-        ops = (int(sends.invoked[send]), *events_of_row(facts, row))
-        findings.found(
-            Anomaly(
-                "cross-queue",
-                Severity.VIOLATION,
-                f"{value_text(history, value)} was sent to {facts.queue_name(asked)} and stands in "
-                f"{facts.queue_name(int(logs.queue[row]))} at {history.meta.words.position} {int(logs.offset[row])}",
-                scope=facts.queue_name(int(logs.queue[row])),
-                values=(value_text(history, value),),
-                offsets=(int(logs.offset[row]),),
-                ops=ops,
-                core=ops,
-            )
-        )
-    findings.more("cross-queue", Severity.VIOLATION, len(stray) - KEPT_PER_TYPE)
+    misplaced = rows[has_one_target[sender] & (target[sender] != logs.queue[rows])]
+    for row in misplaced[:KEPT_PER_TYPE].tolist():
+        send = int(logs.sender[logs.value[row]])
+        findings.found(_wrong_queue_anomaly(facts, row, send, int(target[send])))
+    findings.more("cross-queue", Severity.VIOLATION, len(misplaced) - KEPT_PER_TYPE)
+
+
+def _wrong_queue_anomaly(facts: Facts, row: int, send: int, target: int) -> Anomaly:
+    """Return the violation for a row of the logs whose message was sent to another queue, `target`."""
+    history = facts.history
+    value = value_text(history, int(facts.logs.value[row]))
+    queue = facts.queue_name(int(facts.logs.queue[row]))
+    offset = int(facts.logs.offset[row])
+    position = history.meta.words.position
+    text = f"{value} was sent to {facts.queue_name(target)} and stands in {queue} at {position} {offset}"
+    ops = (int(history.sends.invoked[send]), *events_of_row(facts, row))
+    return Anomaly("cross-queue", Severity.VIOLATION, text, queue, (value,), (offset,), ops=ops, core=ops)
 
 
 def report_lost_writes(facts: Facts, findings: Findings) -> None:
-    """Report acknowledged messages that nobody ever read although readers went beyond them.
+    """Report acknowledged messages that nobody ever read although readers went past their offsets.
 
-    Only offsets between the lowest and the highest that any ok read of the queue returned (or explicitly started at)
-    count: below, a consumer may simply have begun later. Offsets that retention may have deleted do not count either,
-    and neither does a queue from which consumers remove messages.
+    Messages that retention may have deleted are exempt, and so are systems in which consuming removes a message.
     """
     logs = facts.logs
-    history = facts.history
-    claims = facts.history.meta.claims
-    entries = history.entries
-    reads = history.reads
-    sends = history.sends
-    if not len(entries) or claims.consuming_removes:
+    sends = facts.history.sends
+    if not len(facts.history.entries) or facts.history.meta.claims.consuming_removes:
         return
-    count = len(history.queues)
-    low = np.full(count, np.iinfo(np.int64).max, dtype=np.int64)
-    high = np.full(count, -1, dtype=np.int64)
-    usable = (logs.entry_row >= 0) & (reads.type[entries.read] == OK) & (reads.kind[entries.read] != HANDLE)
-    if not claims.abilities.consumers_read_in_order:  # what one member has gone past may be on the way to another
-        usable &= reads.group[entries.read] < 0
-    usable[usable] = logs.settled[logs.entry_row[usable]]
-    queue = reads.queue[entries.read[usable]]
-    np.minimum.at(low, queue, entries.offset[usable])
-    np.maximum.at(high, queue, entries.offset[usable])
-    started = np.flatnonzero((reads.requested_offset >= 0) & (reads.type == OK) & (reads.stop > reads.start))
-    np.minimum.at(low, reads.queue[started], reads.requested_offset[started])
-    drained = np.flatnonzero((reads.kind == DRAIN) & (reads.complete == 1) & (reads.type == OK))
-    low[reads.queue[drained]] = 0
-    low = np.maximum(low, facts.begins())
-    rows = np.flatnonzero(
-        (sends.type == OK)
-        & (logs.send_row >= 0)
-        & ~logs.seen[sends.value]
-        & facts.retention.beyond_limits(sends.value)
-        & (sends.offset <= high[sends.queue])
-        & (sends.offset >= low[sends.queue])
-    )
-    for mine, kind, severity in (
-        (rows[facts.promised[rows]], "lost-write", Severity.VIOLATION),
-        (rows[~facts.promised[rows]], "lost-write-weak", Severity.NOTE),
+    read_in_order = _entries_read_in_order(facts)
+    lowest, highest = _offsets_covered_by_reads(facts, read_in_order)
+    has_offset = (sends.type == OK) & (logs.send_row >= 0)
+    is_missing = ~logs.seen[sends.value] & facts.retention.beyond_limits(sends.value)
+    was_passed = (lowest[sends.queue] <= sends.offset) & (sends.offset <= highest[sends.queue])
+    is_lost = has_offset & is_missing & was_passed
+    for kind, severity, rows in (
+        ("lost-write", Severity.VIOLATION, np.flatnonzero(is_lost & facts.promised)),
+        ("lost-write-weak", Severity.NOTE, np.flatnonzero(is_lost & ~facts.promised)),
     ):
-        for row in mine[:KEPT_PER_TYPE].tolist():
-            queue_number = int(sends.queue[row])
-            offset = int(sends.offset[row])
-            beyond = np.flatnonzero(usable & (entries.offset > offset))
-            beyond = beyond[reads.queue[entries.read[beyond]] == queue_number]
-            reader = (int(reads.returned[entries.read[beyond[0]]]),) if len(beyond) else ()
-            ops = (int(sends.invoked[row]), int(sends.returned[row]), *reader)
-            value = value_text(history, int(sends.value[row]))
-            findings.found(
-                Anomaly(
-                    kind,
-                    severity,
-                    f"{value} was acknowledged at {history.meta.words.position} {offset} of "
-                    f"{facts.queue_name(queue_number)}; readers went beyond it and nobody ever saw it",
-                    scope=facts.queue_name(queue_number),
-                    values=(value,),
-                    offsets=(offset,),
-                    ops=ops,
-                    core=ops,
-                )
-            )
-        findings.more(kind, severity, len(mine) - KEPT_PER_TYPE)
+        for row in rows[:KEPT_PER_TYPE].tolist():
+            findings.found(_lost_write_anomaly(facts, kind, severity, row, read_in_order))
+        findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+
+
+def _entries_read_in_order(facts: Facts) -> Mask:
+    """Mark the entries that show how far a reader has come: settled ones from successful reads in offset order."""
+    logs = facts.logs
+    reads = facts.history.reads
+    is_in_order = (reads.type == OK) & (reads.kind != HANDLE)
+    if not facts.history.meta.claims.abilities.consumers_read_in_order:
+        is_in_order &= reads.group < 0  # what one member has gone past may be on the way to another
+    marked: Mask = (logs.entry_row >= 0) & is_in_order[facts.history.entries.read]
+    marked[marked] = logs.settled[logs.entry_row[marked]]
+    return marked
+
+
+def _offsets_covered_by_reads(facts: Facts, read_in_order: Mask) -> tuple[Int, Int]:
+    """Return for each queue the lowest retained offset at which a reader began, and the highest that one got."""
+    entries = facts.history.entries
+    reads = facts.history.reads
+    queue_count = len(facts.history.queues)
+    lowest = np.full(queue_count, np.iinfo(np.int64).max, dtype=np.int64)
+    highest = np.full(queue_count, -1, dtype=np.int64)
+    queues = reads.queue[entries.read[read_in_order]]
+    np.minimum.at(lowest, queues, entries.offset[read_in_order])
+    np.maximum.at(highest, queues, entries.offset[read_in_order])
+    began_at_offset = (reads.requested_offset >= 0) & (reads.type == OK) & (reads.stop > reads.start)
+    np.minimum.at(lowest, reads.queue[began_at_offset], reads.requested_offset[began_at_offset])
+    is_complete_drain = (reads.kind == DRAIN) & (reads.complete == 1) & (reads.type == OK)
+    lowest[reads.queue[is_complete_drain]] = 0
+    return np.maximum(lowest, facts.begins()), highest
+
+
+def _lost_write_anomaly(facts: Facts, kind: str, severity: Severity, send: int, read_in_order: Mask) -> Anomaly:
+    """Return the finding for a send that nobody read, with the first read that went past its offset as evidence."""
+    history = facts.history
+    sends = history.sends
+    queue = int(sends.queue[send])
+    offset = int(sends.offset[send])
+    reads_beyond = history.entries.read[read_in_order & (history.entries.offset > offset)]
+    reads_beyond = reads_beyond[history.reads.queue[reads_beyond] == queue]
+    ops = (*sends.events_of(send), *history.reads.returned[reads_beyond[:1]].tolist())
+    value = value_text(history, int(sends.value[send]))
+    name = facts.queue_name(queue)
+    text = (
+        f"{value} was acknowledged at {history.meta.words.position} {offset} of {name}; "
+        "readers went beyond it and nobody ever saw it"
+    )
+    return Anomaly(kind, severity, text, name, (value,), (offset,), ops=ops, core=ops)

@@ -77,7 +77,7 @@ class _Rows:
 
 
 def check_first_in_first_out(facts: Facts) -> Record:
-    """Run C4."""
+    """Check that each consumer got the messages of each queue in an order that a FIFO queue allows."""
     findings = Findings(NAME, TITLE)
     judged, not_judged = streams(facts)
     listed: list[dict[str, Any]] = []
@@ -243,7 +243,8 @@ def _read(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | None:
 
 
 def _judge(facts: Facts, stream: Stream) -> _Rows:
-    """Judge what was taken by what was put in. Only SEND_OK tells when a send was over; a weaker status does not."""
+    """Decide whether the sends to a queue and one consumer's deliveries are linearizable as a FIFO queue. A send
+    without a full acknowledgement counts as never completed."""
     sends = facts.history.sends
     to_this_queue = (sends.type != FAIL) & (facts.send_queue == stream.queue)
     last_read_ns = facts.history.events.time[stream.answered].max()
@@ -274,9 +275,11 @@ class _RowTexts:
     rows: _Rows
 
     def is_put(self, row: int) -> bool:
+        """Tell whether a row is a send. The other rows are deliveries."""
         return row < len(self.rows.puts)
 
     def events(self, row: int) -> tuple[int, ...]:
+        """Return the indices of the events at which a send or a delivery began and ended."""
         sends = self.facts.history.sends
         stream = self.rows.stream
         if self.is_put(row):
@@ -288,6 +291,7 @@ class _RowTexts:
         return tuple(dict.fromkeys(index for index in pair if index >= 0))
 
     def number(self, row: int) -> int:
+        """Return the number of the value that a row sent or delivered."""
         sends = self.facts.history.sends
         stream = self.rows.stream
         return int(sends.value[self.rows.puts[row]] if self.is_put(row) else stream.value[row - len(self.rows.puts)])
@@ -307,9 +311,11 @@ class _RowTexts:
         return f"which was sent to {facts.queue_name(int(facts.send_queue[send]))}"
 
     def begun(self, row: int) -> str:
+        """Return the time at which a send or a delivery began, as text."""
         return seconds_text(self.facts.history.time_of(self.events(row)[0]))
 
     def over(self, row: int) -> str:
+        """Return the time at which a send or a delivery ended, as text."""
         return seconds_text(self.facts.history.time_of(self.events(row)[-1]))
 
 
@@ -325,31 +331,49 @@ def _anomaly(facts: Facts, rows: _Rows, witness: Witness) -> Anomaly:
 
 
 def _anomaly_text(texts: _RowTexts, witness: Witness, rows: list[int]) -> str:
+    """Return a sentence about a violation of FIFO order. `rows` are the sends and deliveries that prove it."""
     consumer = texts.rows.stream.consumer
-    kind = witness.anomaly
-    if kind == "order":
-        a, b, b_out, a_out = rows
+    if witness.anomaly == "order":
+        return _overtaken_text(texts, rows)
+    if witness.anomaly == "lost":
+        return _skipped_text(texts, rows)
+    if witness.anomaly == "premature":
+        send, delivery = rows
         return (
-            f"{texts.value(a)} was acknowledged at {texts.over(a)}, before {texts.value(b)} was sent at "
-            f"{texts.begun(b)}, but {consumer} had {texts.value(b)} by {texts.over(b_out)} and {texts.value(a)} "
-            f"not before "
-            f"{texts.begun(a_out)}"
+            f"{consumer} had {texts.value(send)} by {texts.over(delivery)}, before it was sent at {texts.begun(send)}"
         )
-    if kind == "premature":
-        put, out = rows
-        return f"{consumer} had {texts.value(put)} by {texts.over(out)}, before it was sent at {texts.begun(put)}"
-    if kind == "unexpected":
-        return f"{consumer} had {texts.value(rows[0])} by {texts.over(rows[0])}, {texts.origin(rows[0])}"
-    if kind == "lost":
-        out = next(row for row in rows if not texts.is_put(row))
-        b = next(row for row in rows if texts.is_put(row) and texts.number(row) == texts.number(out))
-        gone = [row for row in rows if texts.is_put(row) and row != b]
-        missing = texts.value(gone[0]) + (f" (and {len(gone) - 1} more)" if len(gone) > 1 else "")
-        return (
-            f"{missing} was acknowledged at {texts.over(gone[0])}, before {texts.value(b)} was sent at "
-            f"{texts.begun(b)}, but {consumer} had {texts.value(b)} by {texts.over(out)} and {missing} never"
-        )
+    if witness.anomaly == "unexpected":
+        delivery = rows[0]
+        return f"{consumer} had {texts.value(delivery)} by {texts.over(delivery)}, {texts.origin(delivery)}"
     return witness.text
+
+
+def _overtaken_text(texts: _RowTexts, rows: list[int]) -> str:
+    """Return a sentence about two messages that were delivered in the opposite order of their sends."""
+    older_send, newer_send, newer_delivery, older_delivery = rows
+    older = texts.value(older_send)
+    newer = texts.value(newer_send)
+    return (
+        f"{older} was acknowledged at {texts.over(older_send)}, before {newer} was sent at {texts.begun(newer_send)}, "
+        f"but {texts.rows.stream.consumer} had {newer} by {texts.over(newer_delivery)} "
+        f"and {older} not before {texts.begun(older_delivery)}"
+    )
+
+
+def _skipped_text(texts: _RowTexts, rows: list[int]) -> str:
+    """Return a sentence about messages that were never delivered although a newer one was."""
+    sends = [row for row in rows if texts.is_put(row)]
+    delivery = next(row for row in rows if not texts.is_put(row))
+    newer_send = next(row for row in sends if texts.number(row) == texts.number(delivery))
+    skipped = [row for row in sends if row != newer_send]
+    newer = texts.value(newer_send)
+    older = texts.value(skipped[0])
+    if len(skipped) > 1:
+        older += f" (and {len(skipped) - 1} more)"
+    return (
+        f"{older} was acknowledged at {texts.over(skipped[0])}, before {newer} was sent at {texts.begun(newer_send)}, "
+        f"but {texts.rows.stream.consumer} had {newer} by {texts.over(delivery)} and {older} never"
+    )
 
 
 CHECKER: Final = Checker(

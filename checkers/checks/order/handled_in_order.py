@@ -19,7 +19,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 
 
 def check_handling_order(facts: Facts) -> Record:
-    """Run C29."""
+    """Check that each consumer group handles the messages of one ordering key in order."""
     findings = Findings(CHECKER.name, CHECKER.title)
     for group in facts.history.meta.consumer_groups:
         _judge_group(facts, group, findings)

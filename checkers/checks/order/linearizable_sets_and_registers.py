@@ -17,8 +17,9 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker, has_events
 from checkers.facts.facts import Facts
 from checkers.history.builder import REGISTER_READ, SET_READ
+from checkers.history.rare_operations import Operation as RecordedOperation
 from checkers.history.rare_operations import operations_of
-from checkers.linearizability.decision import Budget
+from checkers.linearizability.decision import Budget, Decision, Witness
 from checkers.linearizability.encoding import canonical
 from checkers.linearizability.operations import NEVER, HistoryError, Operation, Outcome
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -53,7 +54,9 @@ def check_set(facts: Facts) -> Record:
         elements = {canonical(element) for element in read.result}
         if last.get(read.node) is read:
             known = {
-                element: _known(adds_of_element) for element, adds_of_element in adds.items() if element not in elements
+                element: _first_acknowledged(adds_of_element)
+                for element, adds_of_element in adds.items()
+                if element not in elements
             }
             elements |= {element for element, at in known.items() if at < read.invoked}
             if unread := sum(read.invoked < at < NEVER for at in known.values()):
@@ -66,7 +69,7 @@ def check_set(facts: Facts) -> Record:
     return _judge(findings, judged, "set")
 
 
-def _known(adds: Sequence[Operation]) -> int:
+def _first_acknowledged(adds: Sequence[Operation]) -> int:
     """Return when an element was first acknowledged, `NEVER` if it never was."""
     return min((add.returned for add in adds if add.outcome == "ok" and add.returned is not None), default=NEVER)
 
@@ -84,34 +87,48 @@ def check_registers(facts: Facts) -> Record:
 
 
 def _operations(facts: Facts, name: str) -> list[Operation]:
-    """Return the operations that a history keeps under a name, in the form that the judges take; lines count from 1."""
-    position = facts.history.events.position
-    operations: list[Operation] = []
-    for recorded in operations_of(facts.history, name):
-        invoked = recorded.invoked
-        returned = recorded.returned
-        error = returned.error if returned is not None else None
-        code = error.get("code") if isinstance(error, dict) else error
-        mismatch = recorded.f == "cas" and recorded.type == "fail" and code == MISMATCH
-        outcome: Outcome = "ok" if mismatch or recorded.type == "ok" else "fail" if recorded.type == "fail" else "info"
-        operations.append(
-            Operation(
-                f=recorded.f,
-                process=recorded.process,
-                invoked=recorded.begin,
-                returned=None if returned is None else int(position[returned.index]),
-                outcome=outcome,
-                argument=None if recorded.f == "read" else recorded.argument,
-                result=recorded.result if recorded.f == "read" else False if mismatch else None,
-                key=recorded.field("key"),
-                node=recorded.field("node"),
-                invoked_line=invoked.index + 1,
-                returned_line=None if returned is None else returned.index + 1,
-                invoked_time=invoked.time,
-                returned_time=None if returned is None else returned.time,
-            )
-        )
-    return operations
+    """Return the history's operations with this name, converted for the linearizability checker."""
+    return [_converted(facts, recorded) for recorded in operations_of(facts.history, name)]
+
+
+def _converted(facts: Facts, recorded: RecordedOperation) -> Operation:
+    """Convert a recorded operation for the linearizability checker, whose line numbers count from 1."""
+    outcome, result = _outcome_and_result(recorded)
+    operation = Operation(
+        f=recorded.f,
+        process=recorded.process,
+        invoked=recorded.begin,
+        returned=None,
+        outcome=outcome,
+        argument=None if recorded.f == "read" else recorded.argument,
+        result=result,
+        key=recorded.field("key"),
+        node=recorded.field("node"),
+        invoked_line=recorded.invoked.index + 1,
+        invoked_time=recorded.invoked.time,
+    )
+    completion = recorded.returned
+    if completion is None:
+        return operation
+    position = int(facts.history.events.position[completion.index])
+    return replace(operation, returned=position, returned_line=completion.index + 1, returned_time=completion.time)
+
+
+def _outcome_and_result(recorded: RecordedOperation) -> tuple[Outcome, Any]:
+    """Return how an operation ended. A `cas` that found another value counts as ok, with the result False."""
+    result = recorded.result if recorded.f == "read" else None
+    if recorded.type == "ok":
+        return "ok", result
+    if recorded.type != "fail":
+        return "info", result
+    if recorded.f == "cas" and _error_code(recorded) == MISMATCH:
+        return "ok", False
+    return "fail", result
+
+
+def _error_code(recorded: RecordedOperation) -> Any:
+    error = recorded.returned.error if recorded.returned is not None else None
+    return error.get("code") if isinstance(error, dict) else error
 
 
 def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> Record:
@@ -127,21 +144,22 @@ def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> R
     for reason in decision.reasons:
         findings.doubt(reason)
     for witness in decision.witnesses:
-        proof = [operation for row in witness.rows if (operation := decision.operations.operation(row)) is not None]
-        lines = {
-            line
-            for operation in proof
-            for line in (operation.invoked_line, operation.returned_line)
-            if line is not None
-        }
-        events = tuple(sorted(line - 1 for line in lines))
-        scope = str(proof[0].key or "*") if proof else "*"
-        kind = witness.anomaly.replace(" ", "-")
-        findings.found(Anomaly(kind, Severity.VIOLATION, witness.text, scope, ops=events, core=events))
+        findings.found(_violation(decision, witness))
     for anomaly, count in decision.counts.items():
         listed = sum(witness.anomaly == anomaly for witness in decision.witnesses)
         findings.more(anomaly.replace(" ", "-"), Severity.VIOLATION, count - listed)
     return findings.record()
+
+
+def _violation(decision: Decision, witness: Witness) -> Anomaly:
+    """Convert a counter-example of the linearizability checker to a finding, with the events of its operations."""
+    operations = map(decision.operations.operation, witness.rows)
+    proof = [operation for operation in operations if operation is not None]
+    lines = {operation.invoked_line for operation in proof} | {operation.returned_line for operation in proof}
+    events = tuple(sorted(line - 1 for line in lines if line is not None))
+    scope = str(proof[0].key or "*") if proof else "*"
+    kind = witness.anomaly.replace(" ", "-")
+    return Anomaly(kind, Severity.VIOLATION, witness.text, scope, ops=events, core=events)
 
 
 SET_KEEPS_ELEMENTS: Final = Checker(

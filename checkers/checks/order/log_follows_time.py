@@ -91,11 +91,10 @@ def _appends(facts: Facts) -> Ranged:
     rows = np.flatnonzero(logs.settled & (logs.value >= 0))
     rows = rows[logs.sender[logs.value[rows]] >= 0]
     send = logs.sender[logs.value[rows]]
-    answered = (
-        (sends.type[send] == OK) & (sends.queue[send] == logs.queue[rows]) & (sends.offset[send] == logs.offset[rows])
-    )
-    if not facts.history.meta.claims.resends:
-        answered |= (sends.type[send] == OK) & (sends.offset[send] < 0) & (sends.attempts[send] == 1)
+    is_this_copy = (sends.queue[send] == logs.queue[rows]) & (sends.offset[send] == logs.offset[rows])
+    if not facts.history.meta.claims.resends:  # then a single attempt has one copy, even if its answer has no offset
+        is_this_copy |= (sends.offset[send] < 0) & (sends.attempts[send] == 1)
+    answered = (sends.type[send] == OK) & is_this_copy
     # A copy at an offset that the client was not told may have been written at any later time.
     state = 2 * logs.offset[rows] + 1
     return Ranged(
@@ -184,7 +183,7 @@ def _unreliable(facts: Facts, clashes: Clashes, findings: Findings) -> Mask:
 
 
 def check_log_follows_time(facts: Facts) -> Record:
-    """Run C5."""
+    """Check that the order of each queue's log agrees with the real-time order of the operations on it."""
     findings = Findings(NAME, TITLE)
     findings.mode = MODE
     unusable = _unreliable(facts, find_clashes(facts), findings)

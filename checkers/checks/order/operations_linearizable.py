@@ -52,7 +52,7 @@ OPERATIONS_SHOWN: Final = 6
 
 
 def check_operations(facts: Facts) -> Record:
-    """Run C27. `facts.model` takes the place of the model that the history names."""
+    """Check that the recorded calls are linearizable under the workload's model, or under `facts.model` if set."""
     findings = Findings(NAME, TITLE)
     traits = facts.history.meta.traits.model
     if traits is None:
@@ -80,6 +80,7 @@ def _model_name(model: Any) -> str:
 
 
 def _counted(calls: Sequence[Call], model: str) -> CallResult:
+    """Count the calls by outcome, and their keys. A call that failed without an error counts as rejected."""
     outcomes = Counter(call.kind for call in calls)
     rejected = sum(call.kind == FAIL and call.error is None for call in calls)
     keys = len({call.key for call in calls})
@@ -87,7 +88,8 @@ def _counted(calls: Sequence[Call], model: str) -> CallResult:
 
 
 def _checked(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:
-    """Decide the calls, and add what keeps them from being valid. Returns None if the model cannot judge them."""
+    """Run the linearizability checker on the calls, and add its doubts to the findings. Returns None if the model does
+    not fit the calls or raises an exception."""
     budget = BUDGET
     if isinstance(model, str) and calls and BUDGET.wall_ms:
         budget = replace(BUDGET, wall_ms=max(KEY_MS, BUDGET.wall_ms // len({call.key for call in calls})))
@@ -135,42 +137,71 @@ def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Fa
 def _example_operation(
     facts: Facts, operation: api.Operation, model: str | None, culprit: api.Operation
 ) -> ExampleOperation:
+    """Describe one operation of a counter-example for the report. `culprit` is the one that the model cannot allow."""
     begin = operation.invoked_time or 0
     end = operation.returned_time or begin
-    faults = [fault for fault in facts.windows if fault.inject_begin <= end and begin <= fault.heal_end]
+    end_s = None if operation.outcome == "info" else end / 1e9
     remark = {"ok": "", "fail": " failed", "info": " without an answer"}[operation.outcome]
+    is_culprit = identity(operation) == identity(culprit)
     return ExampleOperation(
         text=label(operation, model) + remark,
         process=operation.process,
         node=operation.node or "an unknown node",
         begin_s=begin / 1e9,
-        end_s=None if operation.outcome == "info" else end / 1e9,
+        end_s=end_s,
         line=operation.invoked_line or 0,
-        faults=tuple(fault.title for fault in faults if fault.injected.holds),
-        is_impossible=identity(operation) == identity(culprit),
+        faults=_faults_during(facts, begin, end),
+        is_impossible=is_culprit,
     )
 
 
+def _faults_during(facts: Facts, begin_ns: int, end_ns: int) -> tuple[str, ...]:
+    """Return the titles of the proven faults that overlap a span of time."""
+    faults = [fault for fault in facts.windows if fault.inject_begin <= end_ns and begin_ns <= fault.heal_end]
+    return tuple(fault.title for fault in faults if fault.injected.holds)
+
+
 def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits, findings: Findings) -> None:
-    """Doubt the written keys that were not read after the load and all faults.
+    """Report as undecided the written keys that were not read after the load and all faults.
 
     If the workload has no reads, each key needs an answer that depends on its state, at any time.
     """
-    writes = [call for call in calls if call.kind == OK and call.f not in traits.reads]
+    succeeded = [call for call in calls if call.kind == OK]
+    writes = [call for call in succeeded if call.f not in traits.reads]
     if traits.reads:
-        fault_ends = [fault.heal_end if fault.heal_seen else fault.inject_end for fault in facts.windows]
-        last_change = max([0, *fault_ends, *(call.completed_time or 0 for call in writes)])
-        reads = [call for call in calls if call.kind == OK and call.f in traits.reads]
+        last_change = _last_change_ns(facts, writes)
+        reads = [call for call in succeeded if call.f in traits.reads]
         read_keys = {call.key for call in reads if (call.time or 0) >= last_change}
     elif traits.is_own:
         return
     else:
-        names = {name: name_in_model(name, traits.name) for name in {call.f for call in calls}}
-        read_keys = {call.key for call in writes if names[call.f] not in STORING}
-        read_keys |= {call.key for call in calls if names[call.f] == "cas" and call.kind != INFO and not call.error}
-    if unread := sorted("(no key)" if key is None else str(key) for key in {call.key for call in writes} - read_keys):
-        text = f"no read shows the final state of {many(len(unread), 'key')}: {joined(unread, 3)}"
-        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(unread[:32])))
+        read_keys = _keys_shown_by_answers(calls, traits.name)
+    unread_keys = {call.key for call in writes} - read_keys
+    if unread_keys:
+        names = sorted("(no key)" if key is None else str(key) for key in unread_keys)
+        text = f"no read shows the final state of {many(len(names), 'key')}: {joined(names, 3)}"
+        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(names[:32])))
+
+
+def _last_change_ns(facts: Facts, writes: Sequence[Call]) -> int:
+    """Return the time by which all writes and faults had ended."""
+    fault_ends = [fault.heal_end if fault.heal_seen else fault.inject_end for fault in facts.windows]
+    write_ends = [call.completed_time or 0 for call in writes]
+    return max([0, *fault_ends, *write_ends])
+
+
+def _keys_shown_by_answers(calls: Sequence[Call], model: str) -> set[Any]:
+    """Return the keys for which some call got an answer that depends on the stored state, as that of a `cas` does."""
+    recorded_names = {call.f for call in calls}
+    names = {name: name_in_model(name, model) for name in recorded_names}
+    keys = set()
+    for call in calls:
+        name = names[call.f]
+        has_observed = call.kind == OK and name not in STORING
+        has_compared = name == "cas" and call.kind != INFO and not call.error
+        if has_observed or has_compared:
+            keys.add(call.key)
+    return keys
 
 
 def _doubt_drain(facts: Facts, findings: Findings) -> None:

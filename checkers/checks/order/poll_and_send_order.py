@@ -6,6 +6,7 @@ Positions are compared as dense ranks among the settled offsets of a queue, so o
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
 import numpy as np
@@ -13,7 +14,7 @@ import numpy as np
 from checkers.facts.facts import Facts
 from checkers.facts.subscriptions import unsubscribed_values
 from checkers.facts.text import value_text
-from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int, Mask
+from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int, Mask, equals_next
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 LAG_QUEUES: Final = 64
@@ -21,7 +22,8 @@ LAG_QUEUES: Final = 64
 
 
 def _entry_ranks(facts: Facts) -> Int:
-    """Return the rank of each entry, -1 if its offset is not known or disowned."""
+    """Return the rank of each entry (a message that a read returned) among the messages of its queue. It is -1 if the
+    offset is unknown, or was rightly given to another message later."""
     row = facts.logs.entry_row
     rank = np.full(len(row), -1, dtype=np.int64)
     rank[row >= 0] = facts.logs.rank[row[row >= 0]]
@@ -29,7 +31,7 @@ def _entry_ranks(facts: Facts) -> Int:
 
 
 def _follows_removal(facts: Facts, entries: Int) -> Mask:
-    """Mark the entries with which their queue may have begun when they were read, because of a limit or a command."""
+    """Mark the entries whose predecessor in the queue a limit or a command may have removed before they were read."""
     history = facts.history
     logs = facts.logs
     if not (history.meta.claims.limits or (facts.retention.by_commands.command >= 0).any()) or not len(logs.value):
@@ -42,8 +44,8 @@ def _follows_removal(facts: Facts, entries: Int) -> Mask:
 
 
 def _follows_consumed(facts: Facts, entries: Int) -> Mask:
-    """Where consuming removes messages, mark the entries before which their batch leaves out only messages that a
-    consumer has received. An older one stays while it waits for its redelivery."""
+    """Mark the entries before which their batch skips only messages that a consumer has received. Such a skip is
+    correct in a system in which consuming removes a message; in other systems nothing is marked."""
     history = facts.history
     logs = facts.logs
     if not history.meta.claims.consuming_removes:
@@ -67,313 +69,366 @@ def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
     return marked
 
 
+def _entry_value(facts: Facts, entry: int) -> str:
+    return value_text(facts.history, int(facts.history.entries.value[entry]))
+
+
 def _entry_text(facts: Facts, entry: int) -> str:
-    entries = facts.history.entries
-    return f"{int(entries.offset[entry])}: {value_text(facts.history, int(entries.value[entry]))}"
+    """Return a message that a read returned as "offset: value"."""
+    return f"{int(facts.history.entries.offset[entry])}: {_entry_value(facts, entry)}"
+
+
+def _read_events(facts: Facts, read: int) -> tuple[int, int]:
+    reads = facts.history.reads
+    return int(reads.invoked[read]), int(reads.returned[read])
+
+
+def _largest_first(marked: Mask, distances: Int) -> Int:
+    """Return the marked indices, ordered by descending absolute distance."""
+    indices = np.flatnonzero(marked)
+    return indices[np.argsort(-np.abs(distances[indices]), kind="stable")]
+
+
+def _by_severity(facts: Facts, reads: Int, wrong: Int) -> list[tuple[Severity, Int]]:
+    """Divide `wrong`, which are indices into `reads`, into violations and notes. A jump of a subscribing consumer is
+    only a note, since a rebalance may have moved its position."""
+    is_subscribed = facts.history.reads.mode[reads[wrong]] == MODE_SUBSCRIBE
+    return [(Severity.VIOLATION, wrong[~is_subscribed]), (Severity.NOTE, wrong[is_subscribed])]
 
 
 def report_inside_polls(facts: Facts, findings: Findings) -> None:
-    """Report neighbours in one batch that skip messages, go backwards, or leave offsets between them that hold no
-    message. Consumers that may share a queue are exempt, since they may get old messages among new ones."""
-    reads = facts.history.reads
+    """Report neighbours in one batch that skip messages, go backwards, or have unused offsets between them."""
     entries = facts.history.entries
     if len(entries) < 2:
         return
     rank = _entry_ranks(facts)
-    together = (entries.read[1:] == entries.read[:-1]) & (
-        (reads.gaps_allowed[entries.read] == 0) & (_kind(facts) != HANDLE)
-    )[1:]
-    if not facts.history.meta.abilities.consumers_read_in_order:
-        together &= reads.group[entries.read[1:]] < 0
-    delta = np.where((rank[1:] >= 0) & (rank[:-1] >= 0), rank[1:] - rank[:-1], 1)
-    placed = (rank[1:] >= 0) & (rank[:-1] >= 0)
-    gap = entries.offset[1:] - entries.offset[:-1]
-    skips = together & (delta > 1)
+    has_rank = rank >= 0
+    # Element i of the following arrays describes the step from entry i to entry i + 1.
+    is_judged = _must_precede_next(facts) & has_rank[:-1] & has_rank[1:]
+    rank_step = np.diff(rank)
+    offset_step = np.diff(entries.offset)
+    skips = is_judged & (rank_step > 1)
     after_skips = np.flatnonzero(skips) + 1
     skips[skips] = ~_follows_removal(facts, after_skips) & ~_follows_consumed(facts, after_skips)
-    cases = (
+    goes_back = is_judged & (rank_step < 1)
+    has_hole = is_judged & (rank_step == 1) & (offset_step > 1) & facts.history.meta.abilities.dense_positions
+    for kind, is_wrong, description in (
         ("int-poll-skip", skips, "skips messages that stand between them"),
-        ("int-nonmonotonic-poll", together & (delta < 1), "goes backwards"),
-        (
-            "hole",
-            together & placed & (delta == 1) & (gap > 1) & facts.history.meta.abilities.dense_positions,
-            "leaves offsets between them that nobody ever saw filled",
-        ),
+        ("int-nonmonotonic-poll", goes_back, "goes backwards"),
+        ("hole", has_hole, "leaves offsets between them that nobody ever saw filled"),
+    ):
+        wrong = _largest_first(is_wrong, offset_step)
+        for entry in wrong[:KEPT_PER_TYPE].tolist():
+            findings.found(_batch_anomaly(facts, kind, description, entry))
+        findings.more(kind, Severity.VIOLATION, len(wrong) - KEPT_PER_TYPE)
+
+
+def _must_precede_next(facts: Facts) -> Mask:
+    """Mark the entries that share a batch with the next entry, if that batch must be in order and without gaps.
+
+    Consumers that may share a queue are exempt, since they may get old messages among new ones.
+    """
+    reads = facts.history.reads
+    read_of_entry = facts.history.entries.read
+    is_ordered: Mask = (reads.gaps_allowed == 0) & (reads.kind != HANDLE)
+    if not facts.history.meta.abilities.consumers_read_in_order:
+        is_ordered &= reads.group < 0
+    return equals_next(read_of_entry) & is_ordered[read_of_entry[1:]]
+
+
+def _batch_anomaly(facts: Facts, kind: str, description: str, entry: int) -> Anomaly:
+    """Return the violation for an entry and the next one of the same batch."""
+    entries = facts.history.entries
+    following = entry + 1
+    read = int(entries.read[entry])
+    queue = facts.queue_name(int(facts.history.reads.queue[read]))
+    text = (
+        f"one batch of {queue} returned {_entry_text(facts, entry)} and next "
+        f"{_entry_text(facts, following)}; that {description}"
     )
-    for kind, mask, description in cases:
-        rows = np.flatnonzero(mask)
-        rows = rows[np.argsort(-np.abs(gap[rows]), kind="stable")]
-        for row in rows[:KEPT_PER_TYPE].tolist():
-            read = int(entries.read[row])
-            name = facts.queue_name(int(reads.queue[read]))
-            ops = (int(reads.invoked[read]), int(reads.returned[read]))
-            findings.found(
-                Anomaly(
-                    kind,
-                    Severity.VIOLATION,
-                    f"one batch of {name} returned {_entry_text(facts, row)} and next "
-                    f"{_entry_text(facts, row + 1)}; that {description}",
-                    scope=name,
-                    values=tuple(value_text(facts.history, int(entries.value[e])) for e in (row, row + 1)),
-                    offsets=(int(entries.offset[row]), int(entries.offset[row + 1])),
-                    ops=ops,
-                    core=ops,
-                )
-            )
-        findings.more(kind, Severity.VIOLATION, len(rows) - KEPT_PER_TYPE)
-
-
-def _kind(facts: Facts) -> Int:
-    kinds: Int = facts.history.reads.kind[facts.history.entries.read].astype(np.int64)
-    return kinds
+    values = (_entry_value(facts, entry), _entry_value(facts, following))
+    offsets = (int(entries.offset[entry]), int(entries.offset[following]))
+    ops = _read_events(facts, read)
+    return Anomaly(kind, Severity.VIOLATION, text, queue, values, offsets, ops=ops, core=ops)
 
 
 def report_between_polls(facts: Facts, findings: Findings) -> None:
-    """Report batches that skip messages or go backwards, compared with the last ok batch that the same process got from
-    the same queue.
+    """Report polls that skip messages or go backwards, compared with the process's previous poll of that queue."""
+    reads = facts.history.reads
+    polls = np.flatnonzero((reads.kind == POLL) & ~facts.logs.alias[reads.queue])
+    if not len(polls):
+        return
+    previous, current = _consecutive_polls(facts, polls)
+    last_entry = reads.stop[previous] - 1
+    first_entry = reads.start[current]
+    rank = _entry_ranks(facts)
+    have_ranks = (rank[last_entry] >= 0) & (rank[first_entry] >= 0)
+    rank_step = rank[first_entry] - rank[last_entry]
+    may_skip = _follows_removal(facts, first_entry) | _has_only_filtered_between(facts, last_entry, first_entry)
+    skips = have_ranks & (rank_step > 1) & ~may_skip
+    goes_back = have_ranks & (rank_step < 1)
+    for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
+        for severity, pairs in _by_severity(facts, current, _largest_first(is_wrong, rank_step)):
+            for pair in pairs[:KEPT_PER_TYPE].tolist():
+                findings.found(_jump_anomaly(facts, kind, severity, int(previous[pair]), int(current[pair])))
+            findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
 
-    Only ok polls are remembered. A seek, an offset that the broker moved and a lost assignment clear that memory. The
-    successor of a process with an unknown outcome begins without one, since it has another number.
+
+def _consecutive_polls(facts: Facts, polls: Int) -> tuple[Int, Int]:
+    """Pair each non-empty poll with the last successful, non-empty poll of the same process and queue before it.
+
+    Returns the earlier and the later rows of `Reads`. No pair spans a reset of the position: a seek, an offset that
+    the broker moved, or a lost assignment.
     """
     reads = facts.history.reads
-    rows = np.flatnonzero((reads.kind == POLL) & ~facts.logs.alias[reads.queue] if len(reads) else np.zeros(0, bool))
-    if not len(rows):
-        return
-    rank = _entry_ranks(facts)
-    order = rows[np.lexsort((reads.returned[rows], reads.queue[rows], reads.process[rows]))]
-    size = reads.stop[order] - reads.start[order]
-    filled = size > 0
-    place = np.arange(len(order))
-    new = np.ones(len(order), dtype=bool)
-    new[1:] = (reads.process[order][1:] != reads.process[order][:-1]) | (
-        reads.queue[order][1:] != reads.queue[order][:-1]
+    polls = polls[np.lexsort((reads.returned[polls], reads.queue[polls], reads.process[polls]))]
+    indices = np.arange(len(polls))
+    has_messages = reads.stop[polls] > reads.start[polls]
+    is_same_reader = equals_next(reads.process[polls]) & equals_next(reads.queue[polls])
+    is_reset = reads.clear[polls] == 1
+    is_reset[0] = True
+    is_reset[1:] |= ~is_same_reader
+    last_reset = np.maximum.accumulate(np.where(is_reset, indices, -1))
+    is_success = has_messages & (reads.type[polls] == OK)
+    last_success = np.maximum.accumulate(np.where(is_success, indices, -1))
+    previous = np.concatenate([[-1], last_success[:-1]])
+    is_paired = has_messages & (previous >= last_reset)
+    return polls[previous[is_paired]], polls[is_paired]
+
+
+def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous: int, current: int) -> Anomaly:
+    """Return the finding for the poll `current`, which did not go on where the poll `previous` had ended."""
+    history = facts.history
+    reads = history.reads
+    last_entry = int(reads.stop[previous]) - 1
+    first_entry = int(reads.start[current])
+    offsets = (int(history.entries.offset[last_entry]), int(history.entries.offset[first_entry]))
+    queue = int(reads.queue[current])
+    name = facts.queue_name(queue)
+    skipped = _values_between(facts, queue, *offsets)
+    values = tuple(value_text(history, value) for value in skipped[:8].tolist())
+    if kind == "poll-skip":
+        description = f"skipping what stands between ({len(skipped)}: {', '.join(values)})"
+    else:
+        description = "going backwards"
+    text = (
+        f"process {int(reads.process[current])} read {name} up to {_entry_text(facts, last_entry)} and then went on "
+        f"with {_entry_text(facts, first_entry)}, {description}"
     )
-    barrier = np.maximum.accumulate(np.where(new | (reads.clear[order] == 1), place, -1))
-    anchor = np.where(filled & (reads.type[order] == OK), place, -1)
-    before = np.full(len(order), -1, dtype=np.int64)
-    before[1:] = np.maximum.accumulate(anchor)[:-1]
-    compared = filled & (before >= barrier) & (before >= 0)
-    # After a barrier there is nothing to compare with: its own batch is the first one that is remembered.
-    compared &= ~(new | (reads.clear[order] == 1))
-    current = place[compared]
-    previous = before[compared]
-    first_entry = reads.start[order[current]]
-    last_entry = reads.stop[order[previous]] - 1
-    first_rank = rank[first_entry]
-    last_rank = rank[last_entry]
-    delta = np.where((first_rank >= 0) & (last_rank >= 0), first_rank - last_rank, 1)
-    may_skip = _follows_removal(facts, first_entry) | _has_only_filtered_between(facts, last_entry, first_entry)
-    for kind, bad, description in (
-        ("poll-skip", (delta > 1) & ~may_skip, "skipping what stands between"),
-        ("nonmonotonic-poll", delta < 1, "going backwards"),
-    ):
-        bad_pairs = np.flatnonzero(bad)
-        bad_pairs = bad_pairs[np.argsort(-np.abs(delta[bad_pairs]), kind="stable")]
-        subscribed = reads.mode[order[current[bad_pairs]]] == MODE_SUBSCRIBE
-        for mine, severity in ((bad_pairs[~subscribed], Severity.VIOLATION), (bad_pairs[subscribed], Severity.NOTE)):
-            for pair in mine[:KEPT_PER_TYPE].tolist():
-                _report_between(
-                    facts, findings, kind, severity, description, int(order[previous[pair]]), int(order[current[pair]])
-                )
-            findings.more(kind, severity, len(mine) - KEPT_PER_TYPE)
+    ops = _read_events(facts, previous) + _read_events(facts, current)
+    return Anomaly(kind, severity, text, name, values, offsets, ops=ops, core=ops)
+
+
+def _values_between(facts: Facts, queue: int, after: int, before: int) -> Int:
+    """Return the values that a queue holds strictly between two offsets."""
+    logs = facts.logs
+    rows = slice(*logs.span(queue))
+    is_between = (logs.offset[rows] > after) & (logs.offset[rows] < before)
+    return logs.value[rows][is_between & logs.settled[rows]]
 
 
 def report_requested_offsets(facts: Facts, findings: Findings) -> None:
-    """Report reads from a requested offset that did not begin with the message there, or with the next one behind a
-    gap."""
+    """Report reads that asked for an offset and did not begin with the first message at or after it."""
     reads = facts.history.reads
-    entries = facts.history.entries
-    logs = facts.logs
-    rows = np.flatnonzero(
-        (reads.requested_offset >= 0) & (reads.stop > reads.start) & (reads.type == OK) & (reads.gaps_allowed == 0)
-        & ((reads.kind == POLL) | (reads.kind == READ)) & ~logs.alias[reads.queue]
-    )  # fmt: skip
+    rows = _reads_from_offset(facts)
     if not len(rows):
         return
-    first = entries.offset[reads.start[rows]]
-    asked = reads.requested_offset[rows]
-    queue = reads.queue[rows].astype(np.int64)
-    settled = np.flatnonzero(logs.settled)
-    position = facts.history.meta.words.position
-    span = max(int(logs.offset.max(initial=0)), int(asked.max())) + 1
-    places = logs.queue[settled].astype(np.int64) * span + logs.offset[settled]
-    expected = np.searchsorted(places, queue * span + asked)
-    skipped = np.searchsorted(places, queue * span + first) - expected  # several values at one offset count one by one
+    first_entry = reads.start[rows]
+    first_offset = facts.history.entries.offset[first_entry]
+    skipped_row = _first_row_between(facts, reads.queue[rows], reads.requested_offset[rows], first_offset)
+    skips = (skipped_row >= 0) & ~_follows_removal(facts, first_entry)
     if not facts.history.meta.abilities.dense_positions:
         # A deposed leader may have given the next message a higher position than its successor gave to others.
-        skipped[_entry_ranks(facts)[reads.start[rows]] < 0] = 0
-    skipped[_follows_removal(facts, reads.start[rows])] = 0
-    for kind, bad in (("poll-skip", (first > asked) & (skipped > 0)), ("nonmonotonic-poll", first < asked)):
-        bad_reads = np.flatnonzero(bad)
-        subscribed = reads.mode[rows[bad_reads]] == MODE_SUBSCRIBE
-        for mine, severity in ((bad_reads[~subscribed], Severity.VIOLATION), (bad_reads[subscribed], Severity.NOTE)):
-            for place in mine[:KEPT_PER_TYPE].tolist():
-                read = int(rows[place])
-                name = facts.queue_name(int(reads.queue[read]))
-                skipped_row = int(settled[expected[place]]) if kind == "poll-skip" else -1
-                left = (
-                    f", leaving out {value_text(facts.history, int(logs.value[skipped_row]))}"
-                    if skipped_row >= 0
-                    else ""
-                )
-                text = (
-                    f"process {int(reads.process[read])} asked for {name} from {position} {int(asked[place])} on "
-                    f"and was given {_entry_text(facts, int(reads.start[read]))} first{left}"
-                )
-                ops = (int(reads.invoked[read]), int(reads.returned[read]))
-                offsets = (int(asked[place]), int(first[place]))
-                findings.found(Anomaly(kind, severity, text, name, (), offsets, ops, ops))
-            findings.more(kind, severity, len(mine) - KEPT_PER_TYPE)
+        skips &= _entry_ranks(facts)[first_entry] >= 0
+    goes_back = first_offset < reads.requested_offset[rows]
+    for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
+        for severity, wrong in _by_severity(facts, rows, np.flatnonzero(is_wrong)):
+            for index in wrong[:KEPT_PER_TYPE].tolist():
+                findings.found(_wrong_start_anomaly(facts, kind, severity, int(rows[index]), int(skipped_row[index])))
+            findings.more(kind, severity, len(wrong) - KEPT_PER_TYPE)
 
 
-def _report_between(
-    facts: Facts, findings: Findings, kind: str, severity: Severity, description: str, before: int, now: int
-) -> None:
-    history = facts.history
+def _reads_from_offset(facts: Facts) -> Int:
+    """Return the successful reads and polls that asked for an offset, returned messages, and must not skip any."""
+    reads = facts.history.reads
+    is_read_or_poll = (reads.kind == POLL) | (reads.kind == READ)
+    has_messages = (reads.type == OK) & (reads.stop > reads.start)
+    must_not_skip = (reads.gaps_allowed == 0) & ~facts.logs.alias[reads.queue]
+    return np.flatnonzero(is_read_or_poll & (reads.requested_offset >= 0) & has_messages & must_not_skip)
+
+
+def _first_row_between(facts: Facts, queues: Int, begins: Int, ends: Int) -> Int:
+    """Return for each queue the first settled row of the logs with `begin <= offset < end`, or -1 if it has none."""
     logs = facts.logs
+    settled = np.flatnonzero(logs.settled)
+    # Queue and offset are packed into one sorted key, so that one binary search serves all queues.
+    stride = max(int(logs.offset.max(initial=0)), int(begins.max())) + 1
+    keys = logs.queue[settled].astype(np.int64) * stride + logs.offset[settled]
+    queue_keys = queues.astype(np.int64) * stride
+    first = np.searchsorted(keys, queue_keys + begins)
+    exists = first < np.searchsorted(keys, queue_keys + ends)
+    rows = np.full(len(queues), -1, dtype=np.int64)
+    rows[exists] = settled[first[exists]]
+    return rows
+
+
+def _wrong_start_anomaly(facts: Facts, kind: str, severity: Severity, read: int, skipped_row: int) -> Anomaly:
+    """Return the finding for a read that did not begin at its requested offset. `skipped_row` is the first row of the
+    logs that it left out, or -1."""
+    history = facts.history
     reads = history.reads
-    entries = history.entries
-    last = int(reads.stop[before]) - 1
-    first = int(reads.start[now])
-    queue = int(reads.queue[now])
-    name = facts.queue_name(queue)
-    low, high = logs.span(queue)
-    between = np.arange(low, high)[
-        (logs.offset[low:high] > entries.offset[last])
-        & (logs.offset[low:high] < entries.offset[first])
-        & logs.settled[low:high]
-    ]
-    values = tuple(value_text(history, int(logs.value[row])) for row in between[:8])
-    skipped = f" ({len(between)}: {', '.join(values)})" if kind == "poll-skip" else ""
-    ops = tuple(
-        int(i) for i in (reads.invoked[before], reads.returned[before], reads.invoked[now], reads.returned[now])
+    queue = facts.queue_name(int(reads.queue[read]))
+    requested = int(reads.requested_offset[read])
+    first_entry = int(reads.start[read])
+    text = (
+        f"process {int(reads.process[read])} asked for {queue} from {history.meta.words.position} {requested} on "
+        f"and was given {_entry_text(facts, first_entry)} first"
     )
-    findings.found(
-        Anomaly(
-            kind,
-            severity,
-            f"process {int(reads.process[now])} read {name} up to {_entry_text(facts, last)} and then went on with "
-            f"{_entry_text(facts, first)}, {description}{skipped}",
-            scope=name,
-            values=values,
-            offsets=(int(entries.offset[last]), int(entries.offset[first])),
-            ops=ops,
-            core=ops,
-        )
-    )
+    if skipped_row >= 0:
+        text += f", leaving out {value_text(history, int(facts.logs.value[skipped_row]))}"
+    offsets = (requested, int(history.entries.offset[first_entry]))
+    ops = _read_events(facts, read)
+    return Anomaly(kind, severity, text, queue, offsets=offsets, ops=ops, core=ops)
 
 
 def report_send_order(facts: Facts, findings: Findings) -> None:
-    """Report sends of one process to one queue that do not stand in the log in the order in which it made them, also
-    inside a batch. A message of a transaction or a timer gets its place only when it is committed or due."""
-    history = facts.history
-    logs = facts.logs
-    sends = history.sends
-    traits = history.meta.traits
+    """Report messages that one process sent to one queue, and that are stored in another order.
+
+    Messages of transactions and timers are exempt, since they get their offset only when they are committed or due.
+    """
+    sends = facts.history.sends
+    traits = facts.history.meta.traits
     is_placed_later = traits.is_delayed or (traits.in_transactions and not traits.processes_inputs)
     if not len(sends) or is_placed_later:
         return
-    # A send with an unknown outcome has an offset if somebody read its message; the first offset counts.
-    rank_of = np.full(len(history.values), -1, dtype=np.int64)
+    queue, rank = _stored_places(facts)
+    earlier, later = _consecutive_sends(facts, queue, rank)
+    rank_step = rank[later] - rank[earlier]
+    is_reversed = rank_step < 1
+    is_one_batch = sends.invoked[earlier] == sends.invoked[later]
+    is_retried = (sends.attempts[earlier] > 1) | (sends.attempts[later] > 1)
+    for kind, severity, is_wrong in (
+        ("nonmonotonic-send", Severity.VIOLATION, is_reversed & ~is_one_batch & ~is_retried),
+        ("int-nonmonotonic-send", Severity.VIOLATION, is_reversed & is_one_batch),
+        ("int-send-skip", Severity.NOTE, (rank_step > 1) & is_one_batch),
+    ):
+        pairs = np.flatnonzero(is_wrong)
+        for pair in pairs[:KEPT_PER_TYPE].tolist():
+            first = int(earlier[pair])
+            findings.found(_send_order_anomaly(facts, kind, severity, int(queue[first]), first, int(later[pair])))
+        findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
+
+
+def _stored_places(facts: Facts) -> tuple[Int, Int]:
+    """Return for each send the queue that holds its message, and the message's rank there; -1 if they are unknown."""
+    history = facts.history
+    logs = facts.logs
     queue_of = np.full(len(history.values), -1, dtype=np.int64)
-    rows = np.flatnonzero(logs.settled & (logs.value >= 0))[::-1]
-    rank_of[logs.value[rows]] = logs.rank[rows]
+    rank_of = np.full(len(history.values), -1, dtype=np.int64)
+    rows = np.flatnonzero(logs.settled & (logs.value >= 0))[::-1]  # reversed, so that the first copy of a value counts
     queue_of[logs.value[rows]] = logs.queue[rows]
-    rank = rank_of[sends.value]
-    queue = queue_of[sends.value]
-    known = np.flatnonzero((rank >= 0) & (sends.type != FAIL))
-    order = known[np.lexsort((known, queue[known], sends.process[known]))]
-    pair = (sends.process[order][1:] == sends.process[order][:-1]) & (queue[order][1:] == queue[order][:-1])
-    inside = sends.invoked[order][1:] == sends.invoked[order][:-1]
-    delta = rank[order][1:] - rank[order][:-1]
-    single = (sends.attempts[order][1:] <= 1) & (sends.attempts[order][:-1] <= 1)
-    cases = (
-        ("nonmonotonic-send", pair & ~inside & (delta < 1) & single, Severity.VIOLATION),
-        ("int-nonmonotonic-send", pair & inside & (delta < 1), Severity.VIOLATION),
-        ("int-send-skip", pair & inside & (delta > 1), Severity.NOTE),
-    )
-    for kind, mask, severity in cases:
-        bad_pairs = np.flatnonzero(mask)
-        for place in bad_pairs[:KEPT_PER_TYPE].tolist():
-            first = int(order[place])
-            second = int(order[place + 1])
-            name = facts.queue_name(int(queue[first]))
-            ops = tuple(
-                int(i)
-                for i in (
-                    sends.invoked[first],
-                    sends.returned[first],
-                    sends.invoked[second],
-                    sends.returned[second],
-                )
-                if i >= 0
-            )
-            values = tuple(value_text(history, int(sends.value[row])) for row in (first, second))
-            findings.found(
-                Anomaly(
-                    kind,
-                    severity,
-                    f"process {int(sends.process[first])} sent {values[0]} and then {values[1]} to {name}, and "
-                    + ("others stand between them" if delta[place] > 1 else "they stand the other way round"),
-                    scope=name,
-                    values=values,
-                    ops=ops,
-                    core=ops,
-                )
-            )
-        findings.more(kind, severity, len(bad_pairs) - KEPT_PER_TYPE)
+    rank_of[logs.value[rows]] = logs.rank[rows]
+    return queue_of[history.sends.value], rank_of[history.sends.value]
+
+
+def _consecutive_sends(facts: Facts, queue: Int, rank: Int) -> tuple[Int, Int]:
+    """Pair each stored send with the next one of the same process and queue. Returns the earlier and the later rows."""
+    sends = facts.history.sends
+    stored = np.flatnonzero((rank >= 0) & (sends.type != FAIL))
+    ordered = stored[np.lexsort((stored, queue[stored], sends.process[stored]))]
+    is_pair = equals_next(sends.process[ordered]) & equals_next(queue[ordered])
+    return ordered[:-1][is_pair], ordered[1:][is_pair]
+
+
+def _send_order_anomaly(facts: Facts, kind: str, severity: Severity, queue: int, first: int, second: int) -> Anomaly:
+    """Return the finding for two consecutive sends whose messages are stored apart or in reverse order."""
+    sends = facts.history.sends
+    name = facts.queue_name(queue)
+    values = tuple(value_text(facts.history, int(sends.value[row])) for row in (first, second))
+    problem = "others stand between them" if kind == "int-send-skip" else "they stand the other way round"
+    text = f"process {int(sends.process[first])} sent {values[0]} and then {values[1]} to {name}, and {problem}"
+    ops = sends.events_of(first) + sends.events_of(second)
+    return Anomaly(kind, severity, text, name, values, ops=ops, core=ops)
 
 
 def measure_lag(facts: Facts, findings: Findings) -> None:
-    """Measure, as a lower bound, how long a message had been known to exist when a reader asked that had not got it
-    yet."""
-    history = facts.history
-    logs = facts.logs
-    reads = history.reads
-    entries = history.entries
-    sends = history.sends
-    time = history.events.time
-    if not len(logs.queue):
+    """Record the largest lag of a reader, overall and by queue.
+
+    The lag of a read is how long the oldest message that the reader still lacked had been known to exist.
+    """
+    if not len(facts.logs.queue):
         return
-    known_since = np.full(len(logs.queue), NEVER, dtype=np.int64)
-    placed = np.flatnonzero(logs.send_row >= 0)
-    np.minimum.at(known_since, logs.send_row[placed], time[sends.returned[placed]])
-    of_entry = np.flatnonzero(logs.entry_row >= 0)
-    np.minimum.at(known_since, logs.entry_row[of_entry], time[reads.returned[entries.read[of_entry]]])
-    known_since[~logs.settled] = NEVER
-    highest = np.full(len(reads), -1, dtype=np.int64)
-    np.maximum.at(highest, entries.read[of_entry], entries.offset[of_entry])
+    worst_ns = 0
+    worst_at_ns = 0
+    by_queue: dict[str, float] = {}
+    for queue, lag_ns, at_ns in _largest_lags(facts):
+        if len(by_queue) < LAG_QUEUES:
+            by_queue[facts.queue_name(queue)] = round(lag_ns / 1e9, 6)
+        if lag_ns > worst_ns:
+            worst_ns = lag_ns
+            worst_at_ns = at_ns
+    findings.metrics["largest lag s"] = round(worst_ns / 1e9, 6)
+    if worst_ns:
+        findings.metrics["largest lag at s"] = round(worst_at_ns / 1e9, 3)
+        findings.details["lag by queue s"] = by_queue
+
+
+def _largest_lags(facts: Facts) -> Iterator[tuple[int, int, int]]:
+    """Yield each queue that was read, with the largest lag of a read and the time of that read, in nanoseconds."""
+    reads = facts.history.reads
+    known_since = _known_since(facts)
+    highest = _highest_offsets(facts)
     rows = np.flatnonzero(((reads.kind == POLL) | (reads.kind == READ)) & (reads.type == OK))
     rows = rows[np.lexsort((reads.returned[rows], reads.queue[rows]))]
-    worst = 0
-    listed: dict[str, float] = {}
-    when = 0
     queues = reads.queue[rows]
     for queue in np.unique(queues).tolist():
-        low, high = logs.span(queue)
+        low, high = facts.logs.span(queue)
         if low == high:
             continue
-        # The first moment this offset or any later one was known to exist.
-        known = np.minimum.accumulate(known_since[low:high][::-1])[::-1]
         left, right = np.searchsorted(queues, [queue, queue + 1])
-        mine = rows[left:right]
-        position = _positions(mine, reads.process, highest, reads.clear)
-        following = np.searchsorted(logs.offset[low:high], position + 1)
-        inside = following < high - low
-        lag = np.zeros(len(mine), dtype=np.int64)
-        lag[inside] = time[reads.invoked[mine[inside]]] - known[following[inside]]
-        lag[position < 0] = 0
-        lag = np.maximum(lag, 0)
-        top = int(lag.argmax())
-        if len(listed) < LAG_QUEUES:
-            listed[facts.queue_name(queue)] = round(int(lag[top]) / 1e9, 6)
-        if int(lag[top]) > worst:
-            worst = int(lag[top])
-            when = int(time[reads.invoked[mine[top]]])
-    findings.metrics["largest lag s"] = round(worst / 1e9, 6)
-    if worst:
-        findings.metrics["largest lag at s"] = round(when / 1e9, 3)
-        findings.details["lag by queue s"] = listed
+        of_queue = rows[left:right]
+        read_ns = facts.history.events.time[reads.invoked[of_queue]]
+        positions = _positions(of_queue, reads.process, highest, reads.clear)
+        lags = _lags(facts.logs.offset[low:high], known_since[low:high], positions, read_ns)
+        worst = int(lags.argmax())
+        yield queue, int(lags[worst]), int(read_ns[worst])
+
+
+def _lags(offsets: Int, known_since: Int, positions: Int, read_ns: Int) -> Int:
+    """Return for each read how long a message beyond the reader's position had been known to exist.
+
+    `offsets` and `known_since` describe the messages of one queue, and `positions` and `read_ns` its reads.
+    """
+    this_or_later_known_since = np.minimum.accumulate(known_since[::-1])[::-1]
+    first_unread = np.searchsorted(offsets, positions + 1)
+    is_behind = (positions >= 0) & (first_unread < len(offsets))
+    lags = np.zeros(len(positions), dtype=np.int64)
+    lags[is_behind] = read_ns[is_behind] - this_or_later_known_since[first_unread[is_behind]]
+    lags[lags < 0] = 0
+    return lags
+
+
+def _known_since(facts: Facts) -> Int:
+    """Return for each row of the logs when an answer to a send or a read first showed it; NEVER if it is disowned."""
+    history = facts.history
+    logs = facts.logs
+    known_since = np.full(len(logs.queue), NEVER, dtype=np.int64)
+    sends = np.flatnonzero(logs.send_row >= 0)
+    np.minimum.at(known_since, logs.send_row[sends], history.events.time[history.sends.returned[sends]])
+    entries = np.flatnonzero(logs.entry_row >= 0)
+    reads = history.entries.read[entries]
+    np.minimum.at(known_since, logs.entry_row[entries], history.events.time[history.reads.returned[reads]])
+    known_since[~logs.settled] = NEVER
+    return known_since
+
+
+def _highest_offsets(facts: Facts) -> Int:
+    """Return for each read the highest offset that it returned, or -1."""
+    entries = facts.history.entries
+    is_in_logs = facts.logs.entry_row >= 0
+    highest = np.full(len(facts.history.reads), -1, dtype=np.int64)
+    np.maximum.at(highest, entries.read[is_in_logs], entries.offset[is_in_logs])
+    return highest
 
 
 def _positions(rows: Int, process: Int, highest: Int, clear: Int) -> Int:

@@ -34,7 +34,7 @@ TITLE: Final = "queues read as they were written"
 
 
 def check_read_as_written(facts: Facts) -> Record:
-    """Run C6."""
+    """Check that all readers see the same log of each queue, in order and without gaps."""
     findings = Findings(NAME, TITLE)
     report_clashes(facts, findings)
     report_copies(facts, findings)
@@ -72,36 +72,29 @@ def _unseen(facts: Facts, findings: Findings) -> None:
 
 
 def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, explanation: str) -> None:
-    history = facts.history
-    entries = history.entries
-    reads = history.reads
-    sends = history.sends
-    _, first = np.unique(entries.value[matching], return_index=True)
+    """Report a violation for the first of the `matching` entries of each value. `explanation` ends its sentence."""
+    _, first = np.unique(facts.history.entries.value[matching], return_index=True)
     distinct = matching[np.sort(first)]
     for entry in distinct[:KEPT_PER_TYPE].tolist():
-        value = int(entries.value[entry])
-        read = int(entries.read[entry])
-        send = int(facts.logs.sender[value])
-        name = facts.queue_name(int(reads.queue[read]))
-        ops = tuple(
-            int(i)
-            for i in (sends.invoked[send], sends.returned[send], reads.invoked[read], reads.returned[read])
-            if i >= 0
-        )
-        findings.found(
-            Anomaly(
-                kind,
-                Severity.VIOLATION,
-                f"process {int(reads.process[read])} read {value_text(history, value)} from {name} by "
-                f"{seconds_text(history.time_of(int(reads.returned[read])))}, {explanation}",
-                scope=name,
-                values=(value_text(history, value),),
-                offsets=(int(entries.offset[entry]),),
-                ops=ops,
-                core=ops,
-            )
-        )
+        findings.found(_read_anomaly(facts, kind, entry, explanation))
     findings.more(kind, Severity.VIOLATION, len(distinct) - KEPT_PER_TYPE)
+
+
+def _read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anomaly:
+    """Return the violation for a message that a read should not have returned, with its send and that read."""
+    history = facts.history
+    reads = history.reads
+    value = int(history.entries.value[entry])
+    read = int(history.entries.read[entry])
+    offset = int(history.entries.offset[entry])
+    name = value_text(history, value)
+    queue = facts.queue_name(int(reads.queue[read]))
+    returned = int(reads.returned[read])
+    when = seconds_text(history.time_of(returned))
+    text = f"process {int(reads.process[read])} read {name} from {queue} by {when}, {explanation}"
+    ops = history.sends.events_of(int(facts.logs.sender[value]))
+    ops += tuple(event for event in (int(reads.invoked[read]), returned) if event >= 0)
+    return Anomaly(kind, Severity.VIOLATION, text, queue, (name,), (offset,), ops=ops, core=ops)
 
 
 def _aborted_reads(facts: Facts, findings: Findings) -> None:

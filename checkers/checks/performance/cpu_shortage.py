@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import Final
 
 import numpy as np
 
 from checkers.checks.performance.response_times import BLOCKS, LAB, ResponseTimes
 from checkers.facts.node_samples import Float, NodeSamples
+from checkers.facts.serving_conditions import Span
 from checkers.history.columns import Int
 
 TURNS: Final = 10
@@ -39,49 +40,65 @@ class CpuTimes:
         begin = int(asked[0])
         middle = int(asked[len(asked) // 2])
         end = int(asked[-1])
-        asking_hosts = set(times.host.tolist())
-        if LAB in asking_hosts:  # the lab's own process is not sampled; it waits as those of the clients do
-            asking_hosts |= self._clients
-        own_samples = self._lives.get(times.node, [])
-        askers = [
-            samples
-            for node_samples in self._lives.values()
-            for samples in node_samples
-            if samples.index in asking_hosts
-        ]
-        longer = sum(
-            max((samples.wait_ms(middle, end) - samples.wait_ms(begin, middle) for samples in waiting), default=0.0)
-            for waiting in (own_samples, askers)
-        )
-        dearer = self.cost(times.node, middle, end) >= DEARER * self.cost(times.node, begin, middle)
-        more = max(
-            (samples.rate("cpu_s", middle, end) - samples.rate("cpu_s", begin, middle) for samples in own_samples),
-            default=0.0,
-        )
-        computed = more * (end - middle) * 1e3 >= COMPUTED * grown_ms / 2 * (len(asked) / 2)
-        return grown_ms <= TURNS * longer and not (dearer and computed)
+        first_half = (begin, middle)
+        second_half = (middle, end)
+        of_node = self._lives.get(times.node, [])
+        added_wait_ms = _added_wait_ms(of_node, first_half, second_half)
+        added_wait_ms += _added_wait_ms(self._samples_of_askers(times), first_half, second_half)
+        is_dearer = self.cost(times.node, *second_half) >= DEARER * self.cost(times.node, *first_half)
+        added_cpu_ms = _added_cpu_rate(of_node, first_half, second_half) * (end - middle) * 1e3
+        # On average, each answer of the second half is later by half of the growth.
+        is_spent_computing = added_cpu_ms >= COMPUTED * grown_ms / 2 * (len(asked) / 2)
+        has_more_work = is_dearer and is_spent_computing
+        return grown_ms <= TURNS * added_wait_ms and not has_more_work
+
+    def _samples_of_askers(self, times: ResponseTimes) -> list[NodeSamples]:
+        """Return the samples of the processes that made these requests."""
+        hosts = set(times.host.tolist())
+        if LAB in hosts:  # the lab's own process is not sampled; it waits as those of the clients do
+            hosts |= self._clients
+        return self._samples_of(hosts)
+
+    def _samples_of(self, indices: Collection[int]) -> list[NodeSamples]:
+        return [samples for samples in chain(*self._lives.values()) if samples.index in indices]
 
     def explains(self, node: str, begin: int, end: int) -> float:
         """Return how many milliseconds of a response time a shortage of CPUs may explain."""
         return TURNS * max((samples.wait_ms(begin, end) for samples in self._lives.get(node, ())), default=0.0)
 
     def costs(self, samples: NodeSamples, done: Int) -> tuple[Int, Float]:
-        """Return the CPU time that each operation took on a node, from block to block, corrected for the growth of
-        what the clients' own work took."""
+        """Divide the operations into blocks, and return each block's end and a node's CPU milliseconds per operation.
+
+        If the clients' CPU time has grown too, the machine became slower, and the result is corrected by that factor.
+        """
         edges = done[np.linspace(0, len(done) - 1, BLOCKS + 1).astype(np.int64)]
-        clients = [
-            client for node_samples in self._lives.values() for client in node_samples if client.index in self._clients
-        ]
-        spans = list(pairwise(edges.tolist()))
-        took = np.diff(edges) * 1e3
-        asked = np.array([sum(client.rate("cpu_s", *span) for client in clients) for span in spans]) * took
-        usual = float(np.median(asked[: BLOCKS // 4]))
-        dearer = np.maximum(asked / usual, 1.0) if usual > 0 else np.ones(BLOCKS)
-        mine = np.array([samples.rate("cpu_s", *span) for span in spans]) * took
-        return edges[1:], mine / dearer * BLOCKS / len(done)
+        clients_ms = _cpu_ms_between(edges, self._samples_of(self._clients))
+        usual_ms = float(np.median(clients_ms[: BLOCKS // 4]))
+        slowdown = np.maximum(clients_ms / usual_ms, 1.0) if usual_ms > 0 else np.ones(BLOCKS)
+        node_ms = _cpu_ms_between(edges, [samples])
+        return edges[1:], node_ms / slowdown * BLOCKS / len(done)
 
     def cost(self, node: str, begin: int, end: int) -> float:
         """Return the CPU time of a node for each operation of the run, in milliseconds."""
         count = int(np.count_nonzero((self._done >= begin) & (self._done <= end)))
         used = max((samples.rate("cpu_s", begin, end) for samples in self._lives.get(node, ())), default=0.0)
         return used * (end - begin) * 1e3 / max(count, 1)
+
+
+def _cpu_ms_between(edges: Int, processes: Sequence[NodeSamples]) -> Float:
+    """Return the CPU milliseconds that the processes used together between each two consecutive times."""
+    rates = np.zeros(len(edges) - 1)
+    for block, (begin, end) in enumerate(pairwise(edges.tolist())):
+        rates[block] = sum(samples.rate("cpu_s", begin, end) for samples in processes)
+    used_ms: Float = rates * (np.diff(edges) * 1e3)
+    return used_ms
+
+
+def _added_wait_ms(processes: Sequence[NodeSamples], before: Span, after: Span) -> float:
+    """Return the largest rise, from one span to the other, of the time that a process waited for a CPU."""
+    return max((samples.wait_ms(*after) - samples.wait_ms(*before) for samples in processes), default=0.0)
+
+
+def _added_cpu_rate(processes: Sequence[NodeSamples], before: Span, after: Span) -> float:
+    """Return the largest rise, from one span to the other, of a process's use of the CPU."""
+    return max((samples.rate("cpu_s", *after) - samples.rate("cpu_s", *before) for samples in processes), default=0.0)

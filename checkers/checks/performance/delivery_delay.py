@@ -55,7 +55,8 @@ def _asked_since(history: History, reader: Int, stored: Int) -> Int:
 
 
 def deliveries(facts: Facts, calm: Mask) -> list[Delivered]:
-    """Return by node the messages whose reader had already got the message before them."""
+    """Return for each node how long its messages took to reach a reader that already had the previous message. Only
+    sends whose invocation `calm` marks count."""
     history = facts.history
     sends = facts.history.sends
     reads = facts.history.reads
@@ -104,17 +105,16 @@ def deliveries(facts: Facts, calm: Mask) -> list[Delivered]:
 def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[ResponseTimes]) -> list[UnansweredRequest]:
     """Return the messages that their reader got long after they had been acknowledged, while the node that stored
     them answered others."""
-    by_node = {times.node: times for times in all_times if times.kind == SENT}
-    late = [
-        UnansweredRequest(times.node, "a message for its reader", int(times.sent[place]), begin, end)
-        for times in delivered
-        for place in np.flatnonzero(times.answered - times.asked >= HELD_NS).tolist()
-        if times.node in by_node
-        and served_meanwhile(
-            by_node[times.node],
-            int(times.host[place]),
-            begin := int(times.asked[place]),
-            end := int(times.answered[place]),
-        )
-    ]
-    return sorted(late, key=lambda times: (times.asked, times.index))
+    sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
+    held_back = []
+    for messages in delivered:
+        if messages.node not in sends_by_node:
+            continue
+        is_late = messages.answered - messages.asked >= HELD_NS
+        for row in np.flatnonzero(is_late).tolist():
+            begin = int(messages.asked[row])
+            end = int(messages.answered[row])
+            if served_meanwhile(sends_by_node[messages.node], int(messages.host[row]), begin, end):
+                send_event = int(messages.sent[row])
+                held_back.append(UnansweredRequest(messages.node, "a message for its reader", send_event, begin, end))
+    return sorted(held_back, key=lambda request: (request.asked, request.index))

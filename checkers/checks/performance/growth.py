@@ -52,7 +52,8 @@ class Trend:
 
     @property
     def ratio(self) -> float:
-        """Return how many times the beginning the end is; 0 if the beginning is not positive."""
+        """Return the end divided by the beginning, or by the earlier median if that is lower; 0 if it is not
+        positive."""
         least = min(self.begin, self.before)
         return self.end / least if least > 0 else 0.0
 
@@ -93,24 +94,41 @@ connection than before, since a client that waits long for a name server turns t
 
 
 def trend(done: Float, value: Float) -> Trend | None:
-    """Return how `value` moved with `done`, thousands of operations in ascending order; None for too few points."""
+    """Fit a line to `value` over `done` (thousands of operations, ascending), and tell whether its rise lasts. Returns
+    None for too few points."""
     known = np.isfinite(value)
     done = done[known]
     value = value[known]
     if len(value) < POINTS or done[-1] <= done[0]:
         return None
-    medians = np.array([np.median(part) for part in np.array_split(value, 4)])
-    first, second = np.triu_indices(len(value), 1)
-    apart = done[second] - done[first]
-    risen = value[second] - value[first]
-    moved = apart > 0
-    slope = float(np.median(risen[moved] / apart[moved]))
+    distances, rises = _pairwise_differences(done, value)
+    slope = float(np.median(rises / distances))
     grown = slope * float(done[-1] - done[0])
-    steps = np.diff(medians)
-    rising = np.sign(risen[moved]).sum() / max(int(np.count_nonzero(risen[moved])), 1)
-    lasting = grown > 0 and bool((steps >= STEP * (medians[-1] - medians[0])).all() and rising >= RISING)
+    lasting = grown > 0 and _rises_in_each_quarter(value) and _mostly_rises(rises)
     begin = float(np.median(value - slope * (done - done[0])))
     return Trend(slope, begin, begin + grown, lasting, float(done[0]))
+
+
+def _pairwise_differences(done: Float, value: Float) -> tuple[Float, Float]:
+    """Return the differences in `done` and in `value` for all pairs of points whose `done` differs."""
+    earlier, later = np.triu_indices(len(value), 1)
+    distances = done[later] - done[earlier]
+    rises = value[later] - value[earlier]
+    return distances[distances > 0], rises[distances > 0]
+
+
+def _rises_in_each_quarter(value: Float) -> bool:
+    """Tell whether the median of each quarter exceeds the previous one by the share `STEP` of the whole rise."""
+    medians = np.array([np.median(quarter) for quarter in np.array_split(value, 4)])
+    whole_rise = medians[-1] - medians[0]
+    return bool((np.diff(medians) >= STEP * whole_rise).all())
+
+
+def _mostly_rises(differences: Float) -> bool:
+    """Tell whether the positive differences outnumber the negative ones by the share `RISING` of both."""
+    surplus = np.sign(differences).sum()
+    changes = max(int(np.count_nonzero(differences)), 1)
+    return bool(surplus / changes >= RISING)
 
 
 def growth(done: Float, value: Float, limit: Limit) -> tuple[Trend, bool] | None:

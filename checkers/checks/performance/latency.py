@@ -13,6 +13,7 @@ A message belongs to the phase in which it was sent, whenever it was delivered. 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, Final
 
 import numpy as np
@@ -35,60 +36,123 @@ QUANTILES: Final[Mapping[str, float]] = {"p50": 0.5, "p90": 0.9, "p95": 0.95, "p
 BIN: Final = 1.01
 """Each bin of the histogram ends at this many times its beginning, which makes a relative error of one per cent."""
 
+_WEAKER_ANSWER: Final = "weaker answer"
+_NO_ANSWER: Final = "no answer"
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _TimedSends:
+    """For each send: when it was due, how long it took from then, whether it belongs to the load and has returned, and
+    the answer of those that belong to the load."""
+
+    due: Int
+    took: Int
+    of_load: Mask
+    has_returned: Mask
+    acknowledged: Mask
+    weaker: Mask
+    unanswered: Mask
+
 
 def check_latency(facts: Facts) -> Record:
-    """Run C17."""
+    """Measure the quantiles of the times of sends and deliveries, and compare them with the plan's bounds."""
     findings = Findings(NAME, TITLE)
+    sends = _timed_sends(facts)
+    is_closed_loop = (facts.history.sends.intended[sends.acknowledged] < 0).any()
+    findings.mode = "closed loop: stalls hide the sends that were not issued" if is_closed_loop else "open loop"
+    phases = _sends_by_phase(facts)
+    delivery_rows = _delivery_rows(facts, sends, phases)
+    all_deliveries = delivery_rows[0] if delivery_rows else None
+    _record_quantiles(findings, _send_rows(sends, phases) + delivery_rows)
+    findings.details["queues ms"] = _by_queue(facts, sends.acknowledged, sends.took)
+    findings.details["histogram ms"] = _histogram(sends.took[sends.acknowledged])
+    _record_counts(facts, findings, sends, never_delivered=all_deliveries["censored"] if all_deliveries else 0)
+    in_vain = (sends.weaker | sends.unanswered) & sends.has_returned
+    all_sends = _row_with_unpromised(sends.took[sends.acknowledged], sends.took[in_vain])
+    bounds = facts.history.meta.bounds
+    _check_bounds(facts, findings, "send", bounds.send_ms, all_sends)
+    _check_bounds(facts, findings, "delivery", bounds.delivery_ms, all_deliveries)
+    return findings.record()
+
+
+def _timed_sends(facts: Facts) -> _TimedSends:
+    """Time all sends. One that a fault of its own client has disturbed does not count as a part of the load."""
     history = facts.history
-    sends = facts.history.sends
-    time = facts.history.events.time
-    load = (sends.sentinel == 0) & (time[sends.invoked] <= facts.span.load_end)
-    begin = history.intended_times()
-    load &= ~disturbed(history, facts.windows, sends.process, begin, time[sends.returned])
+    sends = history.sends
+    due = history.intended_times()
+    returned_at = history.events.time[sends.returned]
+    of_load = (sends.sentinel == 0) & (history.events.time[sends.invoked] <= facts.span.load_end)
+    of_load &= ~disturbed(history, facts.windows, sends.process, due, returned_at)
+    has_returned = sends.returned >= 0
     answer = send_answers(facts)
-    good = load & (answer == PROMISED) & (sends.returned >= 0)
-    closed = bool((good & (sends.intended < 0)).any())
-    findings.mode = "closed loop: stalls hide the sends that were not issued" if closed else "open loop"
-    took = time[sends.returned] - begin
-    phase, names = phases_of(facts, time[sends.invoked])
-    rows = [_row("send", "all", took[good])]
-    by_phase = np.split(np.argsort(phase, kind="stable"), np.cumsum(np.bincount(phase, minlength=len(names)))[:-1])
-    rows += [_row("send", name, took[mine[good[mine]]]) for name, mine in zip(names, by_phase, strict=True)]
-    others = {"weaker answer": load & (answer == WEAKER), "no answer": load & (answer == UNANSWERED)}
-    rows += [_row(name, "all", took[mine & (sends.returned >= 0)]) for name, mine in others.items()]
-    first = _delivered(facts)[sends.value] if len(sends) else np.zeros(0, np.int64)
-    read = _is_read(facts)
-    promised = load & facts.promised & read
-    seen = promised & (first < NEVER)
-    if bool(promised.any()):
-        rows.append(_row("delivery", "all", (first - begin)[seen], int(promised.sum() - seen.sum())))
-        for name, mine in zip(names, by_phase, strict=True):
-            delivered = mine[seen[mine]]
-            undelivered = int(promised[mine].sum()) - len(delivered)
-            rows.append(_row("delivery", name, first[delivered] - begin[delivered], undelivered))
-        waited = np.maximum(first - time[sends.returned], 0)
-        rows.append(_row("from answer to delivery", "all", waited[seen], int(promised.sum() - seen.sum())))
-    rows = [row for row in rows if row["count"] or row["censored"]]
+    return _TimedSends(
+        due=due,
+        took=returned_at - due,
+        of_load=of_load,
+        has_returned=has_returned,
+        acknowledged=of_load & (answer == PROMISED) & has_returned,
+        weaker=of_load & (answer == WEAKER),
+        unanswered=of_load & (answer == UNANSWERED),
+    )
+
+
+def _sends_by_phase(facts: Facts) -> list[tuple[str, Int]]:
+    """Return the name of each phase of the run, with the rows of the sends that began in it."""
+    phase, names = phases_of(facts, facts.history.events.time[facts.history.sends.invoked])
+    sizes = np.bincount(phase, minlength=len(names))
+    rows = np.split(np.argsort(phase, kind="stable"), np.cumsum(sizes)[:-1])
+    return list(zip(names, rows, strict=True))
+
+
+def _send_rows(sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
+    """Return the quantiles of the acknowledged sends, overall and by phase, and then those of the other sends."""
+    table = [_row("send", "all", sends.took[sends.acknowledged])]
+    for name, of_phase in phases:
+        acknowledged = of_phase[sends.acknowledged[of_phase]]
+        table.append(_row("send", name, sends.took[acknowledged]))
+    table.append(_row(_WEAKER_ANSWER, "all", sends.took[sends.weaker & sends.has_returned]))
+    table.append(_row(_NO_ANSWER, "all", sends.took[sends.unanswered & sends.has_returned]))
+    return table
+
+
+def _delivery_rows(facts: Facts, sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
+    """Return the quantiles of the time until the first delivery: overall, by phase, and counted from the
+    acknowledgement. There are none if no delivery was expected."""
+    is_expected = sends.of_load & facts.promised & _is_read(facts)
+    if not is_expected.any():
+        return []
+    delivered_at = _delivered(facts)[facts.history.sends.value]
+    is_delivered = is_expected & (delivered_at < NEVER)
+    is_missing = is_expected & ~is_delivered
+    took = delivered_at - sends.due
+    table = [_row("delivery", "all", took[is_delivered], int(is_missing.sum()))]
+    for name, of_phase in phases:
+        delivered = of_phase[is_delivered[of_phase]]
+        table.append(_row("delivery", name, took[delivered], int(is_missing[of_phase].sum())))
+    after_answer = np.maximum(took - sends.took, 0)
+    table.append(_row("from answer to delivery", "all", after_answer[is_delivered], int(is_missing.sum())))
+    return table
+
+
+def _record_quantiles(findings: Findings, table: list[dict[str, Any]]) -> None:
+    """Store the rows that are not empty, and make metrics of the overall times of acknowledged messages."""
+    rows = [row for row in table if row["count"] or row["censored"]]
     findings.details["quantiles ms"] = rows
-    findings.details["queues ms"] = _by_queue(facts, good, took)
-    findings.details["histogram ms"] = _histogram(took[good])
-    findings.counts[f"{history.meta.send_word}s measured"] = int(good.sum())
-    findings.counts["weaker answer, left out"] = int(others["weaker answer"].sum())
-    findings.counts["unknown outcome, left out"] = int(others["no answer"].sum())
-    findings.counts["never delivered"] = int(promised.sum() - seen.sum())
-    if history.meta.traits.model is not None:
-        del findings.counts["weaker answer, left out"], findings.counts["never delivered"]
     for row in rows:
-        if row["phase"] == "all" and row["what"] not in others:
+        if row["phase"] == "all" and row["what"] not in (_WEAKER_ANSWER, _NO_ANSWER):
             for name in ("p50", "p99", "max"):
                 findings.metrics[f"{row['what']} {name} ms"] = _metric(row[name])
-    bounds = history.meta.bounds
-    in_vain = (others["weaker answer"] | others["no answer"]) & (sends.returned >= 0)
-    sends_row = _row_with_unpromised(took[good], took[in_vain])
-    _bounded(facts, findings, "send", bounds.send_ms, sends_row)
-    deliveries_row = next((row for row in rows if (row["what"], row["phase"]) == ("delivery", "all")), None)
-    _bounded(facts, findings, "delivery", bounds.delivery_ms, deliveries_row)
-    return findings.record()
+
+
+def _record_counts(facts: Facts, findings: Findings, sends: _TimedSends, never_delivered: int) -> None:
+    """Store how many sends were measured and left out. Some counts apply only to a workload with messages."""
+    has_messages = facts.history.meta.traits.model is None
+    findings.counts[f"{facts.history.meta.send_word}s measured"] = int(sends.acknowledged.sum())
+    if has_messages:
+        findings.counts["weaker answer, left out"] = int(sends.weaker.sum())
+    findings.counts["unknown outcome, left out"] = int(sends.unanswered.sum())
+    if has_messages:
+        findings.counts["never delivered"] = never_delivered
 
 
 def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
@@ -149,8 +213,8 @@ def _row(quantity: str, phase: str, took: Int, censored: int = 0) -> dict[str, A
 
 
 def _row_with_unpromised(promised: Int, in_vain: Int) -> dict[str, Any] | None:
-    """Return the quantiles of the time until a promise over all sends that waited for one, None if there are none.
-    Those that waited in vain are censored, and had waited at least so long."""
+    """Return the quantiles of the time until an acknowledgement; None without sends. The durations `in_vain` are of
+    sends that never got one, so they are only lower bounds."""
     if not len(promised) + len(in_vain):
         return None
     row = _row("send", "all", promised, len(in_vain))
@@ -162,10 +226,12 @@ def _row_with_unpromised(promised: Int, in_vain: Int) -> dict[str, Any] | None:
 
 
 def _metric(value: Any) -> Any:
+    """Convert a quantile to a metric: `[x, None]`, which means above x, becomes the interval (x, infinity)."""
     return (value[0], float("inf")) if isinstance(value, list) else value
 
 
 def _by_queue(facts: Facts, good: Mask, took: Int) -> list[dict[str, Any]]:
+    """Return a row for each queue, with the quantiles of the durations `took` of its `good` sends."""
     rows = []
     for queue in np.unique(facts.send_queue[good]).tolist():
         if queue >= 0:
@@ -183,7 +249,7 @@ def _histogram(took: Int) -> list[list[float]]:
     return [[round(float(BIN**number), 4), int(count)] for number, count in zip(bins, counts, strict=True)]
 
 
-def _bounded(
+def _check_bounds(
     facts: Facts, findings: Findings, quantity: str, bounds: Mapping[str, float], row: dict[str, Any] | None
 ) -> None:
     """Compare the quantiles over the whole load with their bounds in the plan."""
@@ -193,12 +259,14 @@ def _bounded(
         elif row is None:
             findings.doubt(f"no {quantity} was measured, so whether {name} is within {bound:g} ms is not known")
         elif isinstance(row[name], list):
-            _exceeded(facts, findings, f"{name} of {quantity} is above", row[name][0], bound)
+            _report_exceeded(facts, findings, f"{name} of {quantity} is above", row[name][0], bound)
         elif row[name] > bound:
-            _exceeded(facts, findings, f"{name} of {quantity} is", row[name], bound)
+            _report_exceeded(facts, findings, f"{name} of {quantity} is", row[name], bound)
 
 
-def _exceeded(facts: Facts, findings: Findings, quantity: str, value: float, bound: float) -> None:
+def _report_exceeded(facts: Facts, findings: Findings, quantity: str, value: float, bound: float) -> None:
+    """Report a quantile as a violation if it is proven to exceed its bound and no pause of the machine explains that,
+    and else as undecided."""
     load = facts.span.load_begin, facts.span.load_end
     excuse = pause_excuse(machine_pauses(facts), *load, (value - bound) / 1e3) if value > bound else ""
     text = f"{quantity} {value:g} ms, allowed are {bound:g} ms{f' ({excuse})' if excuse else ''}"

@@ -79,44 +79,66 @@ WORK: Final = Figure("cost-growth", "CPU time for an operation", Limit(1e-4, 0.0
 
 
 def check_nodes_steady(facts: Facts) -> Record:
-    """Run C22."""
+    """Check that nodes neither grow nor slow down during a run, keep up with their peers, and answer every request."""
     findings = Findings(NAME, TITLE)
+    meta = facts.history.meta
     sampled, unreadable = all_samples(facts.history)
-    if unreadable:
-        findings.doubt(f"{unreadable} node-samples events could not be read")
-    without_faults = outside_faults(facts)
-    calm = without_faults & ~facts.idle.is_idle_at(facts.history.events.time)  # an idle node answers sooner
-    must_be_steady = facts.history.meta.abilities.steady_without_faults and not facts.windows
-    severity = Severity.VIOLATION if must_be_steady else Severity.NOTE
-    if not must_be_steady:
-        findings.judged_nothing = f"it only takes notes {'in a run with faults' if facts.windows else 'on this system'}"
+    nodes = [samples for samples in sampled if samples.node not in meta.clients]
+    _doubt_missing_samples(facts, findings, nodes, unreadable)
+    findings.judged_nothing = _why_only_notes(facts)
+    severity = Severity.NOTE if findings.judged_nothing else Severity.VIOLATION
+
     done = operations(facts)
     findings.counts["operations"] = len(done)
-    nodes = [samples for samples in sampled if samples.node not in facts.history.meta.clients]
-    members = {node for group in facts.history.meta.groups.values() for node in group.nodes}
-    if unsampled := sorted(members - {samples.node for samples in nodes}):
-        findings.doubt(f"it was not recorded what {names_text(unsampled)} used of the machine")
+    without_faults = outside_faults(facts)
+    calm = without_faults & ~facts.idle.is_idle_at(facts.history.events.time)  # an idle node answers sooner
     delivered = deliveries(facts, calm)
     all_times = [*response_times(facts, calm), *replication_lags(facts, calm), *delivered]
-    machine = CpuTimes(sampled, done, facts.history.meta.clients)
+    machine = CpuTimes(sampled, done, meta.clients)
+
     if len(done) >= OPERATIONS:
-        findings.details["growth"] = [
-            *_report_resources(findings, severity, facts, nodes, done),
-            *_report_cpu_time(findings, severity, nodes, done, machine),
-            *_report_slowing(findings, severity, all_times, done, machine),
-            *_report_partly_slowing(
-                findings, severity, courses(facts, calm, int(done[int(WARM * len(done))])), all_times, done, machine
-            ),
-        ]
-    alike = [times for times in all_times if not (facts.history.meta.apart and crosses_network(times.kind))]
-    slow: set[tuple[str, str]] = set()
-    findings.details["answers ms"] = _report_slower(findings, severity, alike, machine, slow)
-    # A node that becomes slow in the second half has quick answers before, which hide it in the comparison above.
-    middle = facts.idle.after_load(0, facts.idle.loaded_ns(0, facts.span.load_end) // 2)
-    _report_slower(findings, severity, [times.later(middle) for times in alike], machine, slow)
+        warm_from = int(done[int(WARM * len(done))])
+        trends = _report_resources(findings, severity, facts, nodes, done)
+        trends += _report_cpu_time(findings, severity, nodes, done, machine)
+        trends += _report_slowing(findings, severity, all_times, done, machine)
+        trends += _report_partly_slowing(findings, severity, courses(facts, calm, warm_from), all_times, done, machine)
+        findings.details["growth"] = trends
+    _compare_with_peers(facts, findings, severity, all_times, machine)
     _report_unanswered(findings, severity, "unanswered", unanswered_requests(facts, without_faults, all_times))
     _report_unanswered(findings, severity, "held-back", held_back_messages(delivered, all_times))
     return findings.record()
+
+
+def _why_only_notes(facts: Facts) -> str:
+    """Return why no finding of this check is a violation in this run; "" if the nodes must be steady."""
+    if facts.windows:
+        return "it only takes notes in a run with faults"
+    if not facts.history.meta.abilities.steady_without_faults:
+        return "it only takes notes on this system"
+    return ""
+
+
+def _doubt_missing_samples(facts: Facts, findings: Findings, nodes: Sequence[NodeSamples], unreadable: int) -> None:
+    """Make the check undecided if samples are unreadable, or if a broker has none."""
+    if unreadable:
+        findings.doubt(f"{unreadable} node-samples events could not be read")
+    brokers = {node for group in facts.history.meta.groups.values() for node in group.nodes}
+    unsampled = brokers - {samples.node for samples in nodes}
+    if unsampled:
+        findings.doubt(f"it was not recorded what {names_text(sorted(unsampled))} used of the machine")
+
+
+def _compare_with_peers(
+    facts: Facts, findings: Findings, severity: Severity, all_times: Sequence[ResponseTimes], machine: CpuTimes
+) -> None:
+    """Report nodes that are much slower than their peers, in the whole run or in its second half alone."""
+    if facts.history.meta.apart:  # then the network delays differ between the nodes
+        all_times = [times for times in all_times if not crosses_network(times.kind)]
+    reported: set[tuple[str, str]] = set()
+    findings.details["answers ms"] = _report_slower(findings, severity, all_times, machine, reported)
+    middle = facts.idle.after_load(0, facts.idle.loaded_ns(0, facts.span.load_end) // 2)
+    second_half = [times.later(middle) for times in all_times]
+    _report_slower(findings, severity, second_half, machine, reported)
 
 
 def outside_faults(facts: Facts) -> Mask:
@@ -143,6 +165,7 @@ def operations(facts: Facts) -> Int:
 
 
 def _thousands(done: Int, time: Int) -> Float:
+    """Convert times to the thousands of operations that had ended by then. `done` has their sorted end times."""
     return np.searchsorted(done, time).astype(np.float64) / 1e3
 
 
@@ -163,7 +186,7 @@ def _report_resources(
             judged = None if values is None else growth(place[inside], values[inside], limit)
             if judged is None:
                 continue
-            rows.append(_grown(findings, severity, samples, figure, *judged))
+            rows.append(_report_growth(findings, severity, samples, figure, *judged))
     return rows
 
 
@@ -181,16 +204,23 @@ def _report_cpu_time(
         judged = growth(_thousands(done, when), cost, WORK.limit)
         if judged is None:
             continue
-        rows.append(_grown(findings, severity, samples, WORK, *judged))
+        rows.append(_report_growth(findings, severity, samples, WORK, *judged))
     return rows
 
 
-def _grown(
+def _report_growth(
     findings: Findings, severity: Severity, samples: NodeSamples, figure: Figure, moved: Trend, growing: bool
 ) -> dict[str, Any]:
+    """Add a finding if a node's figure is `growing`, and return the figure's row for the table of trends."""
     if growing:
         _report(
-            findings, severity, figure.finding, samples.node, _grew(samples.node, figure, moved), False, samples.index
+            findings,
+            severity,
+            figure.finding,
+            samples.node,
+            _growth_text(samples.node, figure, moved),
+            False,
+            samples.index,
         )
     return _row(samples.node, figure, moved, growing)
 
@@ -204,14 +234,7 @@ def _report_slowing(
     for course in (trend, later_trend):
         trends = [(times, moved) for times, points in quick if (moved := course(*points)) is not None]
         for times, moved in trends:
-            alike = {other.node for other, _ in trends if other.kind == times.kind}
-            other_ratios = [
-                other.ratio for other_times, other in trends if other_times.node not in alike and other.ratio > 0
-            ]
-            longer = LONGER * max(float(np.median(other_ratios or [1.0])), 1.0)
-            limits = [Limit(LONGER_MS, times.least_ms, longer)]
-            if other_ratios:
-                limits.append(Limit(CLEAR_MS, times.clear_ms, longer))
+            limits = _slowdown_limits(times, trends)
             figure = Figure("latency-growth", f"time for {times.kind}", limits[0], "ms")
             growing = any(moved.beyond(limit) for limit in limits)
             key = (times.node, times.kind)
@@ -219,8 +242,19 @@ def _report_slowing(
                 continue
             rows[key] = _row(times.node, figure, moved, growing)
             if growing:
-                _slowed(findings, severity, times, figure, moved, done, machine)
+                _report_latency_growth(findings, severity, times, figure, moved, done, machine)
     return list(rows.values())
+
+
+def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes, Trend]]) -> list[Limit]:
+    """Return the limits beyond any of which response times count as growing. They allow for the slowdown of the
+    nodes that do other work, which the machine has probably caused."""
+    peers = {other.node for other, _ in trends if other.kind == times.kind}
+    other_ratios = [moved.ratio for other, moved in trends if other.node not in peers and moved.ratio > 0]
+    if not other_ratios:
+        return [Limit(LONGER_MS, times.least_ms, LONGER)]
+    ratio = LONGER * max(float(np.median(other_ratios)), 1.0)
+    return [Limit(LONGER_MS, times.least_ms, ratio), Limit(CLEAR_MS, times.clear_ms, ratio)]
 
 
 def _quick(times: ResponseTimes, done: Int) -> tuple[Float, Float] | None:
@@ -256,11 +290,11 @@ def _report_partly_slowing(
             continue
         figure = Figure("latency-growth", f"time for {course.label}", limit, "ms")
         rows.append(_row(course.node, figure, judged[0], True))
-        _slowed(findings, severity, sends[course.node], figure, judged[0], done, machine)
+        _report_latency_growth(findings, severity, sends[course.node], figure, judged[0], done, machine)
     return rows
 
 
-def _slowed(
+def _report_latency_growth(
     findings: Findings,
     severity: Severity,
     times: ResponseTimes,
@@ -269,12 +303,14 @@ def _slowed(
     done: Int,
     machine: CpuTimes,
 ) -> None:
+    """Report that a node's response times grew. It is only a note if a shortage of CPUs explains the growth."""
     asked = times.asked[_thousands(done, times.asked) >= moved.since]
     excused = machine.explains_growth(times, asked, moved.end - moved.begin)
-    _report(findings, severity, figure.finding, times.node, _grew(times.node, figure, moved), excused)
+    _report(findings, severity, figure.finding, times.node, _growth_text(times.node, figure, moved), excused)
 
 
 def _row(node: str, figure: Figure, moved: Trend, growing: bool) -> dict[str, Any]:
+    """Return a row for the table of trends, in the unit of the figure."""
     return {
         "node": node,
         "what": f"{figure.label} {figure.unit}".strip(),
@@ -285,7 +321,7 @@ def _row(node: str, figure: Figure, moved: Trend, growing: bool) -> dict[str, An
     }
 
 
-def _grew(node: str, figure: Figure, moved: Trend) -> str:
+def _growth_text(node: str, figure: Figure, moved: Trend) -> str:
     begin, end, slope = (f"{value / figure.size:,.3g}" for value in (max(moved.begin, 0), moved.end, moved.slope))
     grew = f"{node}: {figure.label} grew from {begin} to {end} {figure.unit}".rstrip()
     return f"{grew}, by {slope} for 1,000 operations"
@@ -309,13 +345,7 @@ def _report_slower(
         for times in sorted(same_kind, key=lambda times: times.node):
             median = float(np.median(times.took_ms))
             rows.append({"node": times.node, "what": kind, "median": round(median, 3), "answers": len(times.asked)})
-            peers = [other for other in same_kind if other.node != times.node]
-            margin = 1.0
-            if kind == FOLLOWING and all(_slow(other, by_kind.get(LEADING, []), BETWEEN_ROLES) for other in same_kind):
-                peers = []  # they are all as bad
-            if not peers and kind in OTHER_ROLE:  # a leader has more to do than a follower, and never so much more
-                peers = by_kind.get(OTHER_ROLE[kind], [])
-                margin = BETWEEN_ROLES
+            peers, margin = _peers_and_margin(times, by_kind)
             slow = _slow(times, peers, margin)
             if slow is None or (times.node, kind) in found_slow:
                 continue
@@ -323,13 +353,38 @@ def _report_slower(
             mine_ms, usual, label = slow
             text = f"{times.node}: {kind} took {mine_ms:,.3g} ms, those of its peers {usual:,.3g} ms"
             text += f" ({mine_ms / max(usual, 1e-3):,.0f} times as long; {label})"
-            begin = int(times.asked[0])
-            end = int(times.answered[-1])
-            costs = [machine.cost(other.node, begin, end) for other in peers]
-            dearer = margin == 1 and machine.cost(times.node, begin, end) >= DEARER * float(np.median(costs))
-            excused = mine_ms - usual <= machine.explains(times.node, begin, end) * margin and not dearer
+            excused = _lacked_cpu(machine, times, peers, margin, mine_ms - usual)
             _report(findings, severity, "slower", times.node, text, excused)
     return rows
+
+
+def _peers_and_margin(
+    times: ResponseTimes, by_kind: dict[str, list[ResponseTimes]]
+) -> tuple[list[ResponseTimes], float]:
+    """Return the response times to compare a node's with, and a factor for the allowed difference.
+
+    These are the nodes that do the same work. If there are none, or if all followers are slow, leaders and followers
+    are compared with each other.
+    """
+    same_kind = by_kind[times.kind]
+    leaders = by_kind.get(LEADING, [])
+    if times.kind == FOLLOWING and all(_slow(follower, leaders, BETWEEN_ROLES) for follower in same_kind):
+        return leaders, BETWEEN_ROLES
+    peers = [other for other in same_kind if other.node != times.node]
+    if not peers and times.kind in OTHER_ROLE:
+        return by_kind.get(OTHER_ROLE[times.kind], []), BETWEEN_ROLES
+    return peers, 1.0
+
+
+def _lacked_cpu(
+    machine: CpuTimes, times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float, excess_ms: float
+) -> bool:
+    """Tell whether waiting for a CPU explains that a node took `excess_ms` longer than its peers. It does not if the
+    node also used much more CPU time for the same work."""
+    span = (int(times.asked[0]), int(times.answered[-1]))
+    usual_cost = float(np.median([machine.cost(peer.node, *span) for peer in peers]))
+    is_dearer = margin == 1 and machine.cost(times.node, *span) >= DEARER * usual_cost
+    return excess_ms <= machine.explains(times.node, *span) * margin and not is_dearer
 
 
 def _slow(times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float) -> tuple[float, float, str] | None:
@@ -343,8 +398,10 @@ def _slow(times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float) -
     for share, label in times.shares:
         mine = float(np.quantile(times.took_ms, share))
         usual = float(np.median([np.quantile(other.took_ms, share) for other in peers]))
-        clear = margin == 1 and mine >= CLEARLY * usual and mine - usual >= times.clear_ms
-        if clear or (mine >= SLOWER * margin * usual and mine - usual >= times.least_ms * margin**2):
+        excess_ms = mine - usual
+        is_clearly_slower = margin == 1 and mine >= CLEARLY * usual and excess_ms >= times.clear_ms
+        is_slower = mine >= SLOWER * margin * usual and excess_ms >= times.least_ms * margin**2
+        if is_clearly_slower or is_slower:
             return mine, usual, label
     return None
 

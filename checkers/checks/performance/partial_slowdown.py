@@ -61,7 +61,7 @@ def courses(facts: Facts, calm: Mask, since: int) -> Iterator[Course]:
             (sends.queue[mine], [f"to {queue}" for queue in history.queues]),
             (sends.process[mine] % max(history.meta.threads, 1), None),
         ):
-            for number, course, usual in _apart(key, took):
+            for number, course, usual in _extra_times_by_key(key, took):
                 label = f"of client {number}" if names is None else names[number]
                 when = asked[np.linspace(0, len(asked) - 1, len(course)).astype(np.int64)]
                 yield Course(node, f"{SENT} {label} beyond that of others", when, course, max(APART_MS, usual))
@@ -79,21 +79,30 @@ def _slowest(node: str, asked: Int, took: Float, share: float, blocks: int) -> C
     return Course(node, label, when, beyond, max(TAIL_MS, float(np.median(usual))), longer)
 
 
-def _apart(key: Int, took: Float) -> Iterator[tuple[int, Float, float]]:
-    """Yield for each key the time that its quick sends took beyond those of all sends, from block to block, and what
-    those of all took."""
-    keys, place = np.unique(key, return_inverse=True)
+def _extra_times_by_key(key: Int, took: Float) -> Iterator[tuple[int, Float, float]]:
+    """Divide the sends into consecutive blocks, and compare those of each `key` with all, at the quantile `QUICK`.
+
+    Yields the key, how much longer its sends took in each block, and the usual time of all sends.
+    """
+    keys, key_number = np.unique(key, return_inverse=True)
     blocks = min(BLOCKS, len(took) // (BLOCK * len(keys))) if len(keys) > 1 else 0
     if blocks < POINTS:
         return
     parts = np.array_split(took, blocks)
     usual = np.array([np.quantile(part, QUICK) for part in parts])
-    block = np.repeat(np.arange(blocks), [len(part) for part in parts])
-    order = np.lexsort((took, place, block))
-    cell = (block * len(keys) + place)[order]
-    first, behind = (np.searchsorted(cell, np.arange(blocks * len(keys)), side) for side in ("left", "right"))
-    quick = took[order][np.minimum(first + ((behind - first - 1) * QUICK).astype(np.int64), len(took) - 1)]
-    quick[first == behind] = np.nan
-    table = quick.reshape(blocks, len(keys)) - usual[:, None]
+    block_number = np.repeat(np.arange(blocks), [len(part) for part in parts])
+    cell = block_number * len(keys) + key_number
+    quick = _quick_by_cell(took, cell, blocks * len(keys)).reshape(blocks, len(keys))
     for number, name in enumerate(keys.tolist()):
-        yield name, table[:, number], float(np.median(usual))
+        yield name, quick[:, number] - usual, float(np.median(usual))
+
+
+def _quick_by_cell(took: Float, cell: Int, cell_count: int) -> Float:
+    """Group durations by their `cell` number, and return the quantile `QUICK` of each cell; NaN for an empty one."""
+    ordered = took[np.lexsort((took, cell))]
+    sizes = np.bincount(cell, minlength=cell_count)
+    starts = np.cumsum(sizes) - sizes
+    ranks = ((sizes - 1) * QUICK).astype(np.int64)
+    quick: Float = ordered[np.minimum(starts + ranks, len(took) - 1)]
+    quick[sizes == 0] = np.nan
+    return quick

@@ -182,68 +182,101 @@ def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTi
 
 
 def _unanswered_sends(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> Iterator[UnansweredRequest]:
-    """Yield the sends that got no answer, a late one, one that says that the disk or a replica did not respond in
-    time, or an answer to a second attempt only."""
+    """Yield the sends that timed out or were answered late, while a node of their group served others."""
     history = facts.history
-    sends = facts.history.sends
-    time = facts.history.events.time
-    late = np.array([name.endswith("_TIMEOUT") for name in history.statuses] + [False])
-    answered_late = (sends.type == OK) & (time[np.maximum(sends.returned, 0)] - time[sends.invoked] >= WAIT_NS)
-    open_end = (sends.type == INFO) | late[sends.status] | (sends.attempts > 1) | answered_late
-    rows = np.flatnonzero(open_end & (sends.sentinel == 0) & (sends.returned >= 0) & calm[sends.invoked])
-    by_group: dict[str, list[ResponseTimes]] = {}
-    for times in all_times:
-        if times.kind == SENT:
-            by_group.setdefault(history.meta.group_of_node(times.node) or "", []).append(times)
+    sends = history.sends
+    asked_at = history.events.time[sends.invoked]
+    ended_at = history.events.time[sends.returned]
+    timed_out = _timed_out_sends(facts)
+    is_late = (sends.type == OK) & (ended_at - asked_at >= WAIT_NS)
+    ended_under_load = (sends.sentinel == 0) & (sends.returned >= 0) & (ended_at <= facts.span.load_end)
+    rows = np.flatnonzero((timed_out | is_late) & ended_under_load & calm[sends.invoked])
+    by_group = _send_times_by_group(facts, all_times)
     hosts = client_hosts(history, sends.process)
     for row in rows.tolist():
-        asked = int(time[sends.invoked[row]])
-        ended = int(time[sends.returned[row]])
+        span = (int(asked_at[row]), int(ended_at[row]))
         group = facts.group_of(int(facts.send_queue[row]))
-        for node_times in by_group.get(group, ()):
-            if ended <= facts.span.load_end and served_meanwhile(node_times, int(hosts[row]), asked, ended):
-                stored = bool(facts.logs.drained[sends.value[row]] or facts.logs.seen[sends.value[row]])
-                text = "and the message was stored" if stored else "and the message was not stored"
-                answered = bool(sends.type[row] == OK and not late[sends.status[row]] and sends.attempts[row] <= 1)
-                yield UnansweredRequest(node_times.node, SENT, int(sends.invoked[row]), asked, ended, text, answered)
+        for times in by_group.get(group, ()):
+            if served_meanwhile(times, int(hosts[row]), *span):
+                text = _stored_text(facts, int(sends.value[row]))
+                yield UnansweredRequest(times.node, SENT, int(sends.invoked[row]), *span, text, not timed_out[row])
                 break
 
 
+def _timed_out_sends(facts: Facts) -> Mask:
+    """Mark the sends that got no answer, needed a retry, or got a status such as FLUSH_DISK_TIMEOUT."""
+    sends = facts.history.sends
+    is_timeout_status = np.array([name.endswith("_TIMEOUT") for name in facts.history.statuses] + [False])
+    marked: Mask = (sends.type == INFO) | (sends.attempts > 1) | is_timeout_status[sends.status]
+    return marked
+
+
+def _send_times_by_group(facts: Facts, all_times: Sequence[ResponseTimes]) -> dict[str, list[ResponseTimes]]:
+    by_group: dict[str, list[ResponseTimes]] = {}
+    for times in all_times:
+        if times.kind == SENT:
+            by_group.setdefault(facts.history.meta.group_of_node(times.node) or "", []).append(times)
+    return by_group
+
+
+def _stored_text(facts: Facts, value: int) -> str:
+    is_stored = facts.logs.drained[value] or facts.logs.seen[value]
+    return "and the message was stored" if is_stored else "and the message was not stored"
+
+
 def _other_operations(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> Iterator[UnansweredRequest]:
-    """Yield the unanswered operations of all other kinds. Meanwhile either others of their kind were answered, or
-    every broker answered clients of the same host. Polls have no time limit."""
-    history = facts.history
+    """Yield the operations other than sends that got no answer or a late one, while other requests were served."""
     events = facts.history.events
     brokers = _together([times for times in all_times if times.kind in (SENT, READ)])
-    sending = {number for number, name in enumerate(history.functions) if name in ("send", "append", "handle")}
-    ended = (events.partner >= 0) & (events.process >= 0) & (events.time <= facts.span.load_end)
-    late = (events.type == OK) & (events.time - events.time[np.maximum(events.partner, 0)] >= WAIT_NS)
-    for number in np.unique(events.f[ended]).tolist():
-        name = history.functions[number]
-        if number in sending:
+    for function, completions in _unanswered_by_function(facts):
+        hosts = client_hosts(facts.history, events.process)
+        same_kind = _successful_operations(facts, function, hosts)
+        asked_nodes = _asked_nodes(facts, same_kind.kind, all_times)
+        for completion in completions.tolist():
+            invocation = int(events.partner[completion])
+            begin = int(events.time[invocation])
+            end = int(events.time[completion])
+            if calm[invocation] and _were_others_served(same_kind, brokers, int(hosts[completion]), begin, end):
+                node = asked_nodes.get(completion, same_kind.node)
+                answered = bool(events.type[completion] == OK)
+                yield UnansweredRequest(node, same_kind.kind, invocation, begin, end, answered=answered)
+
+
+def _unanswered_by_function(facts: Facts) -> Iterator[tuple[int, Int]]:
+    """Yield the number of each function other than sending and handling, with its completions under load that have no
+    answer or a late one. A poll is never late, since it may wait for a message."""
+    events = facts.history.events
+    of_clients = (events.partner >= 0) & (events.process >= 0) & (events.time <= facts.span.load_end)
+    took = events.time - events.time[np.maximum(events.partner, 0)]
+    is_late = (events.type == OK) & (took >= WAIT_NS)
+    for function in np.unique(events.f[of_clients]).tolist():
+        name = facts.history.functions[function]
+        if name in ("send", "append", "handle"):
             continue
-        unanswered = events.type == INFO if name == "poll" else (events.type == INFO) | late
-        rows = np.flatnonzero(ended & (events.f == number) & unanswered)
-        if not len(rows):
-            continue
-        good = np.flatnonzero((events.f == number) & (events.type == INVOKE) & (events.partner >= 0))
-        good = good[events.type[events.partner[good]] == OK]
-        hosts = client_hosts(history, events.process)
-        same_kind = ResponseTimes("a broker", name, events.time[good], events.time[events.partner[good]], hosts[good])
-        asked_nodes = _asked_nodes(facts, name, all_times)
-        for row in rows.tolist():
-            index = int(events.partner[row])
-            begin = int(events.time[index])
-            end = int(events.time[row])
-            host = int(hosts[row])
-            if calm[index] and (
-                served_meanwhile(same_kind, host, begin, end)
-                or (brokers and all(served_meanwhile(times, host, begin, end) for times in brokers))
-            ):
-                answered = bool(events.type[row] == OK)
-                yield UnansweredRequest(
-                    asked_nodes.get(row, same_kind.node), name, index, begin, end, answered=answered
-                )
+        is_unanswered = events.type == INFO
+        if name != "poll":
+            is_unanswered |= is_late
+        completions = np.flatnonzero(of_clients & (events.f == function) & is_unanswered)
+        if len(completions):
+            yield function, completions
+
+
+def _successful_operations(facts: Facts, function: int, hosts: Int) -> ResponseTimes:
+    """Return the times of the successful calls of one function. `hosts` has the client host of each event."""
+    events = facts.history.events
+    invoked = np.flatnonzero((events.f == function) & (events.type == INVOKE) & (events.partner >= 0))
+    invoked = invoked[events.type[events.partner[invoked]] == OK]
+    name = facts.history.functions[function]
+    return ResponseTimes("a broker", name, events.time[invoked], events.time[events.partner[invoked]], hosts[invoked])
+
+
+def _were_others_served(
+    same_kind: ResponseTimes, brokers: Sequence[ResponseTimes], host: int, begin: int, end: int
+) -> bool:
+    """Tell whether a client host got answers during a span: to requests of the same kind, or from every broker."""
+    if served_meanwhile(same_kind, host, begin, end):
+        return True
+    return bool(brokers) and all(served_meanwhile(times, host, begin, end) for times in brokers)
 
 
 def _asked_nodes(facts: Facts, name: str, all_times: Iterable[ResponseTimes]) -> dict[int, str]:

@@ -13,10 +13,10 @@ then answers alone.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
@@ -37,7 +37,8 @@ TITLE: Final = "one leader a term, and deposed ones are silent"
 
 
 def check_leaders(facts: Facts) -> Record:
-    """Run C8."""
+    """Check that each term has one leader, that nodes keep their terms and votes, and that a deposed or isolated leader
+    acknowledges nothing."""
     findings = Findings(NAME, TITLE)
     abilities = facts.history.meta.abilities
     if abilities.one_leader_per_term and not abilities.durable_terms:
@@ -45,20 +46,21 @@ def check_leaders(facts: Facts) -> Record:
     acks = acknowledgements(facts)
     evidence = claims(facts, acks)
     terms = timeline(evidence)
-    _two_leaders(evidence, findings)
-    _double_votes(facts, findings)
-    _forgotten_votes(facts, findings)
-    _terms_go_back(facts, acks, findings)
-    _stale_acknowledgements(facts, acks, findings)
-    _impossible_acknowledgements(facts, acks, findings)
-    _overlaps(facts, terms, findings)
-    findings.details["terms"] = [_row(term) for group in sorted(terms) for term in terms[group]]
+    _report_two_leaders(evidence, findings)
+    _report_double_votes(facts, findings)
+    _report_forgotten_votes(facts, findings)
+    _report_term_regressions(facts, acks, findings)
+    _report_logged_term_regressions(facts, findings)
+    _report_stale_acknowledgements(facts, acks, findings)
+    _report_impossible_acknowledgements(facts, acks, findings)
+    _measure_overlaps(facts, terms, findings)
+    findings.details["terms"] = [_term_row(term) for group in sorted(terms) for term in terms[group]]
     findings.counts["terms"] = sum(len(of_group) for of_group in terms.values())
     statuses = facts.observed.statuses or facts.observed.appointed
     findings.counts["status answers"] = sum(status.answered for status in statuses)
     findings.counts["election log lines"] = len(facts.observed.ballots)
     findings.counts["votes granted"] = sum(ballot.event == "granted" for ballot in facts.observed.ballots)
-    _doubts(facts, acks, terms, findings)
+    _add_doubts(facts, acks, terms, findings)
     return findings.record()
 
 
@@ -66,29 +68,32 @@ def _judge_reported_terms(facts: Facts, findings: Findings) -> Record:
     """Ask only whether two nodes reported to lead one term, since the system shows neither votes nor who answered."""
     evidence = confirmed_leaders(facts)
     judged = without_forgotten_terms(facts, evidence)
-    _two_leaders(judged, findings)
+    _report_two_leaders(judged, findings)
     terms = timeline(evidence)
-    findings.details["terms"] = [_row(term) for group in sorted(terms) for term in terms[group]]
+    findings.details["terms"] = [_term_row(term) for group in sorted(terms) for term in terms[group]]
     findings.counts["terms"] = sum(len(of_group) for of_group in terms.values())
     if not judged:
         findings.judged_nothing = "no leader reported a term twice before a fault that may lose terms"
     return findings.record()
 
 
-def _row(term: Term) -> dict[str, Any]:
-    return {
-        "group": term.group,
-        "term": term.number,
-        "leader": ", ".join(term.leaders),
-        **({"disputed": True} if len(term.leaders) > 1 else {}),
-        "first": None if term.first is None else round(term.first / 1e9, 3),
-        "last": None if term.last is None else round(term.last / 1e9, 3),
-        "acknowledged": term.acks,
-        "evidence": ", ".join(term.kinds),
-    }
+def _term_row(term: Term) -> dict[str, Any]:
+    """Return a row for the report's table of terms."""
+    row: dict[str, Any] = {"group": term.group, "term": term.number, "leader": ", ".join(term.leaders)}
+    if len(term.leaders) > 1:
+        row["disputed"] = True
+    row["first"] = _seconds(term.first)
+    row["last"] = _seconds(term.last)
+    row["acknowledged"] = term.acks
+    row["evidence"] = ", ".join(term.kinds)
+    return row
 
 
-def _doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findings: Findings) -> None:
+def _seconds(time_ns: int | None) -> float | None:
+    return None if time_ns is None else round(time_ns / 1e9, 3)
+
+
+def _add_doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findings: Findings) -> None:
     """Add what is missing for a verdict. If some node was not asked all the time, a second leader could go unseen."""
     meta = facts.history.meta
     span = facts.span
@@ -113,15 +118,17 @@ def _doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findings:
     if count := facts.observed.unreadable.get("election", 0):
         findings.doubt(f"{count} election events could not be read")
     for window in facts.windows:
-        if has_unknown_cut(window) and bool(
-            (strong & (acks.begin >= window.inject_end) & (acks.end <= window.heal_begin)).any()
-        ):
+        if not has_unknown_cut(window):
+            continue
+        is_during_fault = (acks.begin >= window.inject_end) & (acks.end <= window.heal_begin)
+        if (strong & is_during_fault).any():
             findings.doubt(
                 f"{window.kind} ({window.id}) does not say what it cut, so promises made inside are unjudged"
             )
 
 
-def _two_leaders(evidence: Sequence[Claim], findings: Findings) -> None:
+def _report_two_leaders(evidence: Sequence[Claim], findings: Findings) -> None:
+    """Report each term of a group for which the evidence shows two different leaders."""
     by_term: dict[tuple[str, int], dict[str, Claim]] = {}
     for claim in evidence:
         by_term.setdefault((claim.group, claim.term), {}).setdefault(claim.node, claim)
@@ -141,52 +148,68 @@ def _when(claim: Claim) -> str:
     return "" if claim.first is None else f" at {seconds_text(claim.first[1])}"
 
 
-def _double_votes(facts: Facts, findings: Findings) -> None:
-    """Report nodes that voted for two candidates in one term. A node votes once a term, also across its restarts;
-    only the loss of its store excuses a second vote."""
-    given: dict[tuple[str, str, int], tuple[str, int, int | None]] = {}
-    votes: list[tuple[tuple[str, str, int], str, int, int | None]] = [
-        ((ballot.group, ballot.node, ballot.term), ballot.to, ballot.index, ballot.time)
-        for ballot in facts.observed.ballots
-        if ballot.event == "granted" and ballot.to is not None
-    ]
-    votes += [
-        ((status.group, status.node, status.term), status.vote, status.index, status.time)
-        for status in facts.observed.statuses
-        if status.term is not None and status.vote
-    ]
-    reported: set[tuple[tuple[str, str, int], str]] = set()
-    for key, to, index, time in votes:
-        first, first_index, when = given.setdefault(key, (to, index, time))
-        group, node, term = key
-        if first == to or (key, to) in reported:
+class _Voter(NamedTuple):
+    """A node in one term of its group, in which it has one vote."""
+
+    group: str
+    node: str
+    term: int
+
+
+class _Vote(NamedTuple):
+    """A vote for a candidate, with the event that shows it and its time if that is known."""
+
+    voter: _Voter
+    candidate: str
+    event: int
+    time: int | None
+
+
+def _votes(facts: Facts) -> Iterator[_Vote]:
+    """Yield the votes that the nodes' election logs show, and then those in their statuses."""
+    for ballot in facts.observed.ballots:
+        if ballot.event == "granted" and ballot.to is not None:
+            yield _Vote(_Voter(ballot.group, ballot.node, ballot.term), ballot.to, ballot.index, ballot.time)
+    for status in facts.observed.statuses:
+        if status.term is not None and status.vote:
+            yield _Vote(_Voter(status.group, status.node, status.term), status.vote, status.index, status.time)
+
+
+def _report_double_votes(facts: Facts, findings: Findings) -> None:
+    """Report nodes that voted for two candidates in one term. Only the loss of its store excuses a node."""
+    first_votes: dict[_Voter, _Vote] = {}
+    judged: set[tuple[_Voter, str]] = set()
+    for vote in _votes(facts):
+        first = first_votes.setdefault(vote.voter, vote)
+        if vote.candidate == first.candidate or (vote.voter, vote.candidate) in judged:
             continue
-        reported.add((key, to))
-        store_losses = _lost_store(facts, node)
-        if store_losses and (
-            when is None or time is None or any(min(when, time) <= w <= max(when, time) for w in store_losses)
-        ):
+        judged.add((vote.voter, vote.candidate))
+        if _may_have_lost_store_between(facts, first, vote):
             continue
-        text = f"{node} of {group} gave its vote of term {term} to {first} and to {to}"
-        ops = tuple(sorted({first_index, index}))
+        group, node, term = vote.voter
+        text = f"{node} of {group} gave its vote of term {term} to {first.candidate} and to {vote.candidate}"
+        ops = tuple(sorted({first.event, vote.event}))
         findings.found(Anomaly("double-vote", Severity.VIOLATION, text, group, ops=ops, core=ops))
 
 
-def _forgotten_votes(facts: Facts, findings: Findings) -> None:
+def _may_have_lost_store_between(facts: Facts, one: _Vote, other: _Vote) -> bool:
+    """Tell whether a node lost its store between two of its votes, or at all if their times are not known."""
+    store_losses = _lost_store(facts, one.voter.node)
+    if one.time is None or other.time is None:
+        return bool(store_losses)
+    earlier, later = sorted((one.time, other.time))
+    return any(earlier <= lost_at <= later for lost_at in store_losses)
+
+
+def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
     """Report nodes that forgot their vote while they were still in its term (Raft, figure 2: votedFor).
 
     Such a node may vote again, whether or not a candidate asks it to before the term is over.
     """
     given: dict[tuple[str, str, int], list[tuple[int, str, int]]] = {}  # (time of the evidence, candidate, event)
-    for ballot in facts.observed.ballots:
-        if ballot.event == "granted" and ballot.to and ballot.time is not None:
-            given.setdefault((ballot.group, ballot.node, ballot.term), []).append(
-                (ballot.time, ballot.to, ballot.index)
-            )
-    for status in facts.observed.statuses:
-        if status.term is not None and status.vote:
-            key = (status.group, status.node, status.term)
-            given.setdefault(key, []).append((status.time, status.vote, status.index))
+    for vote in _votes(facts):
+        if vote.candidate and vote.time is not None:
+            given.setdefault(vote.voter, []).append((vote.time, vote.candidate, vote.event))
     reported: set[tuple[str, str, int]] = set()
     for status in facts.observed.statuses:
         key = (status.group, status.node, status.term if status.term is not None else -1)
@@ -206,23 +229,19 @@ def _forgotten_votes(facts: Facts, findings: Findings) -> None:
 
 
 def _lost_store(facts: Facts, node: str) -> list[int]:
-    """Return when a node's store, and with it its term and vote, was certainly gone. Until then the node may have
-    answered."""
+    """Return the sorted times by which faults had destroyed a node's store, and with it its term and its vote."""
     return sorted(w.inject_end for w in facts.windows if w.has(*TAKES_STORE) and node in w.targets)
 
 
-def _terms_go_back(facts: Facts, acks: Acks, findings: Findings) -> None:
+def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Report nodes that were in a lower term than before, in any incarnation that still had its store."""
     by_node: dict[str, list[tuple[int, int, int, int]]] = {}
     for status in facts.observed.statuses:
         if status.answered and status.term is not None:
             by_node.setdefault(status.node, []).append((status.asked, status.time, status.term, status.index))
-    logs: dict[str, list[tuple[int, int]]] = {}
     for ballot in facts.observed.ballots:
         if ballot.time is not None:
             by_node.setdefault(ballot.node, []).append((ballot.time, ballot.time, ballot.term, ballot.index))
-        else:
-            logs.setdefault(ballot.node, []).append((ballot.term, ballot.index))
     for node in sorted({*by_node, *acks.nodes}):
         rows = by_node.get(node, [])
         low, high, term, index = (np.array([row[n] for row in rows], dtype=np.int64) for n in range(4))
@@ -248,22 +267,22 @@ def _terms_go_back(facts: Facts, acks: Acks, findings: Findings) -> None:
                 ops = (int(index[before]), int(index[now]))
                 findings.found(Anomaly("term-regression", Severity.VIOLATION, text, node, ops=ops, core=ops))
             findings.more("term-regression", Severity.VIOLATION, len(bad) - KEPT_PER_TYPE)
+
+
+def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
+    """Report a term that falls from one line of a node's election log to the next, among the lines without a time."""
+    logs: dict[str, list[tuple[int, int]]] = {}
+    for ballot in facts.observed.ballots:
+        if ballot.time is None:
+            logs.setdefault(ballot.node, []).append((ballot.term, ballot.index))
     for node, lines in sorted(logs.items()):
         if _lost_store(facts, node):
             continue
         for (earlier, earlier_event), (later, later_event) in pairwise(lines):
             if later < earlier:
                 text = f"the log of {node} tells of term {earlier}, and after that of term {later}"
-                findings.found(
-                    Anomaly(
-                        "term-regression",
-                        Severity.VIOLATION,
-                        text,
-                        node,
-                        ops=(earlier_event, later_event),
-                        core=(earlier_event, later_event),
-                    )
-                )
+                ops = (earlier_event, later_event)
+                findings.found(Anomaly("term-regression", Severity.VIOLATION, text, node, ops=ops, core=ops))
 
 
 def _promises(facts: Facts, acks: Acks) -> Mask:
@@ -275,7 +294,7 @@ def _promises(facts: Facts, acks: Acks) -> Mask:
     return marked
 
 
-def _stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
+def _report_stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Report sends that an earlier term acknowledged although they began after a later term had acknowledged a send."""
     promised = _promises(facts, acks)
     longest = 0
@@ -303,7 +322,7 @@ def _stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> Non
         findings.metrics["deposed leader acknowledged for s"] = round(longest / 1e9, 3)
 
 
-def _impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
+def _report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Report promises of m copies that were given while fewer than m - 1 other replicas could be reached."""
     promised = _promises(facts, acks)
     for number, node in enumerate(acks.nodes):
@@ -311,16 +330,8 @@ def _impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -
         group = facts.history.meta.group_of_node(node)
         if not len(rows) or group is None:
             continue
-        configured = facts.history.meta.groups[group]
-        peers = [name for name in dict.fromkeys((*configured.nodes, *configured.voters)) if name != node]
-        joined = {voter for change in facts.observed.memberships if change.group == group for voter in change.voters}
-        # A node whose status was ever asked for counts, too: one that replaced another may have held a copy.
-        asked = {status.node for status in facts.observed.statuses if status.group == group}
-        peers += sorted((joined | asked) - {node, *peers})
-        needed = max(configured.copies, configured.votes if facts.history.meta.abilities.commits_by_majority else 1)
-        if joined:  # the configuration changed meanwhile: the smallest quorum that it ever had is needed
-            quorums = [change.quorum for change in facts.observed.memberships if change.group == group]
-            needed = min([needed, *quorums])
+        peers = _possible_peers(facts, group, node)
+        needed = _promised_copies(facts, group)
         possible = np.zeros(len(rows), dtype=np.int64)
         for peer in peers:
             possible += ~_inside(surely_unreachable(facts, node, peer), acks.begin[rows], acks.end[rows])
@@ -348,6 +359,28 @@ def _impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -
         findings.more(kind, severity, len(bad) - KEPT_PER_TYPE)
 
 
+def _possible_peers(facts: Facts, group: str, node: str) -> list[str]:
+    """Return the other nodes that may have held a copy: the configured ones, and all that joined or replaced one."""
+    configured = facts.history.meta.groups[group]
+    members = {*configured.nodes, *configured.voters}
+    for change in facts.observed.memberships:
+        if change.group == group:
+            members.update(change.voters)
+    members.update(status.node for status in facts.observed.statuses if status.group == group)
+    return sorted(members - {node})
+
+
+def _promised_copies(facts: Facts, group: str) -> int:
+    """Return how many copies an acknowledgement promises. If the members changed, the smallest quorum counts."""
+    configured = facts.history.meta.groups[group]
+    majority = configured.votes if facts.history.meta.abilities.commits_by_majority else 1
+    copies = max(configured.copies, majority)
+    changes = [change for change in facts.observed.memberships if change.group == group]
+    if any(change.voters for change in changes):
+        return min(copies, *(change.quorum for change in changes))
+    return copies
+
+
 def _inside(spans: Sequence[tuple[int, int]], begin: Int, end: Int) -> Mask:
     """Mark the intervals that lie wholly inside one of the (disjoint, sorted) spans."""
     if not spans:
@@ -359,7 +392,7 @@ def _inside(spans: Sequence[tuple[int, int]], begin: Int, end: Int) -> Mask:
     return inside
 
 
-def _overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
+def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
     """Measure for how long a deposed leader still called itself leader: from what is proven to what is possible."""
     answers: dict[str, list[Status]] = {}
     for status in facts.observed.statuses or facts.observed.appointed:
@@ -401,16 +434,25 @@ def _overlap_s(facts: Facts, answers: Mapping[str, list[Status]], old: Term, new
 def _surely_deposed_at(facts: Facts, answers: Sequence[Status], term: Term, after: int) -> int | None:
     """Return the first time from `after` on at which the leader of a term had given it up or was killed; None if
     nothing shows that. `answers` are those of this leader."""
-    gave_up = [s.time for s in answers if s.asked >= after and (s.role != "leader" or (s.term or 0) > term.number)]
-    kills = [w.inject_end for w in facts.windows if w.only_kills and term.leaders[0] in w.targets]
-    return min((*gave_up, *(killed for killed in kills if killed >= after)), default=None)
+    times = []
+    for status in answers:
+        is_in_later_term = (status.term or 0) > term.number
+        if status.asked >= after and (status.role != "leader" or is_in_later_term):
+            times.append(status.time)
+    kills = [fault for fault in facts.windows if fault.only_kills and term.leaders[0] in fault.targets]
+    times += [kill.inject_end for kill in kills if kill.inject_end >= after]
+    return min(times, default=None)
 
 
 def _surely_not_leading_at(answers: Sequence[Status], term: Term, before: int) -> int:
     """Return the last time until `before` at which the leader of a term did not lead it yet; 0 if no answer shows
     that. `answers` are those of this leader."""
-    earlier = (s.asked for s in answers if s.time <= before and ((s.term or 0) < term.number or s.role != "leader"))
-    return max(earlier, default=0)
+    times = []
+    for status in answers:
+        is_in_earlier_term = (status.term or 0) < term.number
+        if status.time <= before and (status.role != "leader" or is_in_earlier_term):
+            times.append(status.asked)
+    return max(times, default=0)
 
 
 def _has_terms(facts: Facts) -> bool:

@@ -10,9 +10,9 @@ status answers and promises.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Final
 
 import numpy as np
 
@@ -32,7 +32,7 @@ _FORWARD: Final = (("term", "term-decrease"), ("commit", "commit-decrease"), ("b
 
 
 def check_positions(facts: Facts) -> Record:
-    """Run C9."""
+    """Check that terms, commit positions and the ends of queues never go back."""
     findings = Findings(NAME, TITLE)
     statuses = [status for status in facts.observed.statuses if status.answered]
     incarnations: dict[tuple[str, str, str | None], list[Status]] = {}
@@ -42,7 +42,7 @@ def check_positions(facts: Facts) -> Record:
     for key in sorted(incarnations, key=str):
         _judge_incarnation(incarnations[key], findings)
     leaders = [status for status in statuses if status.leads and status.serving is True]
-    _rollback(facts, leaders, findings)
+    _report_rollbacks(facts, leaders, findings)
     findings.counts["status answers"] = len(statuses)
     findings.counts["incarnations"] = len(incarnations)
     findings.counts["answers of serving leaders"] = len(leaders)
@@ -208,9 +208,16 @@ class _PromisedOffsets:
         a term, -1 if there is none."""
         own = self._numbers.get(node, -2)
         place = self._largest(queue, None, own, time)
-        if place >= 0 and not (self._term[place] <= term if self._term[place] >= 0 else self._node[place] == own):
+        if place >= 0 and not self._binds(place, term, own):
             place = self._largest(queue, term, own, time)  # seldom: a later leader has promised more
         return int(self._rows[place]) if place >= 0 else -1
+
+    def _binds(self, place: int, term: int, node: int) -> bool:
+        """Tell whether the leader of a term must have an acknowledged message: one of this term or an earlier one, or
+        one of an unknown term that the same node acknowledged."""
+        if self._term[place] >= 0:
+            return bool(self._term[place] <= term)
+        return bool(self._node[place] == node)
 
     def _largest(self, queue: int, term: int | None, node: int, time: int) -> int:
         """Return the place of the largest promise before an instant: of all, or of those that bind `node` in `term`."""
@@ -229,49 +236,69 @@ class _PromisedOffsets:
         return int(places[count - 1]) if count else -1
 
 
-def _rollback(facts: Facts, leaders: Sequence[Status], findings: Findings) -> None:
-    """Report serving leaders that do not show all that had been promised before, or all that an earlier leader had
-    shown as committed."""
+def _report_rollbacks(facts: Facts, leaders: Sequence[Status], findings: Findings) -> None:
+    """Report serving leaders whose queue ends before an acknowledged message, or before where an earlier term's leader
+    had shown it to end. Each node, term and queue is reported once."""
     promised_offsets = _PromisedOffsets(facts)
-    numbers: Mapping[Any, int] = facts.history.queue_numbers
-    sends = facts.history.sends
     reported: set[tuple[str, int, str]] = set()
-    shown: dict[tuple[str, str], dict[int, _Maximum]] = {}
+    shown = _ShownEnds()
     for status, arrived in _preceded(leaders):
         for earlier in arrived:
-            for queue, (_, high) in earlier.queues.items():
-                by_term = shown.setdefault((earlier.group, queue), {})
-                old = by_term.get(earlier.term or 0)
-                if old is None or high > old.value:
-                    by_term[earlier.term or 0] = _Maximum(high, earlier)
-        for queue, (_, high) in sorted(status.queues.items()):
-            key = (status.node, status.term or 0, queue)
+            shown.add(earlier)
+        term = status.term or 0
+        for queue, (_, end) in sorted(status.queues.items()):
+            key = (status.node, term, queue)
             if key in reported:
                 continue
-            number = numbers.get(queue, -1)
-            row = promised_offsets.before(number, status.term or 0, status.node, status.asked) if number >= 0 else -1
-            if row >= 0 and high < int(sends.offset[row]) + 1:
+            number = facts.history.queue_numbers.get(queue, -1)
+            send = promised_offsets.before(number, term, status.node, status.asked) if number >= 0 else -1
+            if send >= 0 and end <= int(facts.history.sends.offset[send]):
                 reported.add(key)
-                text = (
-                    f"{_node_text(status)} serves term {status.term} and shows {queue} up to "
-                    f"{high}{_time_text(status)}, "
-                    f"although {send_text(facts.history, row)}"
-                )
-                _report(
-                    findings, "queue-rollback", text, status, int(sends.invoked[row]), int(sends.returned[row]),
-                    offsets=(high, int(sends.offset[row])),
-                )  # fmt: skip
-                continue
-            earlier_maxima = [b for t, b in shown.get((status.group, queue), {}).items() if t < (status.term or 0)]
-            top = max(earlier_maxima, key=lambda maximum: maximum.value, default=None)
-            if top is not None and high < top.value:
+                _report_end_before_send(facts, findings, status, queue, send)
+            elif (top := shown.highest_before(status.group, queue, term)) is not None and end < top.value:
                 reported.add(key)
-                text = (
-                    f"{_node_text(status)} serves term {status.term} and shows {queue} up to "
-                    f"{high}{_time_text(status)}; "
-                    f"{top.status.node} had shown it up to {top.value} in term {top.status.term}"
-                )
-                _report(findings, "queue-rollback", text, status, top.status.index, offsets=(high, top.value))
+                _report_end_before_shown(findings, status, queue, top)
+
+
+class _ShownEnds:
+    """The highest end that a leader has shown for each queue in each term."""
+
+    def __init__(self) -> None:
+        self._by_queue: dict[tuple[str, str], dict[int, _Maximum]] = {}
+
+    def add(self, status: Status) -> None:
+        """Remember the ends of queues in a leader's status, where they are the highest of its term."""
+        term = status.term or 0
+        for queue, (_, end) in status.queues.items():
+            by_term = self._by_queue.setdefault((status.group, queue), {})
+            if term not in by_term or end > by_term[term].value:
+                by_term[term] = _Maximum(end, status)
+
+    def highest_before(self, group: str, queue: str, term: int) -> _Maximum | None:
+        """Return the highest end of a queue in any earlier term, or None."""
+        by_term = self._by_queue.get((group, queue), {})
+        earlier = [maximum for number, maximum in by_term.items() if number < term]
+        return max(earlier, key=lambda maximum: maximum.value, default=None)
+
+
+def _report_end_before_send(facts: Facts, findings: Findings, status: Status, queue: str, send: int) -> None:
+    """Report a leader whose queue ends before the offset of an acknowledged send."""
+    sends = facts.history.sends
+    _, end = status.queues[queue]
+    text = f"{_queue_end_text(status, queue, end)}, although {send_text(facts.history, send)}"
+    _report(findings, "queue-rollback", text, status, *sends.events_of(send), offsets=(end, int(sends.offset[send])))
+
+
+def _report_end_before_shown(findings: Findings, status: Status, queue: str, shown: _Maximum) -> None:
+    """Report a leader whose queue is shorter than an earlier leader had shown it."""
+    _, end = status.queues[queue]
+    earlier = f"{shown.status.node} had shown it up to {shown.value} in term {shown.status.term}"
+    text = f"{_queue_end_text(status, queue, end)}; {earlier}"
+    _report(findings, "queue-rollback", text, status, shown.status.index, offsets=(end, shown.value))
+
+
+def _queue_end_text(status: Status, queue: str, end: int) -> str:
+    return f"{_node_text(status)} serves term {status.term} and shows {queue} up to {end}{_time_text(status)}"
 
 
 CHECKER: Final = Checker(

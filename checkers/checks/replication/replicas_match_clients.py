@@ -42,7 +42,7 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
     ops = (left.index, right.index)
     differing = np.flatnonzero(left.digest[:common] != right.digest[:common])
     agreed = int(differing[0]) if len(differing) else common
-    severity = Severity.VIOLATION if _had_become_equal(facts, left.group) else Severity.UNDECIDED
+    severity = Severity.VIOLATION if had_become_equal(facts, left.group) else Severity.UNDECIDED
     if agreed < common:
         held = [
             f"{dump.node} has {value_text(history, int(dump.value[agreed]))} at {history.meta.words.position} "
@@ -80,7 +80,7 @@ def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings
     group = facts.history.meta.groups.get(left.group)
     ops = (left.index, right.index)
     must_catch_up = group is not None and group.copies > 1 and group.elects != "leaderless"
-    severity = Severity.VIOLATION if _had_become_equal(facts, left.group) else Severity.UNDECIDED
+    severity = Severity.VIOLATION if had_become_equal(facts, left.group) else Severity.UNDECIDED
     only_left = np.setdiff1d(held[0], held[1])
     only_right = np.setdiff1d(held[1], held[0])
     for less, more, lacked in ((left, right, only_right), (right, left, only_left)):
@@ -115,7 +115,7 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
     is_rerouted[facts.history.sends.value] = rerouted(facts.history)
     judged = _client_queues(facts)
     for group, dumps in facts.replicas.final.items():
-        severity = Severity.VIOLATION if _had_become_equal(facts, group) else Severity.UNDECIDED
+        severity = Severity.VIOLATION if had_become_equal(facts, group) else Severity.UNDECIDED
         for dump in dumps:
             known = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0) & (dump.queue_offset >= 0))
             known = known[judged[dump.queue[known]] & (place[dump.value[known]] >= 0) & ~several[dump.value[known]]]
@@ -130,50 +130,70 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
 
 
 def report_unheld(facts: Facts, findings: Findings) -> None:
-    """Report messages that the final drain read and of which no replica's log holds a record in that queue.
-
-    That is judged only if every replica was read whole, from the beginning of its log, after all had become equal. A
-    promised message that no log holds at all is reported as *under-replicated* instead.
-    """
-    history = facts.history
+    """Report messages that the final drain read in a queue, although no replica's log has a record of them there."""
     logs = facts.logs
-    drain = facts.drain
-    read = _drained(facts)
-    read = read[logs.offset[read] <= drain.sentinel[logs.queue[read]]]
-    groups = np.array([facts.group_of(queue) for queue in range(len(history.queues))], dtype=object)
-    in_queue = _place(logs.queue[read], logs.value[read])  # a send with retries may be stored in several queues
+    drained = _drained(facts)
+    drained = drained[logs.offset[drained] <= facts.drain.sentinel[logs.queue[drained]]]
     for group, dumps in facts.replicas.final.items():
-        meta = history.meta.groups.get(group)
-        all_read = meta is not None and set(meta.nodes) - drain.excluded <= {dump.node for dump in dumps}
-        if (
-            not all_read
-            or any(d.problem is not None or d.begin > 0 for d in dumps)
-            or not _had_become_equal(facts, group)
-        ):
+        if not _are_dumps_conclusive(facts, group, dumps):
             continue
-        held = np.zeros(len(read), dtype=bool)
-        for dump in dumps:
-            known = np.flatnonzero(dump.value >= 0)
-            held |= np.isin(in_queue, _place(dump.queue[known], dump.value[known]))
-        bad = read[(groups[logs.queue[read]] == group) & ~held]
-        bad = bad[~_is_stored_damaged(facts, bad, dumps)]
-        bad = bad[facts.retention.due[logs.value[bad]] > min(dump.time for dump in dumps)]
-        if bool(logs.promised[logs.value[bad]].any()):
-            nowhere = facts.replicas.holders(group, len(history.values)) == 0
-            bad = bad[~(logs.promised[logs.value[bad]] & nowhere[logs.value[bad]])]
-        for row in bad[:KEPT_PER_TYPE].tolist():
-            name = facts.queue_name(int(logs.queue[row]))
-            value = value_text(history, int(logs.value[row]))
-            at = _drain_of(facts, row)
-            ops = tuple(sorted({*at, *(dump.index for dump in dumps)}))
-            text = (
-                f"readers found {value} at {int(logs.offset[row])} of {name} in the end, and no replica of {group} "
-                "holds a record of it there"
-            )
-            findings.found(
-                Anomaly("index-mismatch", Severity.VIOLATION, text, group, (value,), (int(logs.offset[row]),), ops, ops)
-            )
-        findings.more("index-mismatch", Severity.VIOLATION, len(bad) - KEPT_PER_TYPE)
+        of_group = drained[queues_of_group(facts, group)[logs.queue[drained]]]
+        unheld = _without_explained(facts, group, dumps, _without_record(facts, of_group, dumps))
+        for row in unheld[:KEPT_PER_TYPE].tolist():
+            findings.found(_unheld_anomaly(facts, group, dumps, row))
+        findings.more("index-mismatch", Severity.VIOLATION, len(unheld) - KEPT_PER_TYPE)
+
+
+def queues_of_group(facts: Facts, group: str) -> Mask:
+    """Mark the queues that a broker group stores."""
+    queues = range(len(facts.history.queues))
+    return np.array([facts.group_of(queue) == group for queue in queues], dtype=bool)
+
+
+def _are_dumps_conclusive(facts: Facts, group: str, dumps: Sequence[Dump]) -> bool:
+    """Tell whether every surviving replica was read from the beginning of its log, after all had become equal."""
+    meta = facts.history.meta.groups.get(group)
+    if meta is None:
+        return False
+    undumped = set(meta.nodes) - facts.drain.excluded - {dump.node for dump in dumps}
+    is_any_partial = any(dump.problem is not None or dump.begin > 0 for dump in dumps)
+    return not undumped and not is_any_partial and had_become_equal(facts, group)
+
+
+def _without_record(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
+    """Return those rows of the log table for which no dump has a record with the same queue and value."""
+    wanted = _place(facts.logs.queue[rows], facts.logs.value[rows])
+    is_held = np.zeros(len(rows), dtype=bool)
+    for dump in dumps:
+        has_value = dump.value >= 0
+        is_held |= np.isin(wanted, _place(dump.queue[has_value], dump.value[has_value]))
+    return rows[~is_held]
+
+
+def _without_explained(facts: Facts, group: str, dumps: Sequence[Dump], rows: Int) -> Int:
+    """Drop the rows of the log table whose record is damaged or may have expired. Also drop acknowledged messages that
+    no replica has in any queue, which are reported as under-replicated."""
+    values = facts.logs.value[rows]
+    is_explained = _is_stored_damaged(facts, rows, dumps)
+    is_explained |= facts.retention.due[values] <= min(dump.time for dump in dumps)
+    is_acknowledged = facts.logs.promised[values]
+    if is_acknowledged.any():
+        copies = facts.replicas.holders(group, len(facts.history.values))[values]
+        is_explained |= is_acknowledged & (copies == 0)
+    return rows[~is_explained]
+
+
+def _unheld_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -> Anomaly:
+    """Return the violation for a row of the log table that the final drain read and that no dump has."""
+    queue = facts.queue_name(int(facts.logs.queue[row]))
+    value = value_text(facts.history, int(facts.logs.value[row]))
+    offset = int(facts.logs.offset[row])
+    text = (
+        f"readers found {value} at {offset} of {queue} in the end, and no replica of {group} holds a record of it there"
+    )
+    dump_events = {dump.index for dump in dumps}
+    ops = tuple(sorted(dump_events.union(_drain_of(facts, row))))
+    return Anomaly("index-mismatch", Severity.VIOLATION, text, group, (value,), (offset,), ops=ops, core=ops)
 
 
 def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
@@ -220,7 +240,7 @@ def report_early_answers(facts: Facts, findings: Findings) -> None:
             findings.more("ack-before-record", Severity.VIOLATION, len(bad) - KEPT_PER_TYPE)
 
 
-def _had_become_equal(facts: Facts, group: str) -> bool:
+def had_become_equal(facts: Facts, group: str) -> bool:
     """Tell whether the replicas of a group had become equal in the drain (D4)."""
     return facts.drain.step(DrainRule.READY, ("*", "", group)) is True
 
@@ -269,6 +289,7 @@ def _place(queue: Int, offset: Int) -> Int:
 
 
 def _misplaced(facts: Facts, dump: Dump, row: int, read: Int, severity: Severity) -> Anomaly:
+    """Return the finding for a record whose message the final drain found elsewhere, in one of the log rows `read`."""
     logs = facts.logs
     value = int(dump.value[row])
     read_row = int(read[np.flatnonzero(logs.value[read] == value)[0]])

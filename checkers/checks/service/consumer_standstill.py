@@ -134,8 +134,8 @@ class Standstills:
         return outage.certain[0] <= period.end or self._follows(outage)
 
     def _follows(self, outage: Outage) -> bool:
-        """Tell whether an outage may follow from a fault that was over: no other fault began it, and before the next
-        one the members waited and did not only work off a backlog."""
+        """Tell whether an outage may be a late effect of a healed fault: it did not begin with another fault, and until
+        the next fault the members were not merely busy with a backlog."""
         begin, end = outage.certain
         for other, period in zip(self._facts.windows, self._periods, strict=True):
             if begin <= period.end and period.begin < end and not other.has_only(Effect.PROMOTES, *TOLERATED):
@@ -145,26 +145,26 @@ class Standstills:
         return self._not_busy_ns(begin, end) >= max(min(WAIT_NS, end - begin), (1 - BUSY) * (end - begin))
 
     def without_fault(self, scopes: Sequence[Scope]) -> Outage | None:
-        """Return the longest stall in these scopes that began with no fault. A queue may wait for any one member,
-        so none of them may have been busy."""
-        periods = list(zip(self._facts.windows, self._periods, strict=True))
-        unexplained = []
+        """Return the longest stall of consumers in these scopes that neither a fault nor a busy member explains."""
+        stalls: list[Outage] = []
         for scope in scopes:
-            own = self.for_scope(scope)
-            found = own.of(scope)
-            explained = {
-                outage
-                for window, period in periods
-                for outage in outages_of(period, found)
-                if own.began_with(outage, window, period) and not window.has_only(Effect.PROMOTES)
-            }
-            unexplained += [
-                outage
-                for outage in found
-                if outage not in explained
-                and min(own._members.asking_ns(*outage.certain)) >= max(STANDSTILL_NS, _least_asking_ns(outage))
-            ]
-        return max(unexplained, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
+            stalls += self.for_scope(scope)._unexplained(scope)
+        return max(stalls, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
+
+    def _unexplained(self, scope: Scope) -> list[Outage]:
+        """Return the outages of a scope that began with no fault, and during which all members asked for messages."""
+        found = self.of(scope)
+        of_faults: set[Outage] = set()
+        for fault, period in zip(self._facts.windows, self._periods, strict=True):
+            if not fault.has_only(Effect.PROMOTES):
+                nearby = outages_of(period, found)
+                of_faults.update(outage for outage in nearby if self.began_with(outage, fault, period))
+        return [outage for outage in found if outage not in of_faults and self._have_all_asked(outage)]
+
+    def _have_all_asked(self, outage: Outage) -> bool:
+        """Tell whether no member was too busy to ask during an outage. A queue may wait for any one of them."""
+        shortest_ns = min(self._members.asking_ns(*outage.certain))
+        return shortest_ns >= max(STANDSTILL_NS, _least_asking_ns(outage))
 
 
 def _first_deliveries(facts: Facts, rows: Int, until: int) -> list[int]:
@@ -188,7 +188,7 @@ def _first_deliveries(facts: Facts, rows: Int, until: int) -> list[int]:
 
 
 def _least_asking_ns(outage: Outage) -> float:
-    """Return for how much of an outage a member asks for messages at least, unless it is busy."""
+    """Return for how long a member must have asked for messages during an outage in order not to count as busy."""
     return (1 - BUSY) * (outage.certain[1] - outage.certain[0])
 
 
@@ -262,8 +262,11 @@ def idle_without_backlog(facts: Facts, waits: Sequence[Scope]) -> IdleTime:
 
 
 def message_waits(name: str, ready: Int, done: Int) -> Scope:
-    """Return an operation for each message, which ends when it was served. It begins when the one before it ended, or
-    later when a message was ready. Of the messages that were never served, only those after the last one wait."""
+    """Describe the waiting of messages as a scope of operations, in which outages are found as they are in sends.
+
+    A wait ends when the message is served (`done`). It begins when the previous one ended, or later when a message was
+    `ready`. A message that was never served waits only if it became ready after the last delivery.
+    """
     is_served = done < NEVER
     order = np.flatnonzero(is_served | (ready > done[is_served].max(initial=-1)))
     order = order[np.argsort(done[order], kind="stable")]

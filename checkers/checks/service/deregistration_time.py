@@ -51,7 +51,7 @@ def deregistrations(facts: Facts) -> list[Deregistration]:
     for window in facts.windows:
         for node in brokers:
             for ns in sorted(answers):
-                if _hides(facts, window, node, ns) and not _down(facts, window, ns):
+                if _hides(facts, window, node, ns) and not _may_be_down(facts, window, ns):
                     row = _measure(window, node, ns, answers[ns])
                     result += [] if row is None else [row]
     return result
@@ -73,7 +73,7 @@ def _hides(facts: Facts, window: Window, node: str, ns: str) -> bool:
     return bool(window.cut) and (host(node), host(ns)) in (window.cut or ())
 
 
-def _down(facts: Facts, window: Window, ns: str) -> bool:
+def _may_be_down(facts: Facts, window: Window, ns: str) -> bool:
     """Tell whether the name server itself may have been away during the fault, so that its answers prove nothing."""
     return any(
         is_process_fault(other)
@@ -85,17 +85,39 @@ def _down(facts: Facts, window: Window, ns: str) -> bool:
 
 
 def _measure(window: Window, node: str, ns: str, answers: Sequence[Route]) -> Deregistration | None:
-    first = bisect_left(answers, window.inject_begin, key=attrgetter("asked"))
-    earlier = (answers[place] for place in reversed(range(min(first + 1, len(answers)))))
-    before = next((route for route in earlier if route.time <= window.inject_begin), None)
-    last = bisect_left(answers, window.heal_begin, key=attrgetter("asked")) if window.heal_seen else len(answers)
-    until = [route for route in answers[first:last] if route.time < window.heal_begin or not window.heal_seen]
-    if before is None or not _has_broker(before, node) or not until:
+    """Measure for how long after a fault a name server's answers still listed a broker. None if the broker was not
+    listed before, or if nobody asked during the fault."""
+    before = _last_answer_before(window, answers)
+    during = _answers_during(window, answers)
+    if before is None or not _has_broker(before, node) or not during:
         return None
-    gone = next((route for route in until if not _has_broker(route, node)), None)
-    stale = [route for route in until if gone is None or route.asked < gone.asked]
-    lower = max(0.0, (stale[-1].asked - window.inject_end) / 1e9) if stale else 0.0
-    return Deregistration(window.id, node, ns, lower, None if gone is None else (gone.time - window.inject_begin) / 1e9)
+    first_without = next((route for route in during if not _has_broker(route, node)), None)
+    if first_without is None:
+        stale = during
+        most_s = None
+    else:
+        stale = [route for route in during if route.asked < first_without.asked]
+        most_s = (first_without.time - window.inject_begin) / 1e9
+    least_s = max(0.0, (stale[-1].asked - window.inject_end) / 1e9) if stale else 0.0
+    return Deregistration(window.id, node, ns, least_s, most_s)
+
+
+def _last_answer_before(fault: Window, answers: Sequence[Route]) -> Route | None:
+    """Return the last answer that had arrived when a fault was injected. `answers` are in the order of the requests."""
+    first_during = bisect_left(answers, fault.inject_begin, key=attrgetter("asked"))
+    for index in reversed(range(min(first_during + 1, len(answers)))):
+        if answers[index].time <= fault.inject_begin:
+            return answers[index]
+    return None
+
+
+def _answers_during(fault: Window, answers: Sequence[Route]) -> Sequence[Route]:
+    """Return the answers that were requested and given between the injection of a fault and its healing."""
+    first = bisect_left(answers, fault.inject_begin, key=attrgetter("asked"))
+    if not fault.heal_seen:
+        return answers[first:]
+    last = bisect_left(answers, fault.heal_begin, key=attrgetter("asked"))
+    return [route for route in answers[first:last] if route.time < fault.heal_begin]
 
 
 def _has_broker(route: Route, node: str) -> bool:

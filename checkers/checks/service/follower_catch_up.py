@@ -25,14 +25,16 @@ LAST_NS: Final = 20_000_000_000
 
 
 def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
-    """Return a text that says how a group that was not ready at the deadline of D4 was catching up; empty if it
-    hung."""
+    """Describe how a group's followers were still catching up when the drain stopped waiting at `deadline`. Returns ""
+    if the group hung instead."""
     begin = max(deadline - LAST_NS, facts.drain.time(DrainRule.ALL_RUNNING, ("*", "", group)))
     voters = [node for node in facts.history.meta.groups[group].electors if node not in facts.drain.excluded]
-    statuses = [
-        s for s in facts.observed.of_group(group) if s.node in voters and begin <= s.asked and s.time <= deadline
-    ]
-    answers_by_node = {node: [s for s in statuses if s.node == node and s.answered] for node in voters}
+    recent = [status for status in facts.observed.of_group(group) if begin <= status.asked and status.time <= deadline]
+    statuses = [status for status in recent if status.node in voters]
+    answers_by_node: dict[str, list[Status]] = {node: [] for node in voters}
+    for status in statuses:
+        if status.answered:
+            answers_by_node[status.node].append(status)
     leader = _only_leader(statuses, answers_by_node)
     if leader is None or not _is_named_everywhere(facts, group, begin, deadline, leader):
         return ""
@@ -71,25 +73,28 @@ def _follower_texts(answers_by_follower: Mapping[str, Sequence[Status]], leader:
 
 
 def longest_without_commit(facts: Facts, group: str, voters: Sequence[str], quorum: int, span: tuple[int, int]) -> int:
-    """Return for how long without a break, within a span, a group certainly committed nothing, or no message, by the
-    reports of its nodes. Messages are counted separately because each election commits a record as well.
+    """Return the longest time within `span` in which, by its voters' statuses, a group certainly committed no message.
 
-    So many nodes must have reported that every quorum contains one of them, since a node that is cut off does not know
-    of later commits.
+    Both the commit position and the number of messages are examined, because an election commits a record as well.
     """
-    answers = [s for s in facts.observed.of_group(group) if s.node in voters and s.answered and s.commit is not None]
-    answers.sort(key=lambda status: status.time)
+    answers = [status for status in facts.observed.of_group(group) if status.node in voters and status.answered]
+    commits: list[tuple[Status, int]] = []
+    message_counts: list[tuple[Status, int]] = []
+    for status in sorted(answers, key=lambda status: status.time):
+        if status.commit is None:
+            continue
+        commits.append((status, status.commit))
+        if status.queues:
+            message_counts.append((status, sum(end for _, end in status.queues.values())))
     outside_quorum = len(voters) - quorum
-    return max(
-        _longest_standstill([(s, s.commit or 0) for s in answers], outside_quorum, span),
-        _longest_standstill(
-            [(s, sum(end for _, end in s.queues.values())) for s in answers if s.queues], outside_quorum, span
-        ),
-    )
+    return max(_longest_standstill(positions, outside_quorum, span) for positions in (commits, message_counts))
 
 
 def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum: int, span: tuple[int, int]) -> int:
-    """Return for how long at most `outside_quorum` nodes can have known of a higher position."""
+    """Return the longest time within `span` in which the highest reported position did not rise.
+
+    More than `outside_quorum` nodes must confirm that, since a node that is cut off does not know of later commits.
+    """
     highest = -1
     since = span[0]
     longest = 0
@@ -107,22 +112,28 @@ def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum:
 
 
 def _progress_text(answers: Sequence[Status], leader: str, goal: int) -> str | None:
-    """Return a text that says how a follower came nearer to its leader's position; empty if it has everything, None
-    if it made no progress, fell back or follows another leader."""
-    positions = [(s.end, s.commit) for s in answers if s.end is not None and s.commit is not None]
-    if any(s.role != "follower" or s.leader != leader for s in answers) or len(positions) < len(answers):
+    """Describe a follower's progress towards `goal`, the end of its leader's log. Returns "" if it has everything,
+    and None if it made no progress, fell back or follows another leader."""
+    if any(status.role != "follower" or status.leader != leader for status in answers):
         return None
-    if any(late[0] < early[0] or late[1] < early[1] for early, late in pairwise(positions)):
+    ends = [status.end for status in answers if status.end is not None]
+    commits = [status.commit for status in answers if status.commit is not None]
+    is_complete = len(ends) == len(commits) == len(answers)
+    if not is_complete or _ever_falls(ends) or _ever_falls(commits):
         return None
-    end, commit = positions[-1]
-    first_end, first_commit = positions[0]
-    if end > goal or commit > end:
-        return None
-    if end == commit == goal:
+    end = ends[-1]
+    commit = commits[-1]
+    if commit == end == goal:
         return ""
-    if end < goal:
-        return f"lacked {goal - end} bytes and had got {end - first_end} of them" if end > first_end else None
-    return f"had committed {commit} of {goal} bytes and went on" if commit > first_commit else None
+    if commit <= end < goal and end > ends[0]:
+        return f"lacked {goal - end} bytes and had got {end - ends[0]} of them"
+    if commit < end == goal and commit > commits[0]:
+        return f"had committed {commit} of {goal} bytes and went on"
+    return None
+
+
+def _ever_falls(positions: Sequence[int]) -> bool:
+    return any(later < earlier for earlier, later in pairwise(positions))
 
 
 def _is_named_everywhere(facts: Facts, group: str, begin: int, deadline: int, leader: str) -> bool:

@@ -6,7 +6,7 @@ between two equal answers a name server certainly gave that answer, and around a
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations
 from typing import Any
@@ -52,33 +52,36 @@ def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
 
 
 def disagreements(routes: Sequence[Route], group: str) -> list[dict[str, Any]]:
-    """Return the spans in which two name servers gave different answers about a group, in seconds, longest first.
-
-    `lasted` is an interval: from the time in which both certainly gave different answers to that in which they may have
-    (null if the end was not seen). Spans that no answers prove are left out. Only answers to the same host are
-    compared.
-    """
-    series: dict[tuple[str, str], dict[str, list[Route]]] = {}
-    for route in sorted(routes, key=lambda answer: (answer.asked, answer.time, answer.index)):
-        series.setdefault((route.source, route.topic), {}).setdefault(route.ns, []).append(route)
+    """Return a table row for each span in which two name servers certainly gave one host different answers about a
+    group, the longest first."""
     rows: list[dict[str, Any]] = []
-    for (source, topic), by_server in sorted(series.items()):
-        spans: Mapping[str, list[SteadyAnswer]] = {ns: steady_answers(mine, group) for ns, mine in by_server.items()}
-        for first_server, second_server in combinations(sorted(spans), 2):
-            rows += [
-                {
-                    "group": group,
-                    "topic": topic,
-                    "from": source,
-                    "name servers": [first_server, second_server],
-                    "told": [a.text, b.text],
-                    "since": round(max(a.first, b.first) / 1e9, 3),
-                    "lasted": [round((min(a.last, b.last) - max(a.first, b.first)) / 1e9, 3), _longest_overlap(a, b)],
-                }
-                for a, b in _overlapping(spans[first_server], spans[second_server])
-                if a.text != b.text
-            ]
+    for (source, topic), by_server in sorted(_by_question_and_server(routes).items()):
+        answers = {server: steady_answers(of_server, group) for server, of_server in by_server.items()}
+        for one, other in combinations(sorted(answers), 2):
+            for difference in _differences(answers[one], answers[other]):
+                subject = {"group": group, "topic": topic, "from": source, "name servers": [one, other]}
+                rows.append(subject | difference)
     return sorted(rows, key=lambda row: (-row["lasted"][0], row["since"]))
+
+
+def _by_question_and_server(routes: Sequence[Route]) -> dict[tuple[str, str], dict[str, list[Route]]]:
+    """Group answers by (asking host, topic) and then by name server, in the order of the requests."""
+    grouped: dict[tuple[str, str], dict[str, list[Route]]] = {}
+    for route in sorted(routes, key=lambda answer: (answer.asked, answer.time, answer.index)):
+        by_server = grouped.setdefault((route.source, route.topic), {})
+        by_server.setdefault(route.ns, []).append(route)
+    return grouped
+
+
+def _differences(left: Sequence[SteadyAnswer], right: Sequence[SteadyAnswer]) -> Iterator[dict[str, Any]]:
+    """Yield as JSON each span in which the answers of two name servers differed. `lasted` has the least and the most
+    seconds."""
+    for one, other in _overlapping(left, right):
+        if one.text != other.text:
+            begin = max(one.first, other.first)
+            end = min(one.last, other.last)
+            lasted = [round((end - begin) / 1e9, 3), _longest_overlap(one, other)]
+            yield {"told": [one.text, other.text], "since": round(begin / 1e9, 3), "lasted": lasted}
 
 
 def _overlapping(
@@ -99,5 +102,6 @@ def _overlapping(
 
 
 def _longest_overlap(left: SteadyAnswer, right: SteadyAnswer) -> float | None:
+    """Return the most seconds for which both answers may have been given at once; None if neither was seen to end."""
     until = min(left.until, right.until)
     return None if until == NEVER else round((until - max(left.since, right.since)) / 1e9, 3)

@@ -50,7 +50,7 @@ def _has_commands(facts: Facts) -> bool:
 
 
 def check_programs(facts: Facts) -> Record:
-    """Run C26."""
+    """Check that the user's own programs went on after the faults, and handled every message."""
     findings = Findings(NAME, TITLE)
     result = _result_of(facts)
     findings.details = msgspec.to_builtins(result)
@@ -96,7 +96,8 @@ def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
 
 
 def _handling_of(flows: list[FlowFigures], *, is_beside_load: bool) -> _Handling:
-    """Beside a load, the consumers' downtime in the summary stays that of the lab's own."""
+    """Add up the figures of the programs' flows. Their stalls are left out if the lab's own load ran beside them, since
+    the summary then shows the downtime of the lab's consumers."""
     redelivered = [flow.redelivered for flow in flows if flow.redelivered is not None]
     stalls_s = [flow.stall_s for flow in flows if flow.stall_s is not None and not is_beside_load]
     return _Handling(

@@ -12,7 +12,6 @@ operations, plus the number of changes of conditions.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
 import numpy as np
@@ -20,9 +19,8 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.service.changed_consumers import rebalance_text, vacancy_excuse
-from checkers.checks.service.consumer_standstill import STANDSTILL_NS
 from checkers.checks.service.excused_silences import grace_excuses, idle_excuses
-from checkers.checks.service.follower_catch_up import catch_up_text, longest_without_commit
+from checkers.checks.service.follower_catch_up import catch_up_text
 from checkers.checks.service.owed_progress import (
     Obligation,
     last_send,
@@ -31,6 +29,14 @@ from checkers.checks.service.owed_progress import (
     promotions,
     send_obligations,
 )
+from checkers.checks.service.stalls import (
+    Stall,
+    fault_of_stall,
+    machine_pause_excuse,
+    overload_excuse,
+    stall_text,
+    starvation_excuse,
+)
 from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.drain_rules import EARLY_END, DrainRule
 from checkers.facts.client_absences import disturbed
@@ -38,9 +44,7 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.idle_time import IdleTime
-from checkers.facts.load_shortfall import shortfall_text
-from checkers.facts.machine_pauses import clip_spans, machine_pauses, subtract_spans, total_seconds
-from checkers.facts.processor_waits import starved
+from checkers.facts.machine_pauses import clip_spans, machine_pauses, subtract_spans
 from checkers.facts.send_answers import groups_without_promises, has_slave
 from checkers.facts.served_writes import served_writes
 from checkers.facts.serving_conditions import (
@@ -67,37 +71,13 @@ NEVER_RECOVERED: Final = "never-recovered"
 IDLE_MOST: Final = 0.1
 """Share of the time in which a group must serve that may pass without any request; more leaves too much unseen."""
 
-STARVED: Final = 0.8
-"""A node that waits for a CPU for this share of the time runs at a fifth of its speed, so its timers mean nothing."""
-
-SYNC_S: Final = 5.0
-"""How long a disk that has too much to write may take for one sync. Meanwhile nothing is committed."""
 
 PERIODS: Final = 3
 """A window is at least this many periods of the load long."""
 
 
-@dataclass(frozen=True, slots=True)
-class Stall:
-    """A span within an obligation without any success, although something was requested all the time.
-
-    `what` is `send` or `delivery`, and `count` the number of sends that were tried, or of messages that waited to be
-    delivered. If `what` is `idle`, nothing was requested. `consumer_group` is the one that got nothing, if any.
-    `has_ended` tells whether the service ever came back, and `onset` when it ceased, perhaps before the obligation.
-    """
-
-    group: str
-    what: str
-    begin: int
-    end: int
-    count: int = 0
-    consumer_group: str = ""
-    has_ended: bool = True
-    onset: int = 0
-
-
 def check_progress(facts: Facts) -> Record:
-    """Run C15."""
+    """Check that each group served whenever a quorum was reachable, and that it recovered after the faults."""
     findings = Findings(NAME, TITLE)
     meta = facts.history.meta
     settings = meta.progress
@@ -153,7 +133,7 @@ def _awaited_leader_text(facts: Facts, group: str) -> str:
     if not meta.claims.restarted_need_leader:
         return ""
     voters = meta.groups[group].electors
-    done = _sends(facts, group)[0]
+    done = _acknowledgement_and_send_times(facts, group)[0]
     starting = [restart for restart in restarts(facts) if restart[0] in voters]
     for window in facts.cluster_windows:
         end = min(window.heal_begin, last_send(facts))
@@ -233,7 +213,9 @@ def _report_shares(facts: Facts, owed_in: Sequence[Obligation], stalls: Sequence
 
 
 def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligation], list[Stall]]:
-    done, tried = _sends(facts, group)
+    """Report the stalls of a group's sends and deliveries. Returns the spans in which it had to serve, and the
+    stalls."""
+    done, tried = _acknowledgement_and_send_times(facts, group)
     idle = facts.idle
     period = float(np.median(np.diff(idle.load_times(tried)))) if len(tried) > 2 else 0.0
     window = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * period))
@@ -262,7 +244,7 @@ def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligatio
     reported = sorted((stall for stall in stalls if stall.what != "idle"), key=lambda s: s.begin - s.end)
     pauses = machine_pauses(facts) if reported else ()
     for stall in reported:
-        _report(facts, stall, pauses, findings)
+        _report_stall(facts, stall, pauses, findings)
     return group_obligations, stalls
 
 
@@ -309,10 +291,11 @@ def gaps(done: Int, begin: int, end: int, window: int) -> list[tuple[int, int]]:
     return [(int(edges[place]), int(edges[place + 1])) for place in wide]
 
 
-def _sends(facts: Facts, group: str) -> tuple[Int, Int]:
-    """Return when promises of a group were given, and when any send that might go to it was invoked. A group that
-    promises nothing because it has no slave by plan makes progress with every message that it stores. The sends of an
-    absent client have not reached the group."""
+def _acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]:
+    """Return the sorted times of a group's acknowledgements, and of the sends that may have reached it.
+
+    If a group never acknowledges because the plan gives it no slave, every stored message counts as acknowledged.
+    """
     sends = facts.history.sends
     time = facts.history.events.time
     mine = _queues_of(facts, group)[facts.send_queue]
@@ -326,99 +309,28 @@ def _sends(facts: Facts, group: str) -> tuple[Int, Int]:
 
 
 def _queues_of(facts: Facts, group: str) -> Mask:
-    """Mark the queues of a group; the last place is that of no queue, which the writes of calls have."""
+    """Mark the queues of a group. An extra last element stands for the queue -1, which a workload without messages
+    writes to."""
     has_calls = facts.history.meta.traits.model is not None
     return np.array([facts.group_of(number) == group for number in range(len(facts.history.queues))] + [has_calls])
 
 
-def _report(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
-    if vacancy := vacancy_excuse(facts, stall.group, stall.consumer_group, (stall.begin, stall.end)):
+def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
+    """Report a stall as a violation, or as undecided if the machine, the load or a rebalance may explain it."""
+    span = (stall.begin, stall.end)
+    if vacancy := vacancy_excuse(facts, stall.group, stall.consumer_group, span):
         findings.excuses.append(vacancy)
         return
-    idle_ns = facts.idle.idle_ns(stall.begin, stall.end) if stall.what == "send" else 0
-    length = f"for {(stall.end - stall.begin - idle_ns) / 1e9:.2f} s{' of load' if idle_ns else ''}"
-    length += f", from {seconds_text(stall.begin)} to {seconds_text(stall.end)}"
-    roles_text = _last_roles_text(facts, stall)
-    began_with = (w for w in facts.cluster_windows if w.inject_begin - STANDSTILL_NS <= stall.onset)
-    window = next((w for w in began_with if w.inject_begin <= stall.begin <= w.heal_end), None)
-    receiver = f" to the consumer group {stall.consumer_group}" if stall.consumer_group else ""
-    summary = (
-        (
-            f"{stall.group} answered none of {stall.count} sends with {name}"
-            if (name := facts.history.meta.words.acknowledgement)
-            else f"{stall.group} acknowledged none of {stall.count} {facts.history.meta.send_word}s"
-        )
-        if stall.what == "send"
-        else f"nothing was delivered from {stall.group}{receiver} although {stall.count} acknowledged messages waited"
+    excuse = (
+        starvation_excuse(facts, stall)
+        or machine_pause_excuse(facts, stall, pauses)
+        or overload_excuse(facts, stall)
+        or rebalance_text(facts, stall.group, stall.consumer_group, span)
     )
-    excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, pauses) or _overload_excuse(facts, stall)
-    excuse = excuse or rebalance_text(facts, stall.group, stall.consumer_group, (stall.begin, stall.end))
-    text = f"{summary} {length}, although a quorum ran and was reachable{roles_text}{excuse}"
-    ops = _stalled_sends(facts, stall)
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
-    findings.found(
-        Anomaly(STALL, severity, text, stall.group, ops=ops, core=ops,
-                fault=window.id if window is not None else None)
-    )  # fmt: skip
-
-
-def _starvation_excuse(facts: Facts, stall: Stall) -> str:
-    """Return a text that excuses a stall because too few nodes for a quorum had a CPU; empty if that is not shown."""
-    shares = starved(facts, stall.group, stall.begin, stall.end)
-    roles = participants(facts, stall.group, stall.begin)
-    starved_nodes = [node for node in roles.voters if shares.get(node, 0.0) >= STARVED]
-    if len(roles.voters) - len(starved_nodes) >= roles.quorum:
-        return ""
-    shares_text = ", ".join(f"{node} for {shares[node]:.0%} of it" for node in starved_nodes)
-    return f"; but nodes waited for a CPU ({shares_text}), so the machine may be the reason"
-
-
-def _pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
-    """Return a text that excuses a stall because the machine was paused; empty if that does not explain it.
-
-    All timers have run out after a pause, so that groups elect anew. What remains of the stall without the pauses, and
-    a grace period after each, must be no longer than a window.
-    """
-    settings = facts.history.meta.progress
-    grace = round(settings.grace_s * 1e9)
-    near_pauses = [pause for pause in pauses if pause[0] < stall.end and pause[1] + grace > stall.begin]
-    remaining = subtract_spans(merge_spans((begin, end + grace) for begin, end in near_pauses), stall.begin, stall.end)
-    if not near_pauses or any(end - begin > settings.window_s * 1e9 for begin, end in remaining):
-        return ""
-    pause_text = f"stalled for {total_seconds(near_pauses):.1f} s until {seconds_text(near_pauses[-1][1])}"
-    return f"; but this machine {pause_text}: the machine may be the reason"
-
-
-def _overload_excuse(facts: Facts, stall: Stall) -> str:
-    """Return a text that excuses a stall because the load was too high before it; empty if it was not.
-
-    Too much load makes a group slow. But a group hangs if it commits no message for longer than it may take to elect a
-    leader and to sync.
-    """
-    settings = facts.history.meta.progress
-    roles = participants(facts, stall.group, stall.begin)
-    span = (stall.begin - round(settings.grace_s * 1e9), stall.end)
-    longest = (settings.grace_s + settings.window_s + SYNC_S) * 1e9
-    longest += facts.idle.idle_ns(max(span[0], facts.span.load_begin), span[1])
-    if stall.what == "send" and longest_without_commit(facts, stall.group, roles.voters, roles.quorum, span) > longest:
-        return ""
-    shortfall = shortfall_text(facts, stall.begin)
-    return (
-        f"; but before that, with nothing broken, the load was too much ({shortfall}): lower the rate"
-        if shortfall
-        else ""
-    )
-
-
-def _last_roles_text(facts: Facts, stall: Stall) -> str:
-    """Return a text with the last role that each node reported before the stall ended."""
-    last: dict[str, str] = {}
-    words = facts.history.meta.words
-    for status in facts.observed.statuses:
-        if status.group == stall.group and status.time <= stall.end and status.answered:
-            role = {"leader": words.leader, "follower": words.follower}.get(status.role, status.role)
-            last[status.node] = f"{status.node} {role}" + (f" of {words.term} {status.term}" if status.term else "")
-    return f"; {', '.join(last[node] for node in sorted(last))}" if last else ""
+    text = stall_text(facts, stall) + excuse
+    ops = _stalled_sends(facts, stall)
+    findings.found(Anomaly(STALL, severity, text, stall.group, ops=ops, core=ops, fault=fault_of_stall(facts, stall)))
 
 
 def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
@@ -428,12 +340,7 @@ def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
     mine = np.flatnonzero(_queues_of(facts, stall.group)[facts.send_queue])
     begun = time[sends.invoked[mine]]
     inside = mine[(begun >= stall.begin) & (begun < stall.end)]
-    return tuple(
-        index
-        for row in inside[:2].tolist()
-        for index in (int(sends.invoked[row]), int(sends.returned[row]))
-        if index >= 0
-    )
+    return tuple(event for row in inside[:2].tolist() for event in sends.events_of(row))
 
 
 def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
@@ -447,31 +354,41 @@ def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
         elif not was_ready and facts.history.lab(EARLY_END):
             findings.doubt(f"{group} was not ready when the lab stopped waiting (drain.stop_at_violation)")
         elif not was_ready:
-            detail = facts.drain.detail(DrainRule.READY, ("*", "", group))
-            lost = _lost_for_good(facts, group)
-            is_proven = _is_healed(facts, group) and not lost
-            catching_up = catch_up_text(facts, group, facts.drain.time(DrainRule.READY, ("*", "", group)))
-            steps = [
-                step.index for (rule, _), step in facts.drain.steps.items() if rule == DrainRule.READY and not step.ok
-            ]
-            why = lost or ("" if is_proven else "whether everything was healed is not proven")
-            text = f"{group} did not become ready after everything was healed: {detail}{f'; {why}' if why else ''}"
-            text += f"; it served, and was only late: {catching_up}" if catching_up else ""
-            severity = Severity.VIOLATION if is_proven and not catching_up else Severity.UNDECIDED
-            findings.found(Anomaly(NEVER_RECOVERED, severity, text, group, ops=tuple(steps), core=tuple(steps)))
+            findings.found(_never_ready(facts, group))
         elif anomaly := _hang(facts, group):
             ready_groups[group] = False
             findings.found(anomaly)
     return ready_groups
 
 
+def _never_ready(facts: Facts, group: str) -> Anomaly:
+    """Return the finding for a group that did not become ready in the drain. It is undecided if the group could not
+    recover by itself, may not have been healed, or was still catching up."""
+    scopes = ("*", "", group)
+    excuse = ""
+    if lost := _lost_for_good(facts, group):
+        excuse = f"; {lost}"
+    elif not _is_healed(facts, group):
+        excuse = "; whether everything was healed is not proven"
+    if catching_up := catch_up_text(facts, group, facts.drain.time(DrainRule.READY, scopes)):
+        excuse += f"; it served, and was only late: {catching_up}"
+    text = f"{group} did not become ready after everything was healed: {facts.drain.detail(DrainRule.READY, scopes)}"
+    ops = tuple(step.index for (rule, _), step in facts.drain.steps.items() if rule == DrainRule.READY and not step.ok)
+    severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
+    return Anomaly(NEVER_RECOVERED, severity, text + excuse, group, ops=ops, core=ops)
+
+
 def _is_healed(facts: Facts, group: str) -> bool:
     """Tell whether it is proven that no fault acted any more in the drain, and that all nodes ran."""
-    return all(facts.drain.step(rule, ("*", "", group)) for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING)) and all(
-        (window.healed.holds and (window.injected.holds or not window.permanent))
-        or set(window.targets) <= facts.drain.excluded
-        for window in facts.windows
-    )
+    for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING):
+        if not facts.drain.step(rule, ("*", "", group)):
+            return False
+    for fault in facts.windows:
+        is_proven_over = fault.healed.holds and (fault.injected.holds or not fault.permanent)
+        hit_only_excluded_nodes = set(fault.targets) <= facts.drain.excluded
+        if not is_proven_over and not hit_only_excluded_nodes:
+            return False
+    return True
 
 
 def hangs(facts: Facts) -> list[Anomaly]:
@@ -499,7 +416,7 @@ def _cure_by_restart(facts: Facts, group: str) -> Anomaly | None:
     if not_ready and catch_up_text(facts, group, facts.drain.time(DrainRule.READY, scopes)):
         return None
     stall = Stall(group, "send", hang.time - round(hang.waited_s * 1e9), hang.time)
-    excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, machine_pauses(facts))
+    excuse = starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, machine_pauses(facts))
     state = not_ready or "a queue acknowledged no end marker"
     text = f"{group} did not recover without a restart: after {hang.waited_s:.0f} s without a fault, {state}{excuse}"
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
@@ -512,46 +429,52 @@ def _recovery_s(meta: Meta) -> float:
 
 
 def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
-    """Return a finding if a healed group did not even acknowledge a sentinel (D5), whatever its nodes reported, and had
-    acknowledged nothing for longer than its recovery may take."""
-    meta = facts.history.meta
-    steps = [
-        s for s in facts.drain.steps.values() if s.rule == DrainRule.END_MARKER and split_queue(s.scope)[1] == group
-    ]
-    if not steps or any(step.ok for step in steps) or not _is_healed(facts, group):
+    """Return a finding if a healed group acknowledged nothing, not even the drain's end markers, for longer than its
+    recovery may take."""
+    all_markers = [step for step in facts.drain.steps.values() if step.rule == DrainRule.END_MARKER]
+    markers = [step for step in all_markers if split_queue(step.scope)[1] == group]
+    has_acknowledged = any(step.ok for step in markers)
+    if not markers or has_acknowledged or not _must_serve_again(facts, group):
         return None
-    # Without a stated quorum it is not known how many stores a group may lose.
-    is_damaged = any(window.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE) for window in facts.windows)
-    if _lost_for_good(facts, group) or (is_damaged and not meta.abilities.owes_progress):
+    end = max(step.time for step in markers)
+    since = _silent_since(facts, group, end)
+    if facts.idle.loaded_ns(since, end) <= _recovery_s(facts.history.meta) * 1e9:
         return None
-    if group in groups_without_promises(facts) and not meta.abilities.owes_progress:
-        return None  # its settings may allow no acknowledgement at all
-    done, tried = _sends(facts, group)
-    end = max(step.time for step in steps)
-    changes = [
-        *(window.heal_end if window.heal_seen else window.inject_end for window in facts.cluster_windows),
-        *(until for _, _, until in restarts(facts)),
-        facts.drain.time(DrainRule.RESTARTED, ("*", "", group)),
-    ]
-    since = max(_last_before(done, end), *changes)
-    asked = tried[tried >= since]
-    if facts.drain.step(
-        DrainRule.READY, ("*", "", group)
-    ):  # else the lab saw all the time that the group was not ready
-        since = int(asked.min(initial=end))
-    if facts.idle.loaded_ns(since, end) <= _recovery_s(meta) * 1e9:
-        return None
-    stall = Stall(group, "send", since, end)
-    excuse = _starvation_excuse(facts, stall) or _pause_excuse(facts, stall, machine_pauses(facts))
-    not_ready = facts.drain.detail(DrainRule.READY, ("*", "", group))
     text = (
         f"{group} never served again, although no fault was left: it acknowledged nothing from {seconds_text(since)} "
-        f"until the lab gave up at {seconds_text(end)}{f'; {not_ready}' if not_ready else ''}{excuse}"
+        f"until the lab gave up at {seconds_text(end)}"
     )
-    ops = tuple(step.index for step in steps)
-    return Anomaly(
-        NEVER_RECOVERED, Severity.UNDECIDED if excuse else Severity.VIOLATION, text, group, ops=ops, core=ops
-    )
+    if not_ready := facts.drain.detail(DrainRule.READY, ("*", "", group)):
+        text += f"; {not_ready}"
+    stall = Stall(group, "send", since, end)
+    excuse = starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, machine_pauses(facts))
+    severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
+    ops = tuple(step.index for step in markers)
+    return Anomaly(NEVER_RECOVERED, severity, text + excuse, group, ops=ops, core=ops)
+
+
+def _must_serve_again(facts: Facts, group: str) -> bool:
+    """Tell whether a group had all that it needs to acknowledge sends in the drain."""
+    if not _is_healed(facts, group) or _lost_for_good(facts, group):
+        return False
+    if facts.history.meta.abilities.owes_progress:
+        return True
+    # Without a stated quorum it is not known how many stores a group may lose, or whether it can acknowledge at all.
+    is_damaged = any(fault.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE) for fault in facts.windows)
+    return not is_damaged and group not in groups_without_promises(facts)
+
+
+def _silent_since(facts: Facts, group: str, end: int) -> int:
+    """Return from when on a group is proven not to have served, after its last acknowledgement, fault and restart."""
+    scopes = ("*", "", group)
+    acknowledged, sent = _acknowledgement_and_send_times(facts, group)
+    fault_ends = [fault.heal_end if fault.heal_seen else fault.inject_end for fault in facts.cluster_windows]
+    restart_ends = [until for _, _, until in restarts(facts)]
+    drain_restart = facts.drain.time(DrainRule.RESTARTED, scopes)
+    since = max(_last_before(acknowledged, end), *fault_ends, *restart_ends, drain_restart)
+    if facts.drain.step(DrainRule.READY, scopes):  # the nodes reported to be ready, so only a send shows otherwise
+        return int(sent[sent >= since].min(initial=end))
+    return since
 
 
 def _lost_for_good(facts: Facts, group: str) -> str:

@@ -64,31 +64,46 @@ class Recovery:
         return round(self.lower, 3), None if self.possible[1] == NEVER else round(self.upper, 3)
 
     def to_json(self) -> dict[str, Any]:
-        """Return plain values in seconds; an open upper end is null."""
-        window = self.window
-        after_heal = (
-            self.idle.loaded_ns(window.heal_end, self.certain[1]),
-            self.idle.loaded_ns(window.heal_begin, self.possible[1]),
-        )
-        return {
-            "fault": window.id,
+        """Return the recovery as JSON values, with times in seconds. An end that was not seen is None."""
+        refused, weaker, unanswered = self.answers
+        certain = span_seconds(self.certain) if self.has_outage else None
+        with_later_faults = list(self.interval) if self.has_later_faults else None
+        row: dict[str, Any] = {
+            "fault": self.window.id,
             "scope": self.scope,
             "state": self.state,
             "rto": list(self.interval),
-            "certain": span_seconds(self.certain) if self.has_outage else None,
+            "certain": certain,
             "possible": span_seconds(self.possible),
             "gap": round(self.idle.seconds(self.gap), 3),
             "failing": sum(self.answers),
-            "refused": self.answers[0],
-            "weaker": self.answers[1],
-            "unanswered": self.answers[2],
-            "after_heal": span_seconds(after_heal) if self.state == RecoveryState.AFTER_HEAL else None,
-            "with_later_faults": list(self.interval) if self.has_later_faults else None,
+            "refused": refused,
+            "weaker": weaker,
+            "unanswered": unanswered,
+            "after_heal": self._seconds_after_heal(),
+            "with_later_faults": with_later_faults,
             "cut_short": self.cut_short,
-            "since": round(max(0, self.possible[0] - window.inject_begin) / 1e9, 3) if self.has_outage else 0.0,
-            **({"began_before": True} if self.began_before else {}),
-            **({"idle_s": self.unobserved_s} if self.unobserved_s else {}),
+            "since": self._seconds_until_outage(),
         }
+        if self.began_before:
+            row["began_before"] = True
+        if self.unobserved_s:
+            row["idle_s"] = self.unobserved_s
+        return row
+
+    def _seconds_after_heal(self) -> list[float | None] | None:
+        """Return the least and the most time by which the outage outlasted the healing; None if it did not."""
+        if self.state != RecoveryState.AFTER_HEAL:
+            return None
+        least_ns = self.idle.loaded_ns(self.window.heal_end, self.certain[1])
+        most_ns = self.idle.loaded_ns(self.window.heal_begin, self.possible[1])
+        return span_seconds((least_ns, most_ns))
+
+    def _seconds_until_outage(self) -> float:
+        """Return the time from the injection of the fault to the earliest possible begin of the outage."""
+        if not self.has_outage:
+            return 0.0
+        return round(max(0, self.possible[0] - self.window.inject_begin) / 1e9, 3)
 
 
 def span_seconds(span: Span) -> list[float | None]:

@@ -21,11 +21,10 @@ from checkers.checks.service.affected_groups import classify_downtime
 from checkers.checks.service.consumer_standstill import (
     DELIVERY,
     Standstills,
-    idle_without_backlog,
-    message_waits,
     reads_show_outages,
     waiting_scopes,
 )
+from checkers.checks.service.delivery_scope import delivery_scope
 from checkers.checks.service.deregistration_time import deregistrations, longest_listing
 from checkers.checks.service.idle_topics import without_pauses_of_idle_topics
 from checkers.checks.service.other_groups import drop_outages_of_other_groups
@@ -38,9 +37,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_groups import has_independent_groups
 from checkers.facts.fault_windows import Window
-from checkers.facts.group_deliveries import reads_of
 from checkers.facts.group_outages import GroupOutage, group_outages
-from checkers.facts.held_messages import ready_times
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.new_clients import new_clients, sends_of_new_clients
@@ -61,7 +58,6 @@ from checkers.facts.send_answers import (
     REFUSED,
     UNANSWERED,
     WEAKER,
-    answers_of,
     groups_without_promises,
     has_slave,
     send_answers,
@@ -69,7 +65,7 @@ from checkers.facts.send_answers import (
 )
 from checkers.facts.served_writes import failed_beside_service
 from checkers.facts.serving_conditions import Span
-from checkers.history.columns import HANDLE, INFO, NEVER, OK, POLL, READ, Int, Mask
+from checkers.history.columns import NEVER, Int, Mask
 from checkers.summary import RECOVERY_VERSION, RecoveryState, outage_text
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -135,7 +131,7 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
     )
     result = [_scope_of_sends(facts, ALL_SENDS, load, begin, end, answer)]
     result += [_scope_of_sends(facts, f"send {name}", load & sends, begin, end, answer) for name, sends in parts]
-    result += [_deliveries(facts)] if reads_show_outages(facts) else waiting or waiting_scopes(facts)
+    result += [delivery_scope(facts)] if reads_show_outages(facts) else waiting or waiting_scopes(facts)
     return [scope for scope in result if len(scope)]
 
 
@@ -145,56 +141,6 @@ def _retries_at_any_queue(facts: Facts) -> bool:
     return facts.history.meta.abilities.has_name_servers and bool(
         (sends.requested_queue[sends.sentinel == 0] < 0).all()
     )
-
-
-def _deliveries(facts: Facts) -> Scope:
-    """Return the deliveries to consumers as a scope: reads with a new message succeed, failing ones fail, and empty
-    ones do not count. Nor does a failure after the last send, when the lab breaks off slow reads, or one in
-    idle time while no message waits."""
-    history = facts.history
-    logs = facts.logs
-    reads = history.reads
-    entries = history.entries
-    time = history.events.time
-    wanted = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & (
-        time[reads.invoked] <= facts.span.load_end if len(reads) else np.zeros(0, bool)
-    )
-    if groups := history.meta.consumer_groups:  # what other readers get hides nothing
-        wanted &= np.any([reads_of(history, group) for group in groups], axis=0)
-    newest = np.full(len(logs.queue), NEVER, dtype=np.int64)
-    usable = (logs.entry_row >= 0) & wanted[entries.read]
-    position = history.events.position[reads.returned[entries.read]]
-    np.minimum.at(newest, logs.entry_row[usable], position[usable])
-    fresh = np.zeros(len(reads), dtype=bool)
-    new = usable.copy()
-    new[usable] = newest[logs.entry_row[usable]] == position[usable]
-    fresh[entries.read[new]] = True
-    last_send = history.sends.invoked[history.sends.sentinel == 0].max(initial=-1)
-    is_late = (reads.invoked > last_send) & (reads.type == INFO) & (last_send >= 0)
-    idle = _idle_time_of_readers(facts, usable)
-    is_needless = idle.is_idle_at(time[reads.invoked])
-    rows = np.flatnonzero(wanted & np.where(reads.type == OK, fresh, ~is_late & ~is_needless))
-    _, first = np.unique(reads.invoked[rows], return_index=True)
-    rows = rows[np.sort(first)]
-    begin = time[reads.invoked[rows]]
-    end = time[reads.returned[rows]]
-    return Scope(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True, idle=idle)
-
-
-def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
-    """Return the idle time in which no message waited for the readers. `deliveries` marks the entries that they got."""
-    if not facts.idle.steps:
-        return facts.idle
-    history = facts.history
-    time = facts.history.events.time
-    sends = history.sends
-    entries = history.entries
-    deliveries = deliveries & (entries.value >= 0)
-    first = np.full(len(history.values), NEVER, dtype=np.int64)
-    np.minimum.at(first, entries.value[deliveries], time[history.reads.returned[entries.read[deliveries]]])
-    done = first[sends.value]
-    owed = facts.promised & (sends.sentinel == 0) & ((done < NEVER) | facts.logs.drained[sends.value])
-    return idle_without_backlog(facts, [message_waits(DELIVERY, ready_times(facts.history)[owed], done[owed])])
 
 
 def recoveries(
@@ -262,53 +208,60 @@ def _longest_gap(scope: Scope, period: FaultPeriod, last_send: int) -> Span:
 
 
 def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_end: int) -> Recovery:
-    """Return the row of a fault with the longest of its outages.
-
-    Clients choose the queues, so that a gap in one queue may be chance. A gap in all sends or in all deliveries is not.
-    """
-    window = row.window
+    """Return the row of a fault, filled in with the longest of the fault's `own` outages."""
     idle = row.idle
     longest = max(own, key=lambda outage: idle.seconds(outage.possible))
-    back = longest.possible[1]
-    seen_until = longest.certain[1] if idle.idle_ns(longest.certain[1], back) else back
-    outlasts = window.heal_seen and longest.certain[0] < window.heal_begin < seen_until
-    gaps = [row.gap] if row.scope in (ALL_SENDS, DELIVERY) else []
+    down_from, back_at = longest.possible
+    certain = max((outage.certain for outage in own), key=idle.seconds)
+    possible = longest.possible
+    if row.scope in (ALL_SENDS, DELIVERY):  # a gap in one queue may be chance, since clients choose the queues
+        possible = max(possible, row.gap, key=idle.seconds)
+    is_cut_short = back_at < int(NEVER) and idle.loaded_ns(back_at, load_end) < HOLD_NS
     return replace(
         row,
-        state=RecoveryState.NEVER_BACK
-        if back == NEVER
-        else RecoveryState.AFTER_HEAL
-        if outlasts
-        else RecoveryState.RECOVERED,
-        certain=max((outage.certain for outage in own), key=idle.seconds),
-        possible=max([longest.possible, *gaps], key=idle.seconds),
-        has_later_faults=longest.possible[0] < next_fault < back,
-        cut_short=back < int(NEVER) and idle.loaded_ns(back, load_end) < HOLD_NS,
+        state=_recovery_state(longest, row.window, idle),
+        certain=certain,
+        possible=possible,
+        has_later_faults=down_from < next_fault < back_at,
+        cut_short=is_cut_short,
     )
+
+
+def _recovery_state(outage: Outage, fault: Window, idle: IdleTime) -> str:
+    """Tell whether the service never came back, came back only after the fault was healed, or recovered by itself."""
+    down_from, down_until = outage.certain
+    back_at = outage.possible[1]
+    if back_at == NEVER:
+        return RecoveryState.NEVER_BACK
+    seen_down_until = down_until if idle.idle_ns(down_until, back_at) else back_at
+    if fault.heal_seen and down_from < fault.heal_begin < seen_down_until:
+        return RecoveryState.AFTER_HEAL
+    return RecoveryState.RECOVERED
 
 
 def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recovery | None:
-    """Return the figure of one fault from its rows: the longest outage of any queue, or of the whole scope."""
+    """Combine the rows of one fault into its recovery time: the longest outage of any queue, or of the whole scope."""
     whole = [row for row in rows if row.scope == scope]
-    candidates = [*_queues_of(rows, scope), *whole]
-    measured = (
-        [row for row in candidates if row.has_outage]
-        or [row for row in candidates if row.began_before]
-        or [row for row in candidates if row.state != RecoveryState.NO_DATA]
-        or candidates
-    )
+    measured = _most_informative([*_queues_of(rows, scope), *whole])
     if not measured:
         return None
     worst = max(measured, key=lambda row: (row.upper, row.lower))
-    return replace(
-        worst,
-        certain=max((row.certain for row in [worst, *measured]), key=worst.idle.seconds),
-        possible=max([worst.possible, *(row.gap for row in whole)], key=worst.idle.seconds),
-        unobserved_s=max(row.unobserved_s for row in measured),
-    )
+    certain = max((row.certain for row in [worst, *measured]), key=worst.idle.seconds)
+    possible = max([worst.possible, *(row.gap for row in whole)], key=worst.idle.seconds)
+    unobserved_s = max(row.unobserved_s for row in measured)
+    return replace(worst, certain=certain, possible=possible, unobserved_s=unobserved_s)
+
+
+def _most_informative(rows: list[Recovery]) -> list[Recovery]:
+    """Return the rows with an outage, or else those that stalled before the fault, or else those with any data."""
+    with_outage = [row for row in rows if row.has_outage]
+    stalled_before = [row for row in rows if row.began_before]
+    with_data = [row for row in rows if row.state != RecoveryState.NO_DATA]
+    return with_outage or stalled_before or with_data or rows
 
 
 def _queues_of(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> list[Recovery]:
+    """Return the rows that describe a single queue of a scope, such as `send lab/broker-a/0`."""
     return [row for row in rows if row.scope.startswith(f"{scope} ") and row.scope.count("/") >= 2]
 
 
@@ -320,84 +273,112 @@ def _with_one_delivery_row(rows: list[Recovery]) -> list[Recovery]:
 
 
 def check_recovery_time(facts: Facts) -> Record:
-    """Run C14."""
+    """Measure for how long each fault stopped sends and deliveries, and compare that with the plan's bounds."""
     findings = Findings(NAME, TITLE)
     if not facts.windows:
         findings.judged_nothing = "the run had no fault"
     waiting = waiting_scopes(facts)
     standstills = Standstills(facts)
-    among = scopes(facts, waiting)
+    all_scopes = scopes(facts, waiting)
     if (standstill := standstills.without_fault(waiting)) is not None:
-        begin, end = span_seconds(standstill.certain)
-        is_open = standstill.possible[1] == NEVER
-        lower, upper = (round(waiting[0].idle.seconds(span), 3) for span in (standstill.certain, standstill.possible))
-        seconds = [lower, None if is_open else upper]
-        findings.details["standstill"] = {"from": begin, "to": end, "seconds": seconds}
-    load = (facts.span.load_begin, facts.span.load_end)
-    last_send = min(load[1], next((int(scope.end.max()) for scope in among if scope.name == ALL_SENDS), load[1]))
-    measured = [
-        row
-        for scope in among
-        for row in recoveries(
-            scope,
-            facts.windows,
-            load,
-            last_send,
-            standstills.for_scope(scope) if scope.name.startswith(DELIVERY) else None,
-        )
-    ]
+        findings.details["standstill"] = _standstill_json(standstill, waiting[0].idle)
+    measured = _measure_all(facts, all_scopes, standstills)
     findings.excuses += standstills.excuses
-    if _retries_at_any_queue(facts) or facts.history.meta.traits.routes is not None:
-        measured = [_while_messages_waited(row, load[1]) for row in measured]
-    named = {scope.name: scope for scope in among}
-    by_group = _sends_by_group(facts, named)
-    measured = limit_to_service_periods(measured, service_periods(facts, by_group), by_group, last_send)
-    measured = drop_outages_of_other_groups(facts, measured)
-    measured = without_pauses_of_idle_topics(facts.history.meta, measured)
     if started := new_clients(facts.history):
         findings.details["new clients"] = msgspec.to_builtins(started)
     by_fault = _recoveries_by_fault(measured)
     of_sends = [row for row in measured if not row.scope.startswith(DELIVERY)]
-    of_consumers = [row for rows in by_fault.values() for row in rows if row.scope == DELIVERY]
+    of_consumers = [row for row in chain(*by_fault.values()) if row.scope == DELIVERY]
     findings.details["recoveries"] = [row.to_json() for row in (*of_sends, *of_consumers)]
-    _shares(facts, among, findings)
+    _measure_availability(facts, all_scopes, findings)
+    if facts.history.meta.bounds.rto_s is not None:
+        _doubt_groups_that_never_promised(facts, findings)
+    services = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
+    findings.details["service"] = _services_json(facts, all_scopes, services, of_sends)
+    _report_each_fault(facts, findings, by_fault, services)
+    return replace(findings.record(), version=RECOVERY_VERSION)
+
+
+def _standstill_json(stall: Outage, idle: IdleTime) -> dict[str, Any]:
+    """Return when consumers stalled, and the least and the most seconds that it lasted (None: it never ended)."""
+    begin, end = span_seconds(stall.certain)
+    least_s = round(idle.seconds(stall.certain), 3)
+    most_s = None if stall.possible[1] == NEVER else round(idle.seconds(stall.possible), 3)
+    return {"from": begin, "to": end, "seconds": [least_s, most_s]}
+
+
+def _last_send_ns(facts: Facts, named: Mapping[str, Scope]) -> int:
+    """Return when the last send ended, or the end of the load if that is earlier."""
+    if ALL_SENDS not in named:
+        return facts.span.load_end
+    return min(facts.span.load_end, int(named[ALL_SENDS].end.max()))
+
+
+def _measure_all(facts: Facts, all_scopes: Sequence[Scope], standstills: Standstills) -> list[Recovery]:
+    """Measure every fault in every scope, and then take out the pauses that a fault has not caused."""
+    named = {scope.name: scope for scope in all_scopes}
+    load = (facts.span.load_begin, facts.span.load_end)
+    last_send = _last_send_ns(facts, named)
+    rows: list[Recovery] = []
+    for scope in all_scopes:
+        of_consumers = standstills.for_scope(scope) if scope.name.startswith(DELIVERY) else None
+        rows += recoveries(scope, facts.windows, load, last_send, of_consumers)
+    if _retries_at_any_queue(facts) or facts.history.meta.traits.routes is not None:
+        rows = [_while_messages_waited(row, facts.span.load_end) for row in rows]
+    by_group = _sends_by_group(facts, named)
+    rows = limit_to_service_periods(rows, service_periods(facts, by_group), by_group, last_send)
+    rows = drop_outages_of_other_groups(facts, rows)
+    return without_pauses_of_idle_topics(facts.history.meta, rows)
+
+
+def _services_json(
+    facts: Facts, all_scopes: Sequence[Scope], services: Mapping[str, Recovery | None], of_sends: Sequence[Recovery]
+) -> dict[str, Any]:
+    """Return for each fault's id the outage of the producers as JSON, with the part of the cluster that was down."""
+    named = {scope.name: scope for scope in all_scopes}
+    by_group = _sends_by_group(facts, named)
+    groups_down = _groups_down(facts, named, _last_send_ns(facts, named))
+    failing = [row for row in of_sends if row.has_outage and row.group]
+    by_fault = {}
+    for fault in facts.windows:
+        if (service := services.get(fault.id)) is None:
+            continue
+        row = service.to_json()
+        row["shared_with"] = _sharing_faults(service, services.values())
+        row |= _processor_wait(facts, service)
+        if downtime := classify_downtime(service, failing, named[ALL_SENDS], by_group):
+            row["down"] = _named_for_workload(_with_topic_count(facts, downtime), facts).to_json()
+        if groups_down.get(fault.id):
+            row["groups_down"] = msgspec.to_builtins(groups_down[fault.id])
+        by_fault[fault.id] = row
+    return by_fault
+
+
+def _report_each_fault(
+    facts: Facts, findings: Findings, by_fault: Mapping[str, list[Recovery]], services: Mapping[str, Recovery | None]
+) -> None:
+    """Record each fault's recovery times for producers, consumers and name servers, and check the plan's bounds."""
     bounds = facts.history.meta.bounds
     pauses = machine_pauses(facts) if (bounds.rto_s, bounds.consumer_rto_s) != (None, None) else ()
-    if bounds.rto_s is not None:
-        _doubt_groups_that_never_promised(facts, findings)
-    service_rows: dict[str, Any] = {}
-    findings.details["service"] = service_rows
-    deregistration = deregistrations(facts)
-    findings.details["departures"] = [row.to_json() for row in deregistration]
-    services = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
-    groups_down = _groups_down(facts, named, last_send)
-    failing = [row for row in of_sends if row.has_outage and row.group]
-    for window in facts.windows:
-        rows = by_fault.get(window.id, [])
-        service = services.get(window.id)
-        consumer = next((row for row in rows if row.scope == DELIVERY), None)
-        if service is not None:
-            findings.metrics[f"RTO {window.id} s"] = _metric(service)
-            service_rows[window.id] = service.to_json() | {"shared_with": _sharing_faults(service, services.values())}
-            service_rows[window.id] |= _processor_wait(facts, service)
-            if downtime := classify_downtime(service, failing, named[ALL_SENDS], by_group):
-                downtime = _with_topic_count(facts, downtime)
-                service_rows[window.id]["down"] = _named_for_workload(downtime, facts).to_json()
-            if groups_down.get(window.id):
-                service_rows[window.id]["groups_down"] = msgspec.to_builtins(groups_down[window.id])
+    departures = deregistrations(facts)
+    findings.details["departures"] = [row.to_json() for row in departures]
+    for fault in facts.windows:
+        rows = by_fault.get(fault.id, [])
+        if (service := services.get(fault.id)) is not None:
+            findings.metrics[f"RTO {fault.id} s"] = _metric(service)
             if spread := _spread_of_queues(rows):
-                findings.details.setdefault("queues", {})[window.id] = spread
-            _bounded(findings, service, bounds.rto_s, "service", pauses)
+                findings.details.setdefault("queues", {})[fault.id] = spread
+            _check_bound(findings, service, bounds.rto_s, "service", pauses)
         elif bounds.rto_s is not None:
-            findings.doubt(f"{window.kind} ({window.id}): no sends to measure")
+            findings.doubt(f"{fault.kind} ({fault.id}): no sends to measure")
+        consumer = next((row for row in rows if row.scope == DELIVERY), None)
         if consumer is not None:
-            findings.metrics[f"consumer RTO {window.id} s"] = _metric(consumer)
-            _bounded(findings, consumer, bounds.consumer_rto_s, "consumers", pauses)
+            findings.metrics[f"consumer RTO {fault.id} s"] = _metric(consumer)
+            _check_bound(findings, consumer, bounds.consumer_rto_s, "consumers", pauses)
         elif bounds.consumer_rto_s is not None:
-            findings.doubt(f"{window.kind} ({window.id}): no deliveries to measure")
-        if (listed := longest_listing(deregistration, window.id)) is not None:
-            findings.metrics[f"listed after {window.id} s"] = (round(listed[0], 3), round(listed[1], 3))
-    return replace(findings.record(), version=RECOVERY_VERSION)
+            findings.doubt(f"{fault.kind} ({fault.id}): no deliveries to measure")
+        if (listed := longest_listing(departures, fault.id)) is not None:
+            findings.metrics[f"listed after {fault.id} s"] = (round(listed[0], 3), round(listed[1], 3))
 
 
 def _named_for_workload(downtime: Downtime, facts: Facts) -> Downtime:
@@ -492,7 +473,7 @@ def _metric(row: Recovery) -> tuple[float, float]:
     return round(row.lower, 3), round(row.upper, 3)
 
 
-def _bounded(findings: Findings, row: Recovery, bound: float | None, affected: str, pauses: Sequence[Span]) -> None:
+def _check_bound(findings: Findings, row: Recovery, bound: float | None, affected: str, pauses: Sequence[Span]) -> None:
     """Compare a recovery time with its bound in the plan: proven longer is a violation, possibly longer is
     undecided. Idle time never violates a bound, and does not show that it is kept."""
     if bound is None or row.upper + row.unobserved_s <= bound:
@@ -520,10 +501,10 @@ def _bounded(findings: Findings, row: Recovery, bound: float | None, affected: s
     )
 
 
-def _shares(facts: Facts, among: Sequence[Scope], findings: Findings) -> None:
+def _measure_availability(facts: Facts, all_scopes: Sequence[Scope], findings: Findings) -> None:
     """Measure the share of sends that were answered with a promise before, during and after the faults, and the
     largest gap of all."""
-    send = next((scope for scope in among if scope.name == ALL_SENDS), None)
+    send = next((scope for scope in all_scopes if scope.name == ALL_SENDS), None)
     if send is None or not len(send):
         return
     first_success = int(send.done[0]) if len(send.done) else int(send.begin.min())

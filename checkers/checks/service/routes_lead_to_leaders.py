@@ -37,7 +37,7 @@ _NUMBER: Final = attrgetter("number")
 
 
 def check_routes(facts: Facts) -> Record:
-    """Run C18."""
+    """Check that name servers list each group's current leader in time, and stop listing dead brokers."""
     findings = Findings(NAME, TITLE)
     terms = timeline(claims(facts, acknowledgements(facts)))
     routes = sorted(
@@ -50,15 +50,15 @@ def check_routes(facts: Facts) -> Record:
     findings.counts["held against the leader due"] = judge.judged
     findings.counts["exempt"] = judge.exempted
     findings.details["staleness"] = judge.staleness
-    _disagreement(facts, routes, findings)
-    _client_view(judge.staleness, findings)
+    _measure_disagreements(facts, routes, findings)
+    _measure_client_view(judge.staleness, findings)
     if judge.worst is not None:
         findings.metrics["worst staleness s"] = judge.worst
-    _doubts(facts, routes, terms, findings)
+    _add_doubts(facts, routes, terms, findings)
     return findings.record()
 
 
-def _disagreement(facts: Facts, routes: Sequence[Route], findings: Findings) -> None:
+def _measure_disagreements(facts: Facts, routes: Sequence[Route], findings: Findings) -> None:
     """Measure for how long name servers gave different answers. Differences beyond the bounds are findings of their
     own."""
     loaded = [route for route in routes if route.asked >= facts.span.load_begin]
@@ -72,7 +72,7 @@ def _disagreement(facts: Facts, routes: Sequence[Route], findings: Findings) -> 
         findings.metrics["longest disagreement s"] = max(spans)
 
 
-def _client_view(staleness: Sequence[Mapping[str, Any]], findings: Findings) -> None:
+def _measure_client_view(staleness: Sequence[Mapping[str, Any]], findings: Findings) -> None:
     """Measure by how much the answers to client hosts were staler than those to the lab, at the worst change of
     leader."""
     worst: dict[tuple[str, int], dict[bool, float]] = {}
@@ -85,7 +85,8 @@ def _client_view(staleness: Sequence[Mapping[str, Any]], findings: Findings) -> 
         findings.metrics["clients' view later by s"] = round(max(behind), 3)
 
 
-def _doubts(facts: Facts, routes: Sequence[Route], terms: Mapping[str, Any], findings: Findings) -> None:
+def _add_doubts(facts: Facts, routes: Sequence[Route], terms: Mapping[str, Any], findings: Findings) -> None:
+    """Make the check undecided if the history lacks routes, leaders, or the links that a fault cut."""
     meta = facts.history.meta
     if not meta.groups or not meta.topics:
         findings.doubt("the run does not name its groups and topics, so nobody knows what a route should say")
@@ -102,6 +103,12 @@ def _doubts(facts: Facts, routes: Sequence[Route], terms: Mapping[str, Any], fin
     for window in facts.windows:
         if has_unknown_cut(window):
             findings.doubt(f"{window.kind} ({window.id}) does not say what it cut, so name servers may be exempt")
+
+
+def _listed_leader(route: Route, group: str) -> str | None:
+    """Return the node that a name server's answer lists as the leader of a group, if any."""
+    listing = route.groups.get(group)
+    return None if listing is None else listing.leader
 
 
 class _Judge:
@@ -127,38 +134,40 @@ class _Judge:
         self.staleness: list[dict[str, Any]] = []
         self.worst: tuple[float, float] | None = None
 
-    def _bound(self, route: Route) -> int:
+    def _allowed_lag_ns(self, route: Route) -> int:
+        """Return how long after a change of leader an answer may be stale. A client's may be older by one refresh."""
         return self._up if route.source == SIDE_CHANNEL else self._up + self._refresh
 
     def group(self, group: str) -> None:
         """Judge all answers about one group."""
         known = [term for term in self._terms.get(group, ()) if len(term.leaders) == 1 and term.served is not None]
-        added = added_at(self._facts, group)
-        routes = [route for route in self._routes if not added or route.asked - self._bound(route) >= added]
-        mine = [
-            route for route in routes
-            if group in self._meta.topics.get(route.topic, {}) and route.asked >= self._facts.span.load_begin
-        ]  # fmt: skip
         self._index_terms(group, known)
-        mine = self._without_contested(group, mine)
+        routes = self._without_contested(group, self._routes_about(group))
         latest: dict[tuple[str, str, str], tuple[Route, Term]] = {}
-        for route in mine:
+        for route in routes:
             listing = route.groups.get(group)
-            self._to_dead(group, route, listing)
-            self._queues(group, route, listing)
-            due = self._due(route)
+            self._report_dead_brokers(group, route, listing)
+            self._report_wrong_queues(group, route, listing)
+            due = self._due_term(route)
             if due is None:
                 continue
-            if self._exempt(route.ns, due.leaders[0], route.asked - self._bound(route), route.time):
+            if self._is_exempt(route.ns, due.leaders[0], route.asked - self._allowed_lag_ns(route), route.time):
                 self.exempted += 1
                 continue
             self.judged += 1
-            self._follows(group, due, route, listing)
-            self._agrees(group, due, route, listing, latest)
-        self._regressions(group, mine)
-        self._registered(group, known, mine)
-        self._flaps(group, known, mine)
-        self._lags(group, known, mine)
+            self._report_stale_route(group, due, route, listing)
+            self._report_disagreement(group, due, route, listing, latest)
+        self._report_regressions(group, routes)
+        self._report_unregistered(group, known, routes)
+        self._note_flapping(group, known, routes)
+        self._measure_staleness(group, known, routes)
+
+    def _routes_about(self, group: str) -> list[Route]:
+        """Return the answers about a group's topics since the load began and the group had time to register."""
+        routes = [route for route in self._routes if group in self._meta.topics.get(route.topic, {})]
+        if added := added_at(self._facts, group):
+            routes = [route for route in routes if route.asked - self._allowed_lag_ns(route) >= added]
+        return [route for route in routes if route.asked >= self._facts.span.load_begin]
 
     def _without_contested(self, group: str, routes: list[Route]) -> list[Route]:
         """Leave out the answers that name a replaced leader, or no leader, just after that node has returned.
@@ -167,47 +176,52 @@ class _Judge:
         of them, and is right again only with the new leader's next registration.
         """
         listings = filter(None, (route.groups.get(group) for route in routes))
-        if group not in self._meta.groups or any(listing.term for listing in listings):
+        knows_terms = any(listing.term for listing in listings)
+        if group not in self._meta.groups or knows_terms:
             return routes
-        faults = [window for window in self._facts.windows if window.touches(set(self._meta.groups[group].nodes))]
-        promotions = [window.inject_begin for window in faults if window.has_only(Effect.PROMOTES)]
-        returns = [
-            window
-            for window in faults
-            if window.heal_seen
-            and not window.has(Effect.ENDS_PROCESS, Effect.PROMOTES)
-            and any(window.inject_begin < promoted < window.heal_begin for promoted in promotions)
-        ]
+        faults = self._faults_around_promotions(group)
+        kept = [route for route in routes if not self._is_contested(group, route, faults)]
+        self.exempted += len(routes) - len(kept)
+        return kept
 
-        def is_contested(route: Route) -> bool:
-            leader = listing.leader if (listing := route.groups.get(group)) else None
-            recent = (one for one in returns if one.heal_begin <= route.time <= one.heal_end + self._bound(route))
-            return any(leader is None or one.touches({leader}) for one in recent)
+    def _faults_around_promotions(self, group: str) -> list[Window]:
+        """Return the healed faults of a group that left their nodes running, and during which a node was promoted."""
+        nodes = set(self._meta.groups[group].nodes)
+        faults = [fault for fault in self._facts.windows if fault.touches(nodes)]
+        promotions = [fault.inject_begin for fault in faults if fault.has_only(Effect.PROMOTES)]
+        found = []
+        for fault in faults:
+            has_promotion = any(fault.inject_begin < promoted < fault.heal_begin for promoted in promotions)
+            if has_promotion and fault.heal_seen and not fault.has(Effect.ENDS_PROCESS, Effect.PROMOTES):
+                found.append(fault)
+        return found
 
-        self.exempted += sum(map(is_contested, routes))
-        return [route for route in routes if not is_contested(route)]
+    def _is_contested(self, group: str, route: Route, faults: Sequence[Window]) -> bool:
+        """Tell whether an answer came just after one of the faults was healed, and names its target or no leader."""
+        leader = _listed_leader(route, group)
+        lag_ns = self._allowed_lag_ns(route)
+        just_healed = [fault for fault in faults if fault.heal_begin <= route.time <= fault.heal_end + lag_ns]
+        return any(leader is None or fault.touches({leader}) for fault in just_healed)
 
     def _index_terms(self, group: str, known: Sequence[Term]) -> None:
-        """Index the terms of a group, so that judging an answer takes no time with their number."""
+        """Index a group's terms by leader and by time, so that judging an answer need not scan them all."""
         self._led = {(term.number, leader) for term in self._terms.get(group, ()) for leader in term.leaders}
         self._served = BestBefore(((term.served, term) for term in known if term.served is not None), _NUMBER)
         self._numbers: dict[str, list[int]] = {}
         for term in sorted(known, key=_NUMBER):
             self._numbers.setdefault(term.leaders[0], []).append(term.number)
-        self._begun = {
-            leader: BestBefore(
-                ((t.begun, t.number) for t in known if t.leaders[0] == leader and t.begun is not None), int
-            )
-            for leader in self._numbers
-        }
+        self._begun: dict[str, BestBefore[int]] = {}
+        for leader in self._numbers:
+            led = [term for term in known if term.leaders[0] == leader]
+            self._begun[leader] = BestBefore(((term.begun, term.number) for term in led if term.begun is not None), int)
         self._any_begun = BestBefore(((term.begun or 0, term.number) for term in known), int)
 
     # --- what an answer should say
 
-    def _due(self, route: Route) -> Term | None:
+    def _due_term(self, route: Route) -> Term | None:
         """Return the newest term that a name server must know of; None if nothing shows that its leader still served
         when the question was asked."""
-        newest = self._served.before(route.asked - self._bound(route))
+        newest = self._served.before(route.asked - self._allowed_lag_ns(route))
         return newest if newest is not None and newest.seen is not None and newest.seen >= route.asked else None
 
     def _listed_term(self, listing: Listing) -> int | None:
@@ -226,24 +240,27 @@ class _Judge:
             return listed_term
         return self._begun[listing.leader].before(route.time + 1)
 
-    def _exempt(self, ns: str, leader: str, begin: int, end: int) -> bool:
+    def _is_exempt(self, ns: str, leader: str, begin: int, end: int) -> bool:
         """Tell whether a fault may have kept a name server from learning of a leader during a span."""
         key = (ns, leader)
         if key not in self._troubles:
-            a = self._meta.host_of(ns)
-            b = self._meta.host_of(leader)
-            spans = (
-                (window.inject_begin, self._until(window, ns, leader))
-                for window in self._facts.windows
-                if has_unknown_cut(window)
-                or (window.cut and ((a, b) in window.cut or (b, a) in window.cut))
-                or (not window.cut and not window.has_only(Effect.PROMOTES) and window.touches([ns, leader]))
-            )
+            faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, ns, leader)]
+            spans = [(fault.inject_begin, self._obstructs_until(fault, ns, leader)) for fault in faults]
             self._troubles[key] = BestBefore(spans, int)
         last_end = self._troubles[key].before(end + 1)
         return last_end is not None and last_end >= begin
 
-    def _until(self, window: Window, ns: str, leader: str) -> int:
+    def _may_obstruct(self, fault: Window, ns: str, leader: str) -> bool:
+        """Tell whether a fault may cut the link between a name server and a leader, or acts on one of the two."""
+        if has_unknown_cut(fault):
+            return True
+        if fault.cut:
+            ns_host = self._meta.host_of(ns)
+            leader_host = self._meta.host_of(leader)
+            return (ns_host, leader_host) in fault.cut or (leader_host, ns_host) in fault.cut
+        return not fault.has_only(Effect.PROMOTES) and fault.touches([ns, leader])
+
+    def _obstructs_until(self, window: Window, ns: str, leader: str) -> int:
         """Return the last instant at which a fault may keep a leader from registering.
 
         A process may need long to start. A leader registers again only when it serves again, and nobody registers with
@@ -259,15 +276,14 @@ class _Judge:
         """Return the answers that show a node at work: routes of a name server, or a broker's word that it serves."""
         if node not in self._first_answers:
             statuses = self._facts.observed.statuses or self._facts.observed.appointed
-            self._first_answers[node] = FirstAnswers(
-                [
-                    *((route.asked, route.time) for route in self._routes if route.ns == node),
-                    *((s.asked, s.time) for s in statuses if s.node == node and s.leads and s.serving),
-                ]
-            )
+            serving = [status for status in statuses if status.leads and status.serving]
+            spans = [(route.asked, route.time) for route in self._routes if route.ns == node]
+            spans += [(status.asked, status.time) for status in serving if status.node == node]
+            self._first_answers[node] = FirstAnswers(spans)
         return self._first_answers[node]
 
-    def _follows(self, group: str, due: Term, route: Route, listing: Listing | None) -> None:
+    def _report_stale_route(self, group: str, due: Term, route: Route, listing: Listing | None) -> None:
+        """Report an answer that names no leader, or an older one than that of the term `due`."""
         leader = due.leaders[0]
         when = (
             f"at {seconds_text(route.time)}, {(route.asked - (due.served or 0)) / 1e9:.2f} s after {leader} "
@@ -285,12 +301,12 @@ class _Judge:
             text = f"{route.ns} named {listing.leader} as leader of {group}{as_of} {when} term {term_text(due.number)}"
             self._report("stale-route", text, group, route)
 
-    def _agrees(
+    def _report_disagreement(
         self, group: str, due: Term, route: Route, listing: Listing | None,
         latest: dict[tuple[str, str, str], tuple[Route, Term]],
     ) -> None:  # fmt: skip
-        """Report two name servers with different answers that both had time to learn of one leader, and of no newer
-        one."""
+        """Report an answer that differs from another name server's `latest` one, although both had time to learn of the
+        term `due` and no newer term has begun. Then store the answer in `latest`."""
         for (ns, source, topic), (other, term) in latest.items():
             if ns == route.ns or source != route.source or topic != route.topic or term.number != due.number:
                 continue
@@ -312,15 +328,16 @@ class _Judge:
                 self._report("disagreement", text, group, other, route)
         latest[route.ns, route.source, route.topic] = (route, due)
 
-    def _to_dead(self, group: str, route: Route, listing: Listing | None) -> None:
-        died_before = route.asked - self._bound_dead(route)
+    def _report_dead_brokers(self, group: str, route: Route, listing: Listing | None) -> None:
+        """Report each broker that an answer lists although it has been dead for longer than its registration lasts."""
+        died_before = route.asked - self._allowed_dead_listing_ns(route)
         for node in sorted(set(listing.brokers.values())) if listing is not None else ():
             if node not in self._deaths:
                 self._index_deaths(node)
             dead_until = self._dead_until[node].before(died_before)
             if dead_until is None or route.time >= dead_until:
                 continue
-            if self._exempt(route.ns, route.ns, route.asked - self._dead, route.time):
+            if self._is_exempt(route.ns, route.ns, route.asked - self._dead, route.time):
                 continue
             window = next(w for w, until in self._deaths[node] if w.inject_end < died_before and route.time < until)
             text = (
@@ -344,16 +361,18 @@ class _Judge:
         ]
         self._dead_until[node] = BestBefore(((window.inject_end, until) for window, until in self._deaths[node]), int)
 
-    def _bound_dead(self, route: Route) -> int:
+    def _allowed_dead_listing_ns(self, route: Route) -> int:
+        """Return how long after a broker's death an answer may still list it."""
         return self._dead if route.source == SIDE_CHANNEL else self._dead + self._refresh
 
-    def _queues(self, group: str, route: Route, listing: Listing | None) -> None:
+    def _report_wrong_queues(self, group: str, route: Route, listing: Listing | None) -> None:
+        """Report an answer whose number of queues is neither the configured one nor one that a step has requested."""
         wanted = self._meta.topics.get(route.topic, {}).get(group)
         if listing is None or listing.queues is None or wanted is None or listing.leader is None:
             return
         if listing.queues in requested_queue_counts(self._facts.windows, route.topic, route.time):
             return
-        if listing.queues != wanted and route.asked > self._facts.span.load_begin + self._bound(route):
+        if listing.queues != wanted and route.asked > self._facts.span.load_begin + self._allowed_lag_ns(route):
             text = (
                 f"{route.ns} told {listing.queues} queues of {route.topic} on {group} at {seconds_text(route.time)}, "
             )
@@ -361,10 +380,10 @@ class _Judge:
 
     # --- how answers follow each other
 
-    def _regressions(self, group: str, mine: Sequence[Route]) -> None:
+    def _report_regressions(self, group: str, routes: Sequence[Route]) -> None:
         """Report incarnations of a name server that went back to an older leader."""
         incarnations: dict[tuple[str, str, str, str], list[Route]] = {}
-        for route in mine:
+        for route in routes:
             incarnations.setdefault((route.ns, route.incarnation, route.source, route.topic), []).append(route)
         for key in sorted(incarnations):
             best: tuple[int, Route] | None = None
@@ -372,11 +391,11 @@ class _Judge:
             place = 0
             for route in incarnations[key]:
                 while place < len(done) and done[place].time < route.asked:
-                    low, _ = self._epochs(group, done[place])
+                    low, _ = self._possible_terms(group, done[place])
                     if low is not None and (best is None or low > best[0]):
                         best = (low, done[place])
                     place += 1
-                _, high = self._epochs(group, route)
+                _, high = self._possible_terms(group, route)
                 if best is not None and high is not None and high < best[0]:
                     text = (
                         f"{route.ns} named the leader of term {term_text(best[0])} of {group} at "
@@ -385,7 +404,7 @@ class _Judge:
                     )
                     self._report("route-regression", text, group, best[1], route)
 
-    def _epochs(self, group: str, route: Route) -> tuple[int | None, int | None]:
+    def _possible_terms(self, group: str, route: Route) -> tuple[int | None, int | None]:
         """Return the oldest and the newest term that an answer may refer to."""
         listing = route.groups.get(group)
         if listing is None or listing.leader is None:
@@ -396,7 +415,7 @@ class _Judge:
         led = self._numbers.get(listing.leader)
         return (led[0], led[-1]) if led else (None, None)
 
-    def _registered(self, group: str, known: Sequence[Term], mine: Sequence[Route]) -> None:
+    def _report_unregistered(self, group: str, known: Sequence[Term], routes: Sequence[Route]) -> None:
         """Report leaders that served for longer than the bound and that no name server listed.
 
         Only the time before a newer term counts: a deposed leader that does not know it yet reports that it serves, and
@@ -405,31 +424,35 @@ class _Judge:
         for term in known:
             if term.served is None or term.seen is None or not term.acks:
                 continue
-            newer = (t.begun for t in self._terms[group] if t.number > term.number and t.begun is not None)
-            until = min((term.seen, *newer))
-            first = bisect_right(mine, term.served + self._up, key=_ASKED)
-            asked = [
-                route for route in mine[first : bisect_right(mine, until, key=_ASKED)]
-                if route.source == SIDE_CHANNEL and route.time <= until
-                and not self._exempt(route.ns, term.leaders[0], route.asked - self._up, route.time)
-            ]  # fmt: skip
-            listed = any((listing := route.groups.get(group)) and listing.leader == term.leaders[0] for route in asked)
-            if asked and not listed:
+            leader = term.leaders[0]
+            until = min([term.seen, *self._begins_of_newer_terms(group, term)])
+            asked = self._answers_that_must_list(leader, routes, term.served + self._up, until)
+            is_listed = any(_listed_leader(route, group) == leader for route in asked)
+            if asked and not is_listed:
                 text = (
-                    f"{term.leaders[0]} acknowledged {term.acks} sends in term {term_text(term.number)} of {group} "
+                    f"{leader} acknowledged {term.acks} sends in term {term_text(term.number)} of {group} "
                     f"until {seconds_text(until)}, and none of {len(asked)} answers of name servers named it"
                 )
                 self._report("unregistered-leader", text, group, asked[0])
 
-    def _flaps(self, group: str, known: Sequence[Term], mine: Sequence[Route]) -> None:
+    def _begins_of_newer_terms(self, group: str, term: Term) -> list[int]:
+        return [other.begun for other in self._terms[group] if other.number > term.number and other.begun is not None]
+
+    def _answers_that_must_list(self, leader: str, routes: Sequence[Route], since: int, until: int) -> list[Route]:
+        """Return the answers to the lab between two times, from name servers that no fault kept from the leader."""
+        first = bisect_right(routes, since, key=_ASKED)
+        last = bisect_right(routes, until, key=_ASKED)
+        to_lab = [route for route in routes[first:last] if route.source == SIDE_CHANNEL and route.time <= until]
+        return [route for route in to_lab if not self._is_exempt(route.ns, leader, route.asked - self._up, route.time)]
+
+    def _note_flapping(self, group: str, known: Sequence[Term], routes: Sequence[Route]) -> None:
         """Note name servers whose answers changed more often than the leader did."""
         leaders_by_server: dict[str, list[str | None]] = {}
         incarnations: dict[str, set[str]] = {}
-        for route in mine:
+        for route in routes:
             if route.source != SIDE_CHANNEL:
                 continue
-            listing = route.groups.get(group)
-            leaders_by_server.setdefault(route.ns, []).append(listing.leader if listing else None)
+            leaders_by_server.setdefault(route.ns, []).append(_listed_leader(route, group))
             incarnations.setdefault(route.ns, set()).add(route.incarnation)
         for ns, leaders in sorted(leaders_by_server.items()):
             changes = sum(a != b for a, b in pairwise(leaders))
@@ -438,10 +461,10 @@ class _Judge:
                 text = f"{ns} named another leader of {group} {changes} times, in {len(known)} terms"
                 self._findings.found(Anomaly("flapping", Severity.NOTE, text, group))
 
-    def _lags(self, group: str, known: Sequence[Term], mine: Sequence[Route]) -> None:
+    def _measure_staleness(self, group: str, known: Sequence[Term], routes: Sequence[Route]) -> None:
         """Measure for how long each name server still named the last leader after a new one served."""
         by_asker: dict[tuple[str, str], list[Route]] = {}
-        for route in mine:
+        for route in routes:
             by_asker.setdefault((route.ns, route.source), []).append(route)
         for old, term in pairwise(known):
             if term.served is None or old.leaders == term.leaders:
@@ -463,6 +486,7 @@ class _Judge:
                     self.worst = (round(lower, 3), round(upper, 3))
 
     def _knows(self, group: str, term: Term, route: Route) -> bool:
+        """Tell whether an answer names the leader of this term or of a later one."""
         named = self._meant_term(group, route)
         return named is not None and named >= term.number
 

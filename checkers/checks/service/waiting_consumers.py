@@ -71,35 +71,53 @@ class Readers:
         return members_of(self.history, member_threads(self.history.meta, self.consumer_group, topics))
 
     def waited(self, low: int, high: int, window: int) -> tuple[int, int]:
-        """Return since when a reader waited in vain in a span without deliveries, and for how many messages; `high`
-        if none did."""
-        waiting = self.first >= high
-        if not bool(waiting.any()):
+        """Examine the time from `low` to `high`, in which nothing was delivered. Return since when a reader waited in
+        vain (`high` if none did), and how many messages were due. `window` is the longest acceptable wait."""
+        undelivered = self.first >= high
+        if not undelivered.any():
             return high, 0
-        count = int(np.count_nonzero(self.acked[waiting] < high))
-        if self.asked is None:
-            begin = min(max(low, int(self.acked[waiting].min())), high)
-            # The messages may be meant for any one member, so all of them must have asked: for a whole window, or in
-            # vain again and again between the messages of other queues.
-            asking_ns = min(self._members.asking_ns(begin, high))
-            in_vain_ns = min(self._members.in_vain_ns(begin, high))
-            has_waited = asking_ns > window or (asking_ns >= STANDSTILL_NS and in_vain_ns > window)
-            return (begin if has_waited else high), count
-        since = np.full(max(int(self.queue.max()), int(self.asked.queue.max(initial=0))) + 1, NEVER, dtype=np.int64)
-        np.minimum.at(since, self.queue[waiting], np.maximum(self.acked[waiting], low))
-        available_since = since[self.asked.queue]
-        too_long = (self.asked.end - np.maximum(self.asked.begin, available_since) > window) & (available_since < high)
-        asked_again = (self.asked.begin >= available_since) & (self.asked.end < high)
-        begun = self.asked.begin[asked_again]
-        in_vain = (
-            asked_again | too_long if len(begun) and int(begun.max() - begun.min()) >= AGAIN * window else too_long
-        )
-        return int(np.maximum(self.asked.begin, available_since)[in_vain].min(initial=high)), count
+        count = int(np.count_nonzero(self.acked[undelivered] < high))
+        if self.asked is not None:
+            available_since = self._available_since(self.asked.queue, undelivered, low)
+            return _first_request_in_vain(self.asked, available_since, high, window), count
+        first_due = int(self.acked[undelivered].min())
+        begin = min(max(low, first_due), high)
+        if self._have_all_members_waited(begin, high, window):
+            return begin, count
+        return high, count
+
+    def _have_all_members_waited(self, begin: int, end: int, window: int) -> bool:
+        """Tell whether every member asked for longer than `window`, without a break or repeatedly in vain. All must
+        have, since the waiting messages may be meant for any one of them."""
+        asking_ns = min(self._members.asking_ns(begin, end))
+        in_vain_ns = min(self._members.in_vain_ns(begin, end))
+        return asking_ns > window or (asking_ns >= STANDSTILL_NS and in_vain_ns > window)
+
+    def _available_since(self, queues: Int, undelivered: Mask, earliest: int) -> Int:
+        """Return for each of `queues` since when, from `earliest` on, it held an undelivered message; else NEVER."""
+        last_queue = max(int(self.queue.max()), int(queues.max(initial=0)))
+        since = np.full(last_queue + 1, NEVER, dtype=np.int64)
+        np.minimum.at(since, self.queue[undelivered], np.maximum(self.acked[undelivered], earliest))
+        return since[queues]
+
+
+def _first_request_in_vain(requests: Questions, available_since: Int, until: int, window: int) -> int:
+    """Return when a request first waited in vain for a message that was available; `until` if none did.
+
+    A request counts if it waited for longer than `window`, or if requests kept returning nothing for a while.
+    """
+    waiting_since = np.maximum(requests.begin, available_since)
+    is_in_vain = (requests.end - waiting_since > window) & (available_since < until)
+    got_nothing = (requests.begin >= available_since) & (requests.end < until)
+    begins = requests.begin[got_nothing]
+    if len(begins) and int(begins.max() - begins.min()) >= AGAIN * window:
+        is_in_vain |= got_nothing
+    return int(waiting_since[is_in_vain].min(initial=until))
 
 
 def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
-    """Return each consumer group, even one that never got anything, and the other readers that a group has during the
-    load. `of_group` marks the queues of the group."""
+    """Return the readers of one broker group, whose queues `of_group` marks: one item for each consumer group, and one
+    for all other readers together."""
     history = facts.history
     reads = facts.history.reads
     others = np.ones(len(reads), dtype=bool)
@@ -109,13 +127,13 @@ def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
         result.append(_readers(facts, of_group, mine, consumer_group))
         others &= ~mine
     may_be_held_up = bool(history.lab("transaction"))  # by any open transaction, for as long as its producer likes
-    if not may_be_held_up and (others & _ordinary(facts) & of_group[reads.queue]).any():
+    if not may_be_held_up and (others & reads_under_load(facts) & of_group[reads.queue]).any():
         result.append(_readers(facts, of_group, others, ""))
     return result
 
 
-def _ordinary(facts: Facts) -> Mask:
-    """Mark the reads of the load."""
+def reads_under_load(facts: Facts) -> Mask:
+    """Mark the polls, reads and handlings that began before the load ended."""
     reads = facts.history.reads
     is_early = facts.history.events.time[reads.invoked] <= facts.span.load_end
     ordinary: Mask = ((reads.kind == POLL) | (reads.kind == READ) | (reads.kind == HANDLE)) & is_early
@@ -133,51 +151,82 @@ def _is_there(facts: Facts) -> Mask:
     return is_there
 
 
-def _readers(facts: Facts, of_group: Mask, mine: Mask, consumer_group: str) -> Readers:
-    """Return the readers that made the reads which `mine` marks."""
+def _readers(facts: Facts, of_group: Mask, own_reads: Mask, consumer_group: str) -> Readers:
+    """Collect what the readers that made `own_reads` were owed from the queues `of_group`, and when they got it."""
     history = facts.history
-    time = facts.history.events.time
     reads = history.reads
     entries = history.entries
-    sends = history.sends
-    # A delivery need not name its queue, so the send says to which one a message belongs.
-    sent_to = np.full(len(history.values) + 1, -1, dtype=np.int64)
-    sent_to[sends.value] = delivering_queues(history, sends.queue.astype(np.int64), consumer_group)
-    source = delivering_queues(history, facts.send_queue, consumer_group)
-    queue = np.where(sent_to[entries.value] >= 0, sent_to[entries.value], reads.queue[entries.read])
-    usable = mine[entries.read] & (entries.value >= 0) & of_group[queue]
+    under_load = own_reads & reads_under_load(facts)
+    is_delivery = own_reads[entries.read] & (entries.value >= 0) & of_group[_entry_queues(history, consumer_group)]
+    first_under_load = first_delivery_times(history, is_delivery & under_load[entries.read])
+    first_ever = first_delivery_times(history, is_delivery)
+    was_delivered = first_ever < NEVER
 
-    def first_times(marked: Mask) -> Int:
-        times = np.full(len(history.values), NEVER, dtype=np.int64)
-        np.minimum.at(times, entries.value[marked], time[reads.returned[entries.read[marked]]])
-        return times
+    requests = under_load & of_group[reads.queue]
+    # A read by offset is progress even if others have read its messages before.
+    by_offset = requests & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
+    progress_times = [first_under_load[first_under_load < NEVER], history.events.time[reads.returned[by_offset]]]
 
-    ordinary = mine & _ordinary(facts)
-    first = first_times(usable & ordinary[entries.read])
-    first_ever = first_times(usable)
-    ordinary &= of_group[reads.queue]
-    # A reader that reads by offset may well read again what others have read.
-    by_offset = ordinary & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
-    has_waited = facts.promised & (_is_there(facts) | (first_ever[sends.value] < NEVER))
-    rows = np.flatnonzero(has_waited & of_group[source] & (sends.sentinel == 0))
-    if consumer_group:  # what a group has gone past for good waits no more; the check "delivery" judges that
-        rows = rows[subscribed_sends(history, consumer_group)[rows]]
-        is_skipped = passed_by_consumers(history, source, rows, consumer_group) < NEVER
-        rows = rows[~is_skipped | (first_ever[sends.value[rows]] < NEVER)]
-    timed = by_offset & (not history.meta.abilities.reads_wait_for_messages)
-    took = (time[reads.returned] - time[reads.invoked])[timed]
+    queue_of_send = delivering_queues(history, facts.send_queue, consumer_group)
+    owed = _owed_sends(facts, of_group, consumer_group, queue_of_send, was_delivered[history.sends.value])
     return Readers(
-        history, consumer_group,
-        got=distinct(np.concatenate([first[first < NEVER], time[reads.returned[by_offset]]])),
-        last_got=int(first_ever[first_ever < NEVER].max(initial=-1)),
-        queue=source[rows], acked=ready_times(history)[rows], first=first[sends.value[rows]],
-        asked=_questions(facts, ordinary & (reads.kind != HANDLE)), usual_ns=int(np.median(took)) if len(took) else 0,
-    )  # fmt: skip
+        history,
+        consumer_group,
+        got=distinct(np.concatenate(progress_times)),
+        last_got=int(first_ever[was_delivered].max(initial=-1)),
+        queue=queue_of_send[owed],
+        acked=ready_times(history)[owed],
+        first=first_under_load[history.sends.value[owed]],
+        asked=_questions(facts, requests & (reads.kind != HANDLE)),
+        usual_ns=_usual_read_ns(history, by_offset),
+    )
+
+
+def _entry_queues(history: History, consumer_group: str) -> Int:
+    """Return the queue of each delivered message. Its send decides, since a delivery need not name its queue."""
+    sends = history.sends
+    queue_of_value = np.full(len(history.values) + 1, -1, dtype=np.int64)
+    queue_of_value[sends.value] = delivering_queues(history, sends.queue.astype(np.int64), consumer_group)
+    sent_to = queue_of_value[history.entries.value]
+    return np.where(sent_to >= 0, sent_to, history.reads.queue[history.entries.read])
+
+
+def first_delivery_times(history: History, marked: Mask) -> Int:
+    """Return for each value when one of the marked entries first delivered it, or NEVER."""
+    entries = history.entries
+    delivered_ns = history.events.time[history.reads.returned[entries.read[marked]]]
+    times = np.full(len(history.values), NEVER, dtype=np.int64)
+    np.minimum.at(times, entries.value[marked], delivered_ns)
+    return times
+
+
+def _owed_sends(facts: Facts, of_group: Mask, consumer_group: str, queue_of_send: Int, was_delivered: Mask) -> Int:
+    """Return the acknowledged sends to the queues `of_group` for whose messages readers may have waited.
+
+    Lost messages are left out, and so are those that a consumer group has skipped: other checks report both.
+    """
+    history = facts.history
+    was_stored = facts.promised & (_is_there(facts) | was_delivered)
+    rows = np.flatnonzero(was_stored & of_group[queue_of_send] & (history.sends.sentinel == 0))
+    if consumer_group:
+        rows = rows[subscribed_sends(history, consumer_group)[rows]]
+        was_passed = passed_by_consumers(history, queue_of_send, rows, consumer_group) < NEVER
+        rows = rows[~was_passed | was_delivered[rows]]
+    return rows
+
+
+def _usual_read_ns(history: History, marked: Mask) -> int:
+    """Return the median duration of the marked reads; 0 in a system whose reads block until there is a message."""
+    if history.meta.abilities.reads_wait_for_messages or not marked.any():
+        return 0
+    time = history.events.time
+    durations = time[history.reads.returned[marked]] - time[history.reads.invoked[marked]]
+    return int(np.median(durations))
 
 
 def _questions(facts: Facts, polls: Mask) -> Questions | None:
-    """Return when these readers asked, None if that is not recorded. A reader that has lost its position asks for
-    that first."""
+    """Return the queue, the begin and the end of the marked polls, and of all requests for a stored offset. None if
+    there are no polls, or if consumers subscribe, since their requests are not recorded."""
     history = facts.history
     reads = facts.history.reads
     time = facts.history.events.time

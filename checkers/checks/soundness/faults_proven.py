@@ -49,7 +49,7 @@ _NO_EVIDENCE_OF_DATA: Final = "may have reached no data: the run does not show t
 
 
 def check_fault_proof(facts: Facts) -> Record:
-    """Run C19."""
+    """Check that every fault and every healing is proven to have had its effect."""
     findings = Findings(NAME, TITLE)
     for window in facts.windows:
         _judge_injection(facts, findings, window)
@@ -275,30 +275,41 @@ def _missed_data(facts: Facts, findings: Findings, window: Window) -> None:
 
 
 def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
-    """Return why the event `stores` does not show that a fault has reached data; empty if one of its targets had some.
+    """Return why the event `stores` does not show that a disk fault has reached data; "" if a target had some.
 
-    Brokers must hold messages, and nodes of other storing roles any data. A node that did not run at the end could
-    not be asked, so the other nodes of its role answer for it.
+    If the targets include brokers, one of those must hold messages. Otherwise any data on a storing node is enough.
     """
     stores = stores if isinstance(stores, dict) else {}
-    roles_of_brokers = {meta.role_of(node) for group in meta.groups.values() for node in group.nodes}
-    brokers = [node for node in targets if meta.group_of_node(node) or meta.role_of(node) in roles_of_brokers]
+    brokers = _brokers_among(meta, targets)
     nodes = brokers or [node for node in targets if meta.stores_data(node)]
-    holders = as_strings(stores.get("with_messages" if brokers else "with_data"))
-    asked = as_strings(stores.get("asked"))
-    for node in nodes:
-        role = meta.role_of(node)
-        if node in holders or (node not in asked and any(brokers or meta.role_of(other) == role for other in holders)):
-            return ""
-    if not nodes:
+    has_data = any(_has_data(meta, node, stores, is_broker=bool(brokers)) for node in nodes)
+    if has_data or not nodes:
         return ""
-    if set(map(meta.role_of, nodes)).isdisjoint(map(meta.role_of, asked)):
+    asked_roles = set(map(meta.role_of, as_strings(stores.get("asked"))))
+    if asked_roles.isdisjoint(map(meta.role_of, nodes)):
         return _NO_EVIDENCE_OF_DATA
     if not brokers:
         return f"reached no data: node.store of {names_text(nodes)} is empty at the end"
     how = f" ({stores['how']})" if stores.get("how") else ""
     stored = "messages" if meta.traits.model is None else "values"
     return f"reached no data: the {stored} are not in node.store of {names_text(nodes)}{how}"
+
+
+def _brokers_among(meta: Meta, nodes: Sequence[str]) -> list[str]:
+    """Return the nodes that are members of a broker group, or have the same role as a member."""
+    broker_roles = {meta.role_of(node) for group in meta.groups.values() for node in group.nodes}
+    return [node for node in nodes if meta.group_of_node(node) or meta.role_of(node) in broker_roles]
+
+
+def _has_data(meta: Meta, node: str, stores: dict[str, Any], *, is_broker: bool) -> bool:
+    """Tell whether the event `stores` shows data on a node. If the node was down and could not be asked, data on
+    another node of its kind counts."""
+    holders = as_strings(stores.get("with_messages" if is_broker else "with_data"))
+    if node in as_strings(stores.get("asked")):
+        return node in holders
+    if is_broker:
+        return bool(holders)
+    return meta.role_of(node) in map(meta.role_of, holders)
 
 
 def _contradiction(facts: Facts, window: Window) -> tuple[str, tuple[int, ...]] | None:

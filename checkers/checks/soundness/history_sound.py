@@ -107,18 +107,20 @@ def _soundness(history: History, findings: Findings) -> None:
         findings.doubt("there is no meta event: nothing says what the cluster promised")
     if more := len(history.lab("meta")):
         findings.doubt(f"there are {more + 1} meta events, and only the first one counts")
-    _statuses(history, findings)
+    _doubt_statuses(history, findings)
 
 
-def _statuses(history: History, findings: Findings) -> None:
-    """Doubt sends that may have been promised to survive without being recorded so: by a status that no check knows,
-    or by SEND_OK beside another outcome than ok."""
+def _doubt_statuses(history: History, findings: Findings) -> None:
+    """Make the check undecided if sends have an unknown status, or SEND_OK without the outcome ok. Either may hide a
+    promise from the other checks."""
     sends = history.sends
     for number, name in enumerate(history.statuses):
-        if name not in (SEND_OK, *WEAK_STATUSES) and (count := int(np.count_nonzero(sends.status == number))):
-            findings.doubt(f"{count} sends have the status {name}, and it is not known what that promises")
-        elif name == SEND_OK and (count := int(np.count_nonzero((sends.status == number) & (sends.type != OK)))):
-            findings.doubt(f"{count} sends were answered {SEND_OK} but are not recorded as ok")
+        has_status = sends.status == number
+        if name == SEND_OK:
+            if count := np.count_nonzero(has_status & (sends.type != OK)):
+                findings.doubt(f"{count} sends were answered {SEND_OK} but are not recorded as ok")
+        elif name not in WEAK_STATUSES and has_status.any():
+            findings.doubt(f"{has_status.sum()} sends have the status {name}, and it is not known what that promises")
 
 
 def operations(history: History) -> tuple[Int, Int, Int]:
@@ -298,10 +300,9 @@ def last_change(facts: Facts) -> int | None:
 def send_groups(facts: Facts) -> Int:
     """Return for each send the number of its broker group in the sorted list of configured groups (-1: none)."""
     names = sorted(facts.history.meta.groups)
-    of_queue = np.array(
-        [names.index(group) if (group := split_queue(name)[1]) in names else -1 for name in facts.history.queues],
-        dtype=np.int64,
-    )
+    numbers = {name: number for number, name in enumerate(names)}
+    groups = [split_queue(queue)[1] for queue in facts.history.queues]
+    of_queue = np.array([numbers.get(group, -1) for group in groups], dtype=np.int64)
     if not len(of_queue):
         return np.full(len(facts.send_queue), -1, dtype=np.int64)
     return np.where(facts.send_queue >= 0, of_queue[facts.send_queue], -1)

@@ -24,7 +24,7 @@ TOTALS: Final = "invariants-checked"
 
 
 def check_invariants(facts: Facts) -> Record:
-    """Run C25."""
+    """Check that the brokers' packets and positions agreed with their disks at every step."""
     findings = Findings(NAME, TITLE)
     history = facts.history
     for event in history.lab(BROKEN):

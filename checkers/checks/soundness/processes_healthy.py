@@ -17,6 +17,7 @@ from checkers.facts.fault_effects import HARMS_MACHINE, Effect
 from checkers.facts.restarts import CLEAN_EXITS, FAILED_START, FailedStart, failed_starts
 from checkers.facts.serving_conditions import restarts
 from checkers.facts.text import seconds_text
+from checkers.history.event import Event
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.PROCESSES_HEALTHY
@@ -38,62 +39,75 @@ SEVERITIES: Final[Mapping[str, Severity]] = {
 
 
 def check_process_health(facts: Facts) -> Record:
-    """Run C20."""
+    """Check for unexpected exits, failed starts, topics or groups that a crash removed, and forbidden log lines."""
     findings = Findings(NAME, TITLE)
-    exits = 0
-    failures = {(one.node, str(one.pid)): one for one in failed_starts(facts.history)}
-    for event in facts.history.lab("node-exit"):
-        value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
-        node = str(value.get("node", "?"))
-        exits = exits + 1
-        expected = value.get("expected")  # the supervisor of the nodes knows which ones it has stopped
-        if expected is True or (expected is None and _is_explained(facts, node, event.time, DEADLY)):
-            continue
-        harmed = _is_explained(facts, node, event.time, HARMS_MACHINE)  # the supervisor did not stop it
-        key = (node, str(value.get("pid")))
-        if harmed or value.get("signal") == "SIGKILL":
-            failures.pop(key, None)  # the finding about its exit says more
-        elif key in failures and failures[key].ending:
-            continue
-        exit_text = f"signal {value['signal']}" if value.get("signal") else f"code {value.get('code')}"
-        text = f"{node} (pid {value.get('pid')}) ended by {exit_text} at {seconds_text(event.time)}, "
-        if node in facts.history.meta.supervised and (fault := _recent_fault(facts, event.time)):
-            text += f"during or shortly after {fault}; its supervisor starts it again"
-            findings.found(
-                Anomaly("supervised-exit", Severity.NOTE, text, node, ops=(event.index,), core=(event.index,))
-            )
-            continue
-        if value.get("code") in CLEAN_EXITS and (command := _recent_command(facts, event.time)):
-            text += f"during or shortly after {command}"
-            findings.found(
-                Anomaly("exit-after-command", Severity.NOTE, text, node, ops=(event.index,), core=(event.index,))
-            )
-            continue
-        text += "which a fault of its machine may explain" if harmed else "and no fault explains it"
-        if value.get("signal") == "SIGKILL" and not harmed:
-            text += " (SIGKILL came from another process, or from the kernel when memory ran out)"
-        kind, severity = ("exit-of-a-hurt-node", Severity.NOTE) if harmed else ("unexpected-exit", Severity.VIOLATION)
-        findings.found(Anomaly(kind, severity, text, scope=node, ops=(event.index,), core=(event.index,)))
+    failures = _report_exits(facts, findings)
     outcomes = crash_outcomes(facts)
     excuses = _excuses_of_starts(facts, outcomes)
-    for failure in failures.values():
+    for failure in failures:
         findings.found(_failed_start(facts, failure, excuses.get(failure.index, "")))
     for outcome in outcomes:
-        if outcome.finding != FAILED_START:
+        has_vanished = outcome.finding != FAILED_START
+        if has_vanished:
             findings.found(_vanished(facts, outcome))
-        if outcome.excuse is not None and (outcome.finding != FAILED_START or outcome.index in excuses):
+        if outcome.excuse is not None and (has_vanished or outcome.index in excuses):
             findings.excuses.append(crash_excuse(facts, outcome, outcome.excuse))
     for event in facts.history.lab("log-pattern"):
-        value = event.value if isinstance(event.value, dict) else {}
-        severity = SEVERITIES.get(str(value.get("severity", "")).lower(), Severity.UNDECIDED)
-        line = str(value.get("line", ""))[:300]
-        text = f"{value.get('node')} logged at {seconds_text(event.time)}: {line} (pattern {value.get('pattern')!r})"
-        findings.found(
-            Anomaly("log-pattern", severity, text, scope=str(value.get("node", "*")), ops=(event.index,),
-                    core=(event.index,))
-        )  # fmt: skip
-    findings.counts["exits"] = exits
+        findings.found(_log_line_anomaly(event))
+    findings.counts["exits"] = len(facts.history.lab("node-exit"))
     return findings.record()
+
+
+def _fields(event: Event) -> dict[str, Any]:
+    return event.value if isinstance(event.value, dict) else {}
+
+
+def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
+    """Report the exits of processes that the lab had not stopped, and return the failed starts that are left to report.
+    A process that exits during its start gets only one of the two findings."""
+    failures = {(failure.node, str(failure.pid)): failure for failure in failed_starts(facts.history)}
+    for event in facts.history.lab("node-exit"):
+        fields = _fields(event)
+        node = str(fields.get("node", "?"))
+        expected = fields.get("expected")  # the supervisor of the nodes knows which ones it has stopped
+        if expected is True or (expected is None and _is_explained(facts, node, event.time, DEADLY)):
+            continue
+        is_harmed = _is_explained(facts, node, event.time, HARMS_MACHINE)
+        process = (node, str(fields.get("pid")))
+        if is_harmed or fields.get("signal") == "SIGKILL":
+            failures.pop(process, None)  # the finding about its exit says more
+        elif process in failures and failures[process].ending:
+            continue
+        kind, severity, cause = _classify_exit(facts, node, event, is_harmed)
+        ending = f"signal {fields['signal']}" if fields.get("signal") else f"code {fields.get('code')}"
+        text = f"{node} (pid {fields.get('pid')}) ended by {ending} at {seconds_text(event.time)}, {cause}"
+        findings.found(Anomaly(kind, severity, text, node, ops=(event.index,), core=(event.index,)))
+    return list(failures.values())
+
+
+def _classify_exit(facts: Facts, node: str, event: Event, is_harmed: bool) -> tuple[str, Severity, str]:
+    """Return the type of finding, the severity and the likely cause of an exit that the lab had not ordered.
+    `is_harmed` tells whether a fault was acting on the node's machine."""
+    fields = _fields(event)
+    if node in facts.history.meta.supervised and (fault := _recent_fault(facts, event.time)):
+        return "supervised-exit", Severity.NOTE, f"during or shortly after {fault}; its supervisor starts it again"
+    if fields.get("code") in CLEAN_EXITS and (command := _recent_command(facts, event.time)):
+        return "exit-after-command", Severity.NOTE, f"during or shortly after {command}"
+    if is_harmed:
+        return "exit-of-a-hurt-node", Severity.NOTE, "which a fault of its machine may explain"
+    cause = "and no fault explains it"
+    if fields.get("signal") == "SIGKILL":
+        cause += " (SIGKILL came from another process, or from the kernel when memory ran out)"
+    return "unexpected-exit", Severity.VIOLATION, cause
+
+
+def _log_line_anomaly(event: Event) -> Anomaly:
+    """Return the finding for a line in a node's log that matches one of the watched patterns."""
+    fields = _fields(event)
+    severity = SEVERITIES.get(str(fields.get("severity", "")).lower(), Severity.UNDECIDED)
+    line = str(fields.get("line", ""))[:300]
+    text = f"{fields.get('node')} logged at {seconds_text(event.time)}: {line} (pattern {fields.get('pattern')!r})"
+    return Anomaly("log-pattern", severity, text, str(fields.get("node", "*")), ops=(event.index,), core=(event.index,))
 
 
 def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[int, str]:

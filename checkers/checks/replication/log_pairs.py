@@ -1,0 +1,232 @@
+"""Compares the logs of two replicas record by record. A part of C7."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+import numpy as np
+
+from checkers.checks.replication.replicas_match_clients import (
+    had_become_equal,
+)
+from checkers.checks.replication.single_log import record_text, report_in_dumps
+from checkers.facts.facts import Facts
+from checkers.facts.replica_dumps import Dump
+from checkers.facts.text import term_text
+from checkers.history.columns import Int, Mask
+from checkers.verdict import KEPT_PER_TYPE, Findings, Severity
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _LogPair:
+    """The logs of two replicas from the offset `begin` on, before which one of them is trimmed.
+
+    `left_rows` and `right_rows` are their records from there on, of which the first `agreed` are equal.
+    """
+
+    left: Dump
+    right: Dump
+    begin: int
+    left_rows: Int
+    right_rows: Int
+    agreed: int
+
+    @property
+    def name(self) -> str:
+        return f"{self.left.node} and {self.right.node} of {self.left.group}"
+
+    @property
+    def agreed_end(self) -> int:
+        """Return the offset up to which both logs are equal."""
+        if not self.agreed:
+            return self.begin
+        last = self.left_rows[self.agreed - 1]
+        return int(self.left.offset[last] + self.left.size[last])
+
+    @property
+    def committed(self) -> int:
+        """Return the offset up to which both replicas call their log committed."""
+        return min(self.begin if dump.commit is None else dump.commit for dump in (self.left, self.right))
+
+    @property
+    def first_difference(self) -> tuple[int, int] | None:
+        """Return the offsets of the first two records that differ; None if one log is a prefix of the other."""
+        if self.agreed in (len(self.left_rows), len(self.right_rows)):
+            return None
+        return int(self.left.offset[self.left_rows[self.agreed]]), int(self.right.offset[self.right_rows[self.agreed]])
+
+    def report(self, findings: Findings, kind: str, severity: Severity, text: str, *offsets: int) -> None:
+        """Add a finding whose evidence is both dumps."""
+        report_in_dumps(findings, kind, severity, text, self.left.group, offsets, self.left, self.right)
+
+
+def compare_logs(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
+    """Compare two replicas of a group, and return a row for the report that says how far they agree."""
+    pair = _aligned(facts, left, right)
+    _compare_epochs(facts, left, right, pair.name, findings)
+    _report_mismatches(facts, pair, findings)
+    _report_committed_divergence(facts, pair, findings)
+    if pair.first_difference is not None:
+        _report_different_tails(facts, pair, min(pair.first_difference), findings)
+    elif len(pair.left_rows) != len(pair.right_rows):
+        _report_missing_tail(facts, pair, findings)
+    return {
+        "nodes": [left.node, right.node],
+        "agreed records": pair.agreed,
+        "agreed to": pair.agreed_end,
+        "ends": [left.end, right.end],
+        "committed": pair.committed,
+    }
+
+
+def _aligned(facts: Facts, left: Dump, right: Dump) -> _LogPair:
+    """Align two logs at the first offset that both retain, and count their equal records from there on."""
+    begin = max(left.begin, right.begin)
+    left_rows = np.flatnonzero(left.offset >= begin)
+    right_rows = np.flatnonzero(right.offset >= begin)
+    common = min(len(left_rows), len(right_rows))
+    in_left = left_rows[:common]
+    in_right = right_rows[:common]
+    is_equal = left.offset[in_left] == right.offset[in_right]
+    is_equal &= _same_contents(left, right, in_left, in_right)
+    is_equal &= _same_terms(facts, left, right, left.epoch[in_left], right.epoch[in_right])
+    agreed = common if is_equal.all() else int(np.argmin(is_equal))
+    return _LogPair(left, right, begin, left_rows, right_rows, agreed)
+
+
+def _same_contents(left: Dump, right: Dump, in_left: Int, in_right: Int) -> Mask:
+    """Mark the pairs of records that have the same size and digest."""
+    same: Mask = (left.size[in_left] == right.size[in_right]) & (left.digest[in_left] == right.digest[in_right])
+    return same
+
+
+def _term_ids(dump: Dump) -> dict[int, str]:
+    return {epoch.number: epoch.id for epoch in dump.epochs}
+
+
+def _same_terms(facts: Facts, left: Dump, right: Dump, a: Int, b: Int) -> Mask:
+    """Mark pairs of records of one term: the same number, and the same random id where both tables know it.
+
+    In a Raft group the number alone is the term: that a term had two leaders does not excuse two different records.
+    """
+    same: Mask = a == b
+    if facts.history.meta.abilities.commits_by_majority:
+        return same
+    left_ids = _term_ids(left)
+    right_ids = _term_ids(right)
+    for number in sorted(set(left_ids) & set(right_ids)):
+        if left_ids[number] != right_ids[number]:
+            same = same & (a != number)
+    return same
+
+
+def _compare_epochs(facts: Facts, left: Dump, right: Dump, pair: str, findings: Findings) -> None:
+    """Report epochs that begin at different offsets in two replicas, and numbers that were given to two epochs.
+
+    A member of a Raft group need not know who led an old term, so a missing leader contradicts no other.
+    """
+    raft = facts.history.meta.abilities.commits_by_majority
+    begin = max(left.begin, right.begin)
+    right_epochs = {epoch.number: epoch for epoch in right.epochs}
+    for epoch in left.epochs:
+        other = right_epochs.get(epoch.number)
+        if other is None or max(epoch.start, other.start) <= begin > 0:  # where a trimmed log's first term began
+            continue
+        known = not raft or (epoch.id and other.id)
+        if (known and epoch.id != other.id) or epoch.start != other.start:
+            views = (f"{f'as {one.id} ' if one.id else ''}from {one.start}" for one in (epoch, other))
+            text = f"{pair} know epoch {term_text(epoch.number)} {' and '.join(views)}"
+            offsets = (epoch.start, other.start)
+            report_in_dumps(findings, "term-table-mismatch", Severity.VIOLATION, text, left.group, offsets, left, right)
+
+
+def _report_mismatches(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+    """Check Raft's log matching: records of the same offset and term must be equal, and so must all before them."""
+    left = pair.left
+    right = pair.right
+    offsets, in_left, in_right = _shared_offsets(pair)
+    same_term = _same_terms(facts, left, right, left.epoch[in_left], right.epoch[in_right])
+    same_content = _same_contents(left, right, in_left, in_right)
+    different = in_left[same_term & ~same_content]
+    for row in different[:KEPT_PER_TYPE].tolist():
+        offset = int(left.offset[row])
+        text = f"{pair.name} hold different records at {offset}, both of epoch {term_text(int(left.epoch[row]))}"
+        pair.report(findings, "matching-violation", Severity.VIOLATION, text, offset)
+    findings.more("matching-violation", Severity.VIOLATION, len(different) - KEPT_PER_TYPE)
+    if pair.first_difference is None:
+        return
+    differs_at = min(pair.first_difference)
+    equal_later = offsets[same_term & same_content & (offsets > differs_at)]
+    if len(equal_later):
+        equal_at = int(equal_later[0])
+        text = f"{pair.name} hold the same record at {equal_at}, but differ before it at {differs_at}"
+        pair.report(findings, "prefix-violation", Severity.VIOLATION, text, differs_at, equal_at)
+        findings.more("prefix-violation", Severity.VIOLATION, len(equal_later) - 1)
+
+
+def _shared_offsets(pair: _LogPair) -> tuple[Int, Int, Int]:
+    """Return the offsets at which both logs have a record, and the rows of those records in each dump."""
+    left_offsets = pair.left.offset[pair.left_rows]
+    right_offsets = pair.right.offset[pair.right_rows]
+    offsets, in_left, in_right = np.intersect1d(left_offsets, right_offsets, assume_unique=True, return_indices=True)
+    return offsets, pair.left_rows[in_left], pair.right_rows[in_right]
+
+
+def _report_committed_divergence(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+    """Report two logs that differ, or of which one ends, below the offset that both replicas call committed."""
+    left = pair.left
+    right = pair.right
+    text = f"{pair.name} both call the log confirmed up to {pair.committed}"
+    if pair.first_difference is None:
+        are_complete = left.problem is None and right.problem is None
+        if are_complete and pair.agreed_end < pair.committed <= max(left.end, right.end):
+            text += f", but agree on records only up to {pair.agreed_end}"
+            pair.report(findings, "committed-divergence", Severity.VIOLATION, text, pair.agreed_end, pair.committed)
+    elif min(pair.first_difference) < pair.committed:
+        left_record = record_text(facts, left, int(pair.left_rows[pair.agreed]))
+        right_record = record_text(facts, right, int(pair.right_rows[pair.agreed]))
+        text += f" and differ before: {left_record} on {left.node}, {right_record} on {right.node}"
+        pair.report(findings, "committed-divergence", Severity.VIOLATION, text, *pair.first_difference)
+
+
+def _report_different_tails(facts: Facts, pair: _LogPair, offset: int, findings: Findings) -> None:
+    """Report two logs that differ from an offset on. It is a violation if the cluster had settled before the dumps."""
+    if had_become_equal(facts, pair.left.group):
+        severity = Severity.VIOLATION
+        ending = ", although the cluster had settled"
+    else:
+        severity = Severity.UNDECIDED
+        ending = "; the cluster had not settled when they were read"
+    pair.report(findings, "unreconciled-tail", severity, f"{pair.name} differ from {offset} on{ending}", offset)
+
+
+def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+    """Report a log that is only a prefix of the other. It is a note if it lacks only records after the drain's last
+    sentinel, since those may still be on their way."""
+    if len(pair.left_rows) > len(pair.right_rows):
+        longer = pair.left
+        shorter = pair.right
+        first_missing = pair.left_rows[pair.agreed]
+    else:
+        longer = pair.right
+        shorter = pair.left
+        first_missing = pair.right_rows[pair.agreed]
+    offset = int(longer.offset[first_missing])
+    sentinel = _last_sentinel(facts, longer)
+    if sentinel < 0 or shorter.problem is not None or not had_become_equal(facts, pair.left.group):
+        severity = Severity.UNDECIDED
+    elif offset > sentinel:
+        severity = Severity.NOTE
+    else:
+        severity = Severity.VIOLATION
+    text = f"{shorter.node} of {pair.left.group} lacks what {longer.node} holds from {offset} on"
+    pair.report(findings, "unreconciled-tail", severity, text, offset)
+
+
+def _last_sentinel(facts: Facts, dump: Dump) -> int:
+    """Return the log offset of the last sentinel in a dump: everything before it was written before the drain ended."""
+    sends = facts.history.sends
+    marked = sends.value[(sends.sentinel == 1) & facts.promised]
+    hits = np.flatnonzero(np.isin(dump.value, marked))
+    return int(dump.offset[hits[-1]]) if len(hits) else -1

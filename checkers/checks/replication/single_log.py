@@ -1,0 +1,128 @@
+"""Is the log of one replica consistent in itself: its records, its epochs and its queue index? A part of C7."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+import numpy as np
+
+from checkers.checks.replication.replicas_match_clients import (
+    had_become_equal,
+)
+from checkers.facts.facts import Facts
+from checkers.facts.replica_dumps import Dump
+from checkers.facts.text import term_text, value_text
+from checkers.history.columns import Mask, equals_next
+from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
+
+
+def report_in_dumps(
+    findings: Findings, kind: str, severity: Severity, text: str, scope: str, offsets: tuple[int, ...], *dumps: Dump
+) -> None:
+    """Add a finding whose evidence is these dumps."""
+    ops = tuple(dump.index for dump in dumps)
+    findings.found(Anomaly(kind, severity, text, scope, (), offsets, ops, ops))
+
+
+def record_text(facts: Facts, dump: Dump, row: int) -> str:
+    """Return a record of a dump as "value (offset 96, epoch 2)"."""
+    value = int(dump.value[row])
+    name = value_text(facts.history, value) if value >= 0 else "another record"
+    return f"{name} (offset {int(dump.offset[row])}, epoch {term_text(int(dump.epoch[row]))})"
+
+
+def judge_dump(facts: Facts, dump: Dump, findings: Findings) -> None:
+    """Judge one dump by itself: gaps, checksums, its commit position, its epochs and its queue index."""
+    replica = f"{dump.group}/{dump.node}"
+    if dump.commit is not None and dump.commit > dump.end:
+        text = f"{replica} calls {dump.commit} confirmed, but its log ends at {dump.end}"
+        report_in_dumps(findings, "commit-beyond-end", Severity.VIOLATION, text, replica, (dump.commit, dump.end), dump)
+    if dump.problem is None:
+        edges = np.concatenate([dump.offset, [dump.end]])
+        expected = np.concatenate([[dump.begin], dump.offset + dump.size])
+        for place in np.flatnonzero(edges != expected)[:KEPT_PER_TYPE].tolist():
+            text = f"{replica}: after offset {int(expected[place])} the next record stands at {int(edges[place])}"
+            report_in_dumps(
+                findings, "hole", Severity.VIOLATION, text, replica, (int(expected[place]), int(edges[place])), dump
+            )
+        findings.more("hole", Severity.VIOLATION, int(np.count_nonzero(edges != expected)) - KEPT_PER_TYPE)
+    for place in np.flatnonzero(dump.checksum == 0)[:KEPT_PER_TYPE].tolist():
+        text = f"{replica}: the checksum of the record at {int(dump.offset[place])} does not hold"
+        report_in_dumps(findings, "bad-checksum", Severity.VIOLATION, text, replica, (int(dump.offset[place]),), dump)
+    findings.more("bad-checksum", Severity.VIOLATION, int(np.count_nonzero(dump.checksum == 0)) - KEPT_PER_TYPE)
+    _report_wrong_epochs(facts, dump, replica, findings)
+    must_be_indexed = _must_be_indexed(facts, dump)
+    _report_unindexed(facts, dump, must_be_indexed, replica, findings)
+    _report_shared_entries(facts, dump, must_be_indexed, replica, findings)
+
+
+def _report_wrong_epochs(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
+    """Report a table of epochs that is out of order, and records whose epoch differs from what the table says."""
+    # In a Raft group no term is empty, since each begins with a record of its leader.
+    least = 1 if facts.history.meta.abilities.commits_by_majority else 0
+    for before, after in pairwise(dump.epochs):
+        if after.number <= before.number or after.start < before.start + least:
+            text = f"{replica}: epoch {term_text(after.number)} from {after.start} follows epoch "
+            text += f"{term_text(before.number)} from {before.start}"
+            report_in_dumps(
+                findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (before.start, after.start), dump
+            )
+    if not dump.epochs or not len(dump):
+        return
+    starts = np.array([epoch.start for epoch in dump.epochs], dtype=np.int64)
+    numbers = np.array([epoch.number for epoch in dump.epochs], dtype=np.int64)
+    place = np.searchsorted(starts, dump.offset, side="right") - 1
+    owner = np.where(place >= 0, numbers[np.maximum(place, 0)], -1)
+    # A trimmed log may begin in a term whose start is not known; a whole one begins with its first term.
+    known = (place >= 0) | (least == 1 and dump.begin == 0)
+    bad = np.flatnonzero(known & (owner != dump.epoch))
+    for row in bad[:KEPT_PER_TYPE].tolist():
+        text = f"{replica}: the record at {int(dump.offset[row])} carries epoch {term_text(int(dump.epoch[row]))}, "
+        text += f"its table says {term_text(int(owner[row]))}"
+        report_in_dumps(
+            findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (int(dump.offset[row]),), dump
+        )
+    findings.more("term-table-mismatch", Severity.VIOLATION, len(bad) - KEPT_PER_TYPE)
+
+
+def _must_be_indexed(facts: Facts, dump: Dump) -> Mask:
+    """Mark the records that belong to a queue. Those that a command has deleted stay in the log without an index."""
+    deleted_values = np.flatnonzero(facts.retention.by_commands.command >= 0)
+    marked: Mask = (dump.queue >= 0) & ~np.isin(dump.value, deleted_values)
+    return marked
+
+
+def _report_unindexed(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
+    """Report records that the index of their queue does not point to.
+
+    An uncommitted record is undecided in a Raft group, which indexes only on commit, and before the replicas are equal.
+    """
+    if unreported := int(np.count_nonzero((dump.indexed < 0) & (dump.queue >= 0))):
+        findings.doubt(f"{replica}: {unreported} records do not tell whether their queue's index points to them")
+    unindexed = np.flatnonzero((dump.indexed == 0) & must_be_indexed)
+    committed = dump.commit if dump.commit is not None else -1
+    has_indexed_all = not facts.history.meta.abilities.commits_by_majority and had_become_equal(facts, dump.group)
+    is_proven = (dump.offset[unindexed] < committed) | has_indexed_all
+    for severity, rows in ((Severity.VIOLATION, unindexed[is_proven]), (Severity.UNDECIDED, unindexed[~is_proven])):
+        for row in rows[:KEPT_PER_TYPE].tolist():
+            offset = int(dump.offset[row])
+            text = f"{replica}: {_index_entry_text(facts, dump, row)} does not point at its record at {offset}"
+            report_in_dumps(findings, "index-mismatch", severity, text, replica, (offset,), dump)
+        findings.more("index-mismatch", severity, len(rows) - KEPT_PER_TYPE)
+
+
+def _report_shared_entries(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
+    """Report two records that claim the same position in a queue."""
+    rows = np.flatnonzero(must_be_indexed & (dump.queue_offset >= 0))
+    rows = rows[np.lexsort((dump.offset[rows], dump.queue_offset[rows], dump.queue[rows]))]
+    shared = np.flatnonzero(equals_next(dump.queue[rows]) & equals_next(dump.queue_offset[rows]))
+    for index in shared[:KEPT_PER_TYPE].tolist():
+        first, second = dump.offset[rows[index : index + 2]].tolist()
+        entry = _index_entry_text(facts, dump, int(rows[index]))
+        text = f"{replica}: the records at {first} and {second} both claim {entry}"
+        report_in_dumps(findings, "index-mismatch", Severity.VIOLATION, text, replica, (first, second), dump)
+    findings.more("index-mismatch", Severity.VIOLATION, len(shared) - KEPT_PER_TYPE)
+
+
+def _index_entry_text(facts: Facts, dump: Dump, row: int) -> str:
+    return f"entry {int(dump.queue_offset[row])} of {facts.queue_name(int(dump.queue[row]))}"

@@ -1,0 +1,137 @@
+"""Describes a time in which a group did not serve, and finds what may have caused it. A part of C15."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from checkers.checks.service.consumer_standstill import STANDSTILL_NS
+from checkers.checks.service.follower_catch_up import longest_without_commit
+from checkers.checks.service.owed_progress import (
+    participants,
+)
+from checkers.facts.facts import Facts
+from checkers.facts.load_shortfall import shortfall_text
+from checkers.facts.machine_pauses import subtract_spans, total_seconds
+from checkers.facts.processor_waits import starved
+from checkers.facts.serving_conditions import Span, merge_spans
+from checkers.facts.text import seconds_text
+from checkers.history.meta import Meta
+
+STARVED: Final = 0.8
+"""A node that waits for a CPU for this share of the time runs at a fifth of its speed, so its timers mean nothing."""
+
+SYNC_S: Final = 5.0
+"""How long a disk that has too much to write may take for one sync. Meanwhile nothing is committed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Stall:
+    """A span within an obligation without any success, although something was requested all the time.
+
+    `what` is `send` or `delivery`, and `count` the number of sends that were tried, or of messages that waited to be
+    delivered. If `what` is `idle`, nothing was requested. `consumer_group` is the one that got nothing, if any.
+    `has_ended` tells whether the service ever came back, and `onset` when it ceased, perhaps before the obligation.
+    """
+
+    group: str
+    what: str
+    begin: int
+    end: int
+    count: int = 0
+    consumer_group: str = ""
+    has_ended: bool = True
+    onset: int = 0
+
+
+def fault_of_stall(facts: Facts, stall: Stall) -> str | None:
+    """Return the id of the first fault that was in force when a stall began, unless the service had stopped before."""
+    for fault in facts.cluster_windows:
+        had_stopped_before = stall.onset < fault.inject_begin - STANDSTILL_NS
+        if fault.inject_begin <= stall.begin <= fault.heal_end and not had_stopped_before:
+            return fault.id
+    return None
+
+
+def stall_text(facts: Facts, stall: Stall) -> str:
+    """Return a sentence that says what a group failed to do, for how long, and which roles its nodes had."""
+    idle_ns = facts.idle.idle_ns(stall.begin, stall.end) if stall.what == "send" else 0
+    length_s = (stall.end - stall.begin - idle_ns) / 1e9
+    unit = "s of load" if idle_ns else "s"
+    return (
+        f"{_symptom_text(facts.history.meta, stall)} for {length_s:.2f} {unit}, "
+        f"from {seconds_text(stall.begin)} to {seconds_text(stall.end)}, "
+        f"although a quorum ran and was reachable{_last_roles_text(facts, stall)}"
+    )
+
+
+def _symptom_text(meta: Meta, stall: Stall) -> str:
+    """Return what clients saw of a stall, such as "broker-a acknowledged none of 12 sends"."""
+    if stall.what != "send":
+        receiver = f" to the consumer group {stall.consumer_group}" if stall.consumer_group else ""
+        return f"nothing was delivered from {stall.group}{receiver} although {stall.count} acknowledged messages waited"
+    if meta.words.acknowledgement:
+        return f"{stall.group} answered none of {stall.count} sends with {meta.words.acknowledgement}"
+    return f"{stall.group} acknowledged none of {stall.count} {meta.send_word}s"
+
+
+def _last_roles_text(facts: Facts, stall: Stall) -> str:
+    """Return a text with the last role that each node reported before the stall ended."""
+    last: dict[str, str] = {}
+    words = facts.history.meta.words
+    for status in facts.observed.statuses:
+        if status.group == stall.group and status.time <= stall.end and status.answered:
+            role = {"leader": words.leader, "follower": words.follower}.get(status.role, status.role)
+            last[status.node] = f"{status.node} {role}" + (f" of {words.term} {status.term}" if status.term else "")
+    return f"; {', '.join(last[node] for node in sorted(last))}" if last else ""
+
+
+def starvation_excuse(facts: Facts, stall: Stall) -> str:
+    """Return a text that excuses a stall because too few nodes for a quorum had a CPU; empty if that is not shown."""
+    shares = starved(facts, stall.group, stall.begin, stall.end)
+    roles = participants(facts, stall.group, stall.begin)
+    starved_nodes = [node for node in roles.voters if shares.get(node, 0.0) >= STARVED]
+    if len(roles.voters) - len(starved_nodes) >= roles.quorum:
+        return ""
+    shares_text = ", ".join(f"{node} for {shares[node]:.0%} of it" for node in starved_nodes)
+    return f"; but nodes waited for a CPU ({shares_text}), so the machine may be the reason"
+
+
+def machine_pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
+    """Return a text that excuses a stall because the machine was paused; empty if that does not explain it.
+
+    All timers have run out after a pause, so that groups elect anew. What remains of the stall without the pauses, and
+    a grace period after each, must be no longer than a window.
+    """
+    settings = facts.history.meta.progress
+    grace = round(settings.grace_s * 1e9)
+    near_pauses = [(begin, end) for begin, end in pauses if begin < stall.end and end + grace > stall.begin]
+    excused = merge_spans((begin, end + grace) for begin, end in near_pauses)
+    remaining = subtract_spans(excused, stall.begin, stall.end)
+    is_still_too_long = any(end - begin > settings.window_s * 1e9 for begin, end in remaining)
+    if not near_pauses or is_still_too_long:
+        return ""
+    pause_text = f"stalled for {total_seconds(near_pauses):.1f} s until {seconds_text(near_pauses[-1][1])}"
+    return f"; but this machine {pause_text}: the machine may be the reason"
+
+
+def overload_excuse(facts: Facts, stall: Stall) -> str:
+    """Return a text that excuses a stall because the load was too high before it; empty if it was not.
+
+    Too much load makes a group slow. But a group hangs if it commits no message for longer than it may take to elect a
+    leader and to sync.
+    """
+    settings = facts.history.meta.progress
+    roles = participants(facts, stall.group, stall.begin)
+    span = (stall.begin - round(settings.grace_s * 1e9), stall.end)
+    longest = (settings.grace_s + settings.window_s + SYNC_S) * 1e9
+    longest += facts.idle.idle_ns(max(span[0], facts.span.load_begin), span[1])
+    if stall.what == "send" and longest_without_commit(facts, stall.group, roles.voters, roles.quorum, span) > longest:
+        return ""
+    shortfall = shortfall_text(facts, stall.begin)
+    return (
+        f"; but before that, with nothing broken, the load was too much ({shortfall}): lower the rate"
+        if shortfall
+        else ""
+    )
