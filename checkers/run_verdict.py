@@ -21,7 +21,7 @@ from checkers.facts.fault_risks import fault_risks
 from checkers.facts.fault_sends import fault_sends
 from checkers.facts.fault_windows import phases
 from checkers.facts.leaderships import failovers_s
-from checkers.fault_row import UNKNOWN_OUTCOME, FaultRow, Period, Proof
+from checkers.fault_row import UNKNOWN_OUTCOME, FaultRow, Period
 from checkers.history.columns import History
 from checkers.history.meta import ODD_SETTING
 from checkers.programs.result import parse_programs_result
@@ -253,8 +253,8 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[FaultRow]:
             healing=Period(window.heal_begin / 1e9, window.heal_end / 1e9),
             is_healed=window.heal_seen,
             is_permanent=window.permanent,
-            injection_proof=Proof(window.injected.value),
-            healing_proof=Proof(window.healed.value),
+            injection_proof=window.injected,
+            healing_proof=window.healed,
             rto=service.get(window.id),
             consumer_rto=consumers.get(window.id),
             rpo=losses.get(window.id),

@@ -8,7 +8,6 @@ heal_end]`. In between nothing is certain.
 
 from __future__ import annotations
 
-import enum
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -17,27 +16,13 @@ from typing import TYPE_CHECKING, Any, Final
 from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, effects_by_name, family
 from checkers.facts.fault_effects import NEEDS_HEALING, Effect
 from checkers.facts.risk_windows import RiskWindow, risk_window_in
+from checkers.fault_row import Proof as Proof
 from checkers.history.columns import History
 from checkers.history.event import Event
 
 FLOWS: Final = ("new_flows", "established_flows")
 """The connectivity matrices in a proof, for new and for established connections. Rows are sending hosts and columns
 receiving ones; `1` means that packets pass, `0` that they are lost."""
-
-
-class Proof(enum.Enum):
-    """Whether probes confirmed the state that an injection or a healing should have left behind."""
-
-    TRUE = "true"
-    FALSE = "false"
-    UNSUPPORTED = "unsupported"
-    MISSING = "missing"
-    NOT_NEEDED = "not needed"
-
-    @property
-    def holds(self) -> bool:
-        """Tell whether nothing is left to prove."""
-        return self in {Proof.TRUE, Proof.NOT_NEEDED}
 
 
 @dataclass(frozen=True, slots=True)
