@@ -331,7 +331,8 @@ class ServiceWatch:
         def holds() -> bool:
             nonlocal failures, since_ns
             if (count := sum(map(self._failure_count, self._progress()))) != failures:
-                failures, since_ns = count, clock.now()
+                failures = count
+                since_ns = clock.now()
             return clock.now() - since_ns >= length_ns
 
         return holds
