@@ -21,7 +21,7 @@ from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
 from checkers.node_logs.reading import LogEntry, log_files, node_entries
 from checkers.node_logs.traces import DAMAGED, LOST, LossTrace, Recognized, Recognizer
-from checkers.node_logs.unusual import unusual_lines
+from checkers.node_logs.unusual import RESOLUTION_NS, unusual_lines
 from checkers.reasons import Sentence, SentenceKind, distinct_sentences, texts_of
 from checkers.report.run_description import secrets_of_run, start_of
 from checkers.summary import Cause, LoggedKind
@@ -115,6 +115,7 @@ def _quoted_lines(
         return []
     first_fault = min((fault.disturbs_from for fault in facts.cluster_windows), default=facts.span.end)
     calm_until = min(first_fault, *(trace.first_sent for trace in traces))
+    calm_until = max(calm_until, facts.span.load_begin + RESOLUTION_NS)  # even if the very first message is lost
     lines = unusual_lines(traces, [entry for defect in defects for entry in defect.lines], calm_until)
     secrets = secrets_of_run(folder)
     return [replace(line, text=_shown_text(line.text, secrets)) for line in lines]

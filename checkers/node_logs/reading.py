@@ -108,6 +108,20 @@ def node_entries(node: str, files: Iterable[Path], run: Path, start: Start) -> l
     return entries + [entry for in_local_time in by_folder.values() for entry in _without_zone(in_local_time)]
 
 
+def lines_before(path: Path, run: Path, start: Start, instant: int) -> list[str]:
+    """Return the unchanged lines of a server's log up to the last one whose time precedes an instant of the history."""
+    lines = first_lines(path, run)
+    entries = []
+    for line in lines:
+        stamp = _TIME.match(readable_line(line))
+        entries.append(LogEntry("", _time_with_zone(stamp, start), line))
+    count = 0
+    for number, entry in enumerate(_without_zone(entries), start=1):
+        if entry.time is not None and entry.time < instant:
+            count = number
+    return lines[:count]
+
+
 def _own_entries(node: str, lines: Iterable[str], start: Start) -> Iterator[LogEntry]:
     """The last line of a node that was killed may be incomplete, and is skipped."""
     decode = msgspec.json.Decoder(dict[str, Any]).decode
@@ -136,11 +150,15 @@ def _server_entries(node: str, lines: Iterable[str], start: Start) -> list[LogEn
             has_exception = True
             continue
         stamp = _TIME.match(line)
-        wall_ms = None if stamp is None else _wall_ms(stamp)
-        time = None if wall_ms is None else (wall_ms - start.wall_ms) * _MS
+        time = _time_with_zone(stamp, start)
         entries.append(LogEntry(node, time, _JAVA_HEAD.sub(r"\1 ", line if stamp is None else line[stamp.end() :])))
         has_exception = False
     return [entry for entry in entries if not _SETTING.match(entry.text)]
+
+
+def _time_with_zone(stamp: re.Match[str] | None, start: Start) -> int | None:
+    wall_ms = None if stamp is None else _wall_ms(stamp)
+    return None if wall_ms is None else (wall_ms - start.wall_ms) * _MS
 
 
 def _wall_ms(stamp: re.Match[str]) -> int | None:

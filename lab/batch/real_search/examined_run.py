@@ -26,7 +26,7 @@ from checkers.reasons import Reason, ReasonKind, SentenceKind, check_sentence
 from checkers.safe_files import read_regular
 from checkers.summary import ENDLESS_STALLS
 from checkers.text.escaping import clipped
-from lab.batch.real_search.log_lines import log_kinds
+from lab.batch.real_search.log_lines import kinds_before_load, log_kinds
 from lab.batch.repeatable_plans import Injection, injections, repeatable_plan
 from lab.batch.same_failure import HEALTH, STALL_CHECKS
 from lab.errors import PlanError
@@ -104,6 +104,7 @@ class ExaminedRun(Outcome):
     skipped: int = 0
     doubts: dict[str, str] = field(default_factory=dict)  # of an unknown run: its main reason with an example
     log_lines: dict[str, str] = field(default_factory=dict)  # each kind with an example
+    kinds_before_load: frozenset[str] = frozenset()  # of log lines; only of a failed run
     file_operations: dict[str, OperationCount] = field(default_factory=dict)  # by kind, if the nodes were watched
     has_posix_state: bool = False  # of an invalid run: a power cut left a state that only POSIX allows
     situations: tuple[str, ...] = ()  # the ids of those that occurred
@@ -200,6 +201,7 @@ def examine(outcome: Outcome) -> Outcome:
         symptom=symptom,
         violations={name_of(record.checker): record.violations for record in failed},
         has_endless_stall=any(record.counts.endless_stalls for record in verdict.records),
+        kinds_before_load=kinds_before_load(folder, load_history(folder.history, folder=folder.path)),
         has_posix_state=any(map(_left_posix_state, faults)),
         evidence=evidence,
         promise=verdict.promise,

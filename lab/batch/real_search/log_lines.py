@@ -7,9 +7,13 @@ that only a failed run has often point to its cause.
 from pathlib import Path
 from typing import Final
 
+from checkers.facts.fault_windows import phases
+from checkers.history.columns import History
 from checkers.node_logs.json_lines import readable_line
 from checkers.node_logs.kinds import LINE_CHARS, kind_of_line
-from checkers.node_logs.reading import first_lines, log_files
+from checkers.node_logs.reading import first_lines, lines_before, log_files
+from checkers.report.run_description import start_of
+from lab.recording.rundir import RunDir
 
 FILE_BYTES: Final = 4_000_000
 """How much of each log is read."""
@@ -27,3 +31,18 @@ def log_kinds(nodes: Path) -> dict[str, str]:
                 if len(kinds) == MOST_KINDS:
                     return kinds
     return kinds
+
+
+def kinds_before_load(folder: RunDir, history: History) -> frozenset[str]:
+    """Return the kinds of lines that the servers logged before the load began.
+
+    They come from the first start, or from the lab's probes of the ports, and so say nothing about a failure.
+    """
+    start = start_of(history, folder.path)
+    if start is None:
+        return frozenset()
+    load_begin = phases(history).load_begin
+    kinds: set[str] = set()
+    for path in log_files(folder.nodes):
+        kinds.update(kind_of_line(readable_line(line)) for line in lines_before(path, folder.path, start, load_begin))
+    return frozenset(kinds)

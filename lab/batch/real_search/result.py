@@ -203,9 +203,10 @@ def _finding(group: Group, runs: Sequence[SearchRun], folder: Path, assumptions:
     shown = min((run.outcome for run in (*failed, *group.runs)), key=lambda outcome: outcome.has_posix_state)
     why, evidence = _explanation(shown, group.symptom.category)
     usual = {kind for run in runs if run.outcome.passed for kind in run.outcome.log_lines}
-    unusual = [line for kind, line in shown.log_lines.items() if kind not in usual] if usual else []
+    later_lines = {kind: line for kind, line in shown.log_lines.items() if kind not in shown.kinds_before_load}
+    unusual = [line for kind, line in later_lines.items() if kind not in usual] if usual else []
     unusual.sort(key=lambda line: not is_warning(line))
-    warnings = [line for line in shown.log_lines.values() if is_warning(line)]
+    warnings = [line for line in later_lines.values() if is_warning(line)]
     came_again = len(group.runs) > 1 or any(run.outcome.symptom for run in repetitions)
     is_isolated_stall = group.symptom.anomaly == "stall" and repetitions and not came_again
     is_isolated_stall = is_isolated_stall and not first.outcome.has_endless_stall

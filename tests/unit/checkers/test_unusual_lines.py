@@ -17,8 +17,10 @@ from checkers.reasons import Sentence, SentenceKind
 from checkers.report.html import render_html
 from checkers.report.terminal import render_text
 from checkers.text.formatting import between
+from lab.batch.real_search.log_lines import kinds_before_load, log_kinds
 from lab.commands.result_screen import ROWS, Screen, render_screen
 from lab.finished_runs.outcome import decode_outcome
+from lab.recording.rundir import RunDir
 from tests.unit.checkers.raft import A, RaftStory
 from tests.unit.checkers.story import NODES, Story
 
@@ -65,6 +67,20 @@ def test_each_unusual_kind_is_quoted_once_with_its_count(system, tmp_path):
         (MASTER, 1, 31, False),
     ]
     assert "cut at 3200" in logged[0].text
+
+
+@pytest.mark.parametrize("system", FORMATS)
+def test_lines_of_the_start_and_of_probes_are_usual_even_if_the_first_message_is_lost(system, tmp_path):
+    story = Story(started={"utc": BEGAN.isoformat()}).at(30.5)
+    story.phase("load-begin")
+    story.tell("0>s(a) 0<s(a)@0").at(31).fault("f1", "destroy", targets=[MASTER])
+    history = story.at(33).fault("f1", "destroy", "heal", targets=[MASTER]).at(70).drain("[]").history()
+    lines = [(30, False, "boot step"), (30, True, "bad version"), (33, True, "bad version"), (34, True, "log cut")]
+    write_log(tmp_path, MASTER, lines, system)
+    (in_verdict,) = judge(history, tmp_path).logged
+    (in_search,) = log_kinds(tmp_path / "nodes").keys() - kinds_before_load(RunDir(tmp_path), history)
+    assert "log cut" in in_verdict.text
+    assert "log cut" in in_search
 
 
 def test_a_group_that_never_recovers_has_the_lines_of_its_last_fault(tmp_path):

@@ -93,7 +93,8 @@ class Played:
             return ExaminedRun(
                 verdict="unknown", doubts={"faults-proven: unhealed": "f1"}, folder=str(folder), **common
             )
-        common["log_lines"] |= {"odd": HOSTILE, **self.log_lines}
+        common["log_lines"] |= {"odd": HOSTILE, "probed": "a: ERROR bad version", **self.log_lines}
+        common["kinds_before_load"] = frozenset({"probed"})
         details = {"why": ("7 are lost.", HOSTILE), "timeline": tuple(FaultEvent(s.id, s.kind) for s in plan.fault)}
         if ending.known_loss:
             details |= {"known_losses": (ending.known_loss,), "logged": (LoggedKind("a", "WARN queue cut", 7, 3.0),)}
@@ -145,7 +146,7 @@ def test_a_loss_is_announced_repeated_shrunk_and_written_up(played, search):
     plan = build_plan(tomllib.loads(Path(finding["plan"]).read_text()), "")
     assert plan in played.repeated
     assert ([step.kind for step in plan.fault], plan.nemesis.first_leader) == (["kill:all"], "broker-a-1")
-    assert finding["unusual_log_lines"] == [HOSTILE]
+    assert (finding["unusual_log_lines"], finding["warnings"]) == ([HOSTILE], [])
     markdown = Path(finding["markdown"]).read_text()
     page = Path(result["page"]).read_text()
     for text in (markdown, page):
