@@ -22,9 +22,13 @@ def crash_state_text(facts: Facts) -> str:
         for node, seen in evidence.items() if isinstance(seen, Mapping) and "arises" in seen
     ]  # fmt: skip
     for arises, doubt in _DOUBTS.items():
-        for window, node, seen in states:
-            if seen["arises"] == arises:
-                return f"The crash state of {node} at {at(window.inject_begin)} {doubt}: {seen.get('because')}."
+        alike = [(at(window.inject_begin), node, seen) for window, node, seen in states if seen["arises"] == arises]
+        if not alike:
+            continue
+        time, node, seen = alike[0]
+        text = f"The crash state of {node} at {time} {doubt}: {seen.get('because')}."
+        later = list(dict.fromkeys(other for other, _, _ in alike if other != time))
+        return f"{text} Such a state was also left at {joined(later, 3)}." if later else text
     times = list(dict.fromkeys(at(window.inject_begin) for window, _, _ in states))
     subject = "The crash state" if len(times) == 1 else "The crash states"
     return f"{subject} at {joined(times, 3)} can arise on ext4 or XFS." if times else ""
