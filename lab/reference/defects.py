@@ -17,7 +17,6 @@ _MEANINGS: Final = {
     Category.REDISCOVERED: "The lab found it, but the vendor had already fixed it.",
     Category.REPRODUCED: "Others have reported it publicly.",
     Category.PITFALL: "The vendor probably intends this behaviour (model-labelled). Not counted as a defect.",
-    Category.DOUBTFUL: "It may come from the lab's model of a power cut. Not counted as a defect.",
 }
 _GUIDE: Final = """\
 Several plans for one cause count once. A range of releases comes from runs and from the vendor's source code; the lab

@@ -61,7 +61,6 @@ class Category(StrEnum):
     REDISCOVERED = "rediscovered"
     REPRODUCED = "reproduced"
     PITFALL = "pitfall"
-    DOUBTFUL = "doubtful"
 
 
 class Promise(StrEnum):

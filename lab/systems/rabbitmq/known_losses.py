@@ -1,10 +1,11 @@
-"""The known losses of RabbitMQ. `make reference` writes their table in docs/rabbitmq.md."""
+"""The known losses of RabbitMQ. `make reference` writes them into docs/rabbitmq.md and docs/reference/defects.md."""
 
 from typing import Final
 
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, KnownLoss, Versions
 from lab.systems.rabbitmq.modes import MIRRORED
+from lab.systems.rabbitmq.reported_defects import REPORTED_DEFECTS
 
 QUORUM_QUEUE: Final = Remedy({"topic.x-queue-type": "quorum"})
 WITH_MIRRORS: Final = Versions(last="3", is_by_design=True)
@@ -50,4 +51,5 @@ KNOWN_LOSSES: Final = (
         mode=MIRRORED,
         source="RabbitMQ's manual, classic queue mirroring",
     ),
+    *REPORTED_DEFECTS,
 )

@@ -209,19 +209,6 @@ KNOWN_LOSSES: Final = (
         frequency=Frequency(1, 1),
     ),
     KnownLoss(
-        "After a power cut that leaves zeros at the end of a file, an entry of a consume queue does not point at its "
-        "message, even with `SYNC_FLUSH`.",
-        "rocketmq/damaged-tail",
-        seen_in=("4.9.7",),
-        affects=UNBOUNDED,
-        source=UNREPORTED,
-        mechanism="It was seen only with zeros that began inside a sector, whereas disks write whole sectors.",
-        breaks=Promise.SYNCED,
-        symptom=Symptom(CheckCode.REPLICAS_AGREE, figure="index-mismatch"),
-        frequency=Frequency(1, 1),
-        category=Category.DOUBTFUL,
-    ),
-    KnownLoss(
         "A killed DLedger member drops the newest messages from its consume queues, 9% of its log file with bodies of "
         "300 bytes. Consumers miss them once it leads.",
         "rocketmq/dledger-miscounted-log",

@@ -2,16 +2,19 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import pairwise
 from typing import Final
 
+from checkers.check_names import CheckCode
 from checkers.facts.fault_effects import Effect
 from checkers.facts.restarts import FAILED_START
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LossTrace, TracedFault
+from checkers.node_logs.unusual import RESOLUTION_NS
+from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, KnownLoss, Promise, Versions
-from lab.systems.interface.reproductions import Control, ControlKind, Frequency
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 
 _EPOCH_FILE: Final = "epochFileCheckpoint"
 _MISSING_NUMBER: Final = re.compile(r"NumberFormatException: (?:Cannot parse null string|null)")
@@ -21,6 +24,9 @@ _QUEUE_RECOVERED: Final = re.compile(
     rf"recover (?:current consume queue over|last consume queue file over, last mapped file) {_QUEUE_FILE}"
 )
 _LOG_RECOVERED: Final = re.compile(r"recover physics file end, \S*/commitlog/(?P<file>\d{20}) pos=(?P<position>\d+)")
+_RECOVERY_BEGINS: Final = re.compile(r"recover from this mapped file \S*/commitlog/(?P<file>\d{20})")
+_MISPLACED_ENTRY: Final = re.compile(r"logic queue order maybe wrong, .* Diff: [1-9]")  # entries before it are missing
+_BACKUP_REFUSED: Final = re.compile(r"load \S*/config/\w+\.json(?:\.bak)? Failed")
 _RECOVERED_QUEUE_FILES: Final = 3
 """A start reads only so many of the newest files of each queue."""
 
@@ -47,6 +53,34 @@ def empty_epoch_file(trace: LossTrace) -> Sequence[LogEntry] | None:
         return None
     entries = trace.logs.get(trace.crash.node, ())  # the exception is on stderr, whose lines have no time
     return [entry for entry in entries if _MISSING_NUMBER.search(entry.text)][:1] or None
+
+
+def damaged_config(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines in which a broker that did not start after a power cut could read neither a JSON file nor its
+    backup; otherwise None."""
+    if trace.crash is None or trace.cause != FAILED_START:
+        return None
+    if not any(Effect.LOSES_UNSYNCED in fault.effects and fault.begin <= trace.begin for fault in trace.faults):
+        return None
+    refusals = trace.logged(trace.crash.node, _BACKUP_REFUSED)
+    return [entry for time, _, entry in refusals if time >= trace.begin - RESOLUTION_NS] or None
+
+
+def early_checkpoint(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines of a recovery after a power cut that found a gap in a queue, and that began at a later file of
+    the commit log than that of a message which the queues lack; otherwise None."""
+    for node, copies in trace.copies.items():
+        unindexed = [copy for copy in copies if not copy.is_indexed]
+        for recovery in _recoveries(trace, node):
+            beginnings = _lines_of_start(trace, node, _RECOVERY_BEGINS, recovery)
+            gaps = _lines_of_start(trace, node, _MISPLACED_ENTRY, recovery)
+            if not (recovery.is_after_power_cut and beginnings and gaps):
+                continue
+            match, beginning = beginnings[-1]
+            _, first_gap = gaps[0]
+            if any(copy.log_offset < int(match["file"]) for copy in unindexed):
+                return beginning, first_gap
+    return None
 
 
 def unsynced_queue_file(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -86,12 +120,33 @@ def _has_skipped_older_files(trace: LossTrace, node: str, first: _Recovery, seco
 
 def _queue_files(trace: LossTrace, node: str, pattern: re.Pattern[str], recovery: _Recovery) -> set[tuple[str, int]]:
     """Return the queue and the file's number of each matching line that a node has logged during a start."""
-    begin = recovery.crash.begin
-    end = recovery.time
+    return {(match["queue"], int(match["file"])) for match, _ in _lines_of_start(trace, node, pattern, recovery)}
+
+
+def _lines_of_start(
+    trace: LossTrace, node: str, pattern: re.Pattern[str], recovery: _Recovery
+) -> list[tuple[re.Match[str], LogEntry]]:
+    """Return the matching lines that a node has logged between a crash and the end of its recovery."""
     lines = trace.logged(node, pattern)
-    return {(match["queue"], int(match["file"])) for time, match, _ in lines if begin <= time <= end}
+    return [(match, entry) for time, match, entry in lines if recovery.crash.begin <= time <= recovery.time]
 
 
+_DAMAGED_CONFIG: Final = KnownLoss(
+    "A broker does not start again after power cuts have damaged a JSON file in its store and that file's backup.",
+    "rocketmq/damaged-config",
+    seen_in=("4.9.7",),
+    affects=Versions(last="5.3.3"),
+    remedies=(Remedy(version="5.3.4"),),
+    reports=("#1498", "#3401", "#9705"),
+    mechanism="`ConfigManager.persist` syncs neither of them, and copies a damaged file over its backup.",
+    mitigation="No message is destroyed: restore the file. Deleting both loses the topics, groups or offsets in them.",
+    evidence=damaged_config,
+    symptom=Symptom(CheckCode.PROCESSES_HEALTHY, after_crash=FAILED_START, logged=_BACKUP_REFUSED.pattern),
+    loses_messages=False,
+    control=Control(ControlKind.RELEASE, "--version 5.5.1 --set timerWheelEnable=false"),
+    frequency=Frequency(1, 1),
+    found_by_search=True,
+)
 UNSYNCED_FILE_DEFECTS: Final = (
     KnownLoss(
         "With controllers, a broker does not start again after a kill while it stores a new epoch, or after a power "
@@ -129,5 +184,32 @@ UNSYNCED_FILE_DEFECTS: Final = (
         ),
         frequency=Frequency(1, 1),
         found_by_search=True,
+    ),
+    KnownLoss(
+        "A power cut soon after the commit log has begun a new file leaves messages out of the consume queues, even "
+        "with `SYNC_FLUSH`. In 4.x, a file of the key index must have become full in between.",
+        "rocketmq/early-checkpoint",
+        seen_in=("4.9.7",),
+        affects=Versions(last="5.4.0"),
+        remedies=(Remedy(version="5.5.0"),),
+        reports=("#678", "#10073"),
+        mechanism="The checkpoint counts unsynced queue entries as synced, so the recovery skips their log file.",
+        breaks=Promise.SYNCED,
+        evidence=early_checkpoint,
+        control=Control(ControlKind.RELEASE, "--version 5.5.1 --set timerWheelEnable=false"),
+        frequency=Frequency(1, 1),
+        found_by_search=True,
+    ),
+    _DAMAGED_CONFIG,
+    replace(
+        _DAMAGED_CONFIG,
+        what="A broker does not start again after a power cut that leaves a sector of zeros in each unsynced file.",
+        run="rocketmq/damaged-tail",
+        id="damaged-tail",
+        same_as=_DAMAGED_CONFIG.id,
+        mechanism="",
+        evidence=None,  # verdicts name the defect once
+        frequency=Frequency(1, 1),
+        found_by_search=None,
     ),
 )

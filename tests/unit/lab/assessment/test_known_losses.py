@@ -149,7 +149,7 @@ def test_ids_are_unique_and_only_defects_break_promises(system):
         ("5.3.4", "controller", {"allAckInSyncStateSet": "true"}, {"full-disk"}),
         ("5.2.0", "dledger", {}, {"dledger-miscounted-log", "dledger-uncommitted-entries"}),
         ("5.1.4", "dledger", {}, set()),
-        ("5.3.0", "master-slave", {"flushDiskType": "SYNC_FLUSH"}, {"failed-sync", "damaged-tail"}),
+        ("5.3.0", "master-slave", {"flushDiskType": "SYNC_FLUSH"}, {"failed-sync", "early-checkpoint"}),
     ],
 )
 def test_a_defect_breaks_a_promise_only_if_the_settings_make_it(version, mode, settings, broken):

@@ -1,10 +1,11 @@
-"""The evidence of the defects from the trackers of NATS, Valkey and Kafka, each beside its near misses."""
+"""The evidence of the defects from the trackers of NATS, Valkey, Kafka and RabbitMQ, each beside its near misses."""
 
 from dataclasses import replace
 
 import pytest
 from msgspec import structs
 
+from checkers.claims import Claims
 from checkers.facts.fault_effects import Effect
 from checkers.node_logs.reading import LogEntry, Start, node_entries
 from checkers.node_logs.traces import AFTER_CRASH, NEVER_HANDLED, TracedCrash, TracedRepair
@@ -187,3 +188,29 @@ def test_a_backlog_that_was_removed_below_a_widened_filter(is_between_filters):
     trace = replace(loss(), is_between_filters=is_between_filters)
     trace = replace(trace, claims=structs.replace(trace.claims, consuming_removes=True))
     assert ("nats-widened-filter" in named(trace, "nats 2.15.4", "")) == is_between_filters
+
+
+JOURNAL = {"v/queues/Q/journal.jif": 7056}
+
+
+def rebuilt(files=JOURNAL, second=30, crashed="a"):
+    line = f'{second} [warning] Message store "v/msg_store_persistent": rebuilding indices from scratch'
+    crashes = (TracedCrash(crashed, 25 * S, "", files),)
+    return loss(claims=Claims(written=True), nodes=("a",), crashes=crashes, logs=logs(a=[line]))
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (rebuilt(), True),
+        (rebuilt({**JOURNAL, "v/queues/Q/0.idx": 10}), False),
+        (rebuilt({**JOURNAL, "v/msg_store_persistent/0.rdq": 0}), False),
+        (rebuilt({"quorum/1.wal": 7056}), False),
+        (rebuilt(second=5), False),  # the first start logs that, too
+        (rebuilt(crashed="b"), False),
+        (replace(rebuilt(), claims=Claims(written=False)), False),
+        (replace(rebuilt(), faults=(fault({Effect.LOSES_STORE}, "a", 26, 27),)), False),
+    ],
+)
+def test_a_classic_queue_whose_index_has_only_a_journal(trace, is_named):
+    assert named(trace, "rabbitmq 3.10.5", "") == ["rabbitmq-journal-only"] * is_named

@@ -15,7 +15,17 @@ from checkers.node_logs.traces import (
     StoredCopy,
     TracedRoute,
 )
-from tests.unit.lab.finished_runs.test_known_defects import KILL, S, after_crash, copy_at, fault, logs, loss, named
+from tests.unit.lab.finished_runs.test_known_defects import (
+    KILL,
+    POWER,
+    S,
+    after_crash,
+    copy_at,
+    fault,
+    logs,
+    loss,
+    named,
+)
 
 UPDATED = "15 INFO updateBrokerConfig, new config: [{brokerId=0, brokerRole=ASYNC_MASTER}] client: /10.0.0.1:1"
 REFUSED = "21 WARN Build  consume queue repeatedly, expectLogicOffset: 20 currentLogicOffset: 800 Topic: lab QID: 0"
@@ -170,3 +180,42 @@ def rejected(*records, cause="refused", **keys):
 )
 def test_a_slave_whose_progress_is_ahead_of_its_log(trace, defects):
     assert named(trace, mode="master-slave") == defects
+
+
+def recovered(effects=POWER, log_offset=100, gap="3400", gap_s=31):
+    lines = [
+        "31 INFO recover from this mapped file store/commitlog/00000000000000004096",
+        f"{gap_s} WARN [BUG]logic queue order maybe wrong, expectLogicOffset: 3400 Topic: lab QID: 0 Diff: {gap}",
+        "32 INFO recover physics file end, store/commitlog/00000000000000004096 pos=900",
+    ]
+    return loss(copies=copy_at(log_offset), faults=(fault(effects, "a", 25, 30),), logs=logs(a=lines))
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (recovered(), True),
+        (recovered(effects=KILL), False),
+        (recovered(log_offset=4096), False),  # the recovery has read that message
+        (recovered(gap="-20"), False),
+        (recovered(gap_s=40), False),
+        (replace(recovered(), copies=copy_at(100, is_indexed=True)), False),
+    ],
+)
+def test_a_recovery_that_begins_after_unsynced_queue_entries(trace, is_named):
+    assert named(trace, "rocketmq 4.9.7", "master-slave") == ["early-checkpoint"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("line", "effects", "is_named"),
+    [
+        ("9 ERROR load store/config/topics.json Failed", POWER, True),
+        ("9 ERROR load store/config/topics.json.bak Failed", POWER, True),
+        ("9 ERROR load store/config/topics.json failed, and try to load backup file", POWER, False),
+        ("2 ERROR load store/config/topics.json Failed", POWER, False),
+        ("9 ERROR load store/config/topics.json Failed", KILL, False),
+    ],
+)
+def test_a_json_file_whose_backup_is_damaged_too(line, effects, is_named):
+    trace = after_crash("failed-start", line, faults=(fault(effects, "a", 6, 8),))
+    assert named(trace, "rocketmq 4.9.7", "master-slave") == ["damaged-config"] * is_named

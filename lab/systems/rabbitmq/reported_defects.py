@@ -1,0 +1,73 @@
+"""Defects from the tracker of RabbitMQ, with the evidence of each."""
+
+import re
+from collections.abc import Sequence
+from typing import Final
+
+from checkers.facts.fault_effects import HARMS_STORE, TAKES_STORE, Effect
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import LOST, LossTrace, TracedCrash
+from checkers.remedy import Remedy
+from lab.systems.interface.known_losses import KnownLoss, Promise, Versions
+from lab.systems.interface.reproductions import Frequency
+
+_STORE_REBUILT: Final = re.compile(r'msg_store_persistent": rebuilding indices from scratch')
+_JOURNAL: Final = "/journal.jif"
+_SEGMENT: Final = ".idx"
+_FIRST_STORE_FILE: Final = "/msg_store_persistent/0.rdq"
+
+
+def _journal_overlooked(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the line in which a node rebuilt its message store after the lost sends, if a crash had left its queue
+    with a journal and without a segment file; otherwise None."""
+    if trace.outcome != LOST or trace.is_topic_gone or not _should_be_on_disk(trace):
+        return None
+    for node in trace.nodes:
+        rebuilds = [(time, entry) for time, _, entry in trace.logged(node, _STORE_REBUILT) if time > trace.last_ack]
+        if not rebuilds:
+            continue
+        rebuilt_at, entry = rebuilds[0]
+        if _had_only_journal([crash for crash in trace.crashes if crash.node == node and crash.time <= rebuilt_at]):
+            return [entry]
+    return None
+
+
+def _should_be_on_disk(trace: LossTrace) -> bool:
+    """Return whether the settings promise that the messages were written, and no fault can have taken the files."""
+    harms = {*TAKES_STORE, *HARMS_STORE}
+    if not trace.claims.synced:
+        harms.add(Effect.LOSES_UNSYNCED)
+    return trace.claims.written and all(fault.effects.isdisjoint(harms) for fault in trace.faults)
+
+
+def _had_only_journal(crashes: Sequence[TracedCrash]) -> bool:
+    """Return whether the files that were listed after these crashes include a used journal, and no segment file.
+
+    An empty message store rules the defect out: the journal then holds the bodies, too.
+    """
+    sizes: dict[str, int] = {}
+    for crash in crashes:
+        sizes.update(crash.file_sizes)
+    has_journal = any(path.endswith(_JOURNAL) and size for path, size in sizes.items())
+    has_segment = any(path.endswith(_SEGMENT) for path in sizes)
+    is_store_empty = any(path.endswith(_FIRST_STORE_FILE) and not size for path, size in sizes.items())
+    return has_journal and not has_segment and not is_store_empty
+
+
+REPORTED_DEFECTS: Final = (
+    KnownLoss(
+        "confirmed messages of 4 KiB and more in a classic queue, when its node crashes while the queue's index has "
+        "no segment file",
+        "rabbitmq-journal-only",
+        seen_in=("3.10.5",),
+        affects=Versions(first="3.10.0", last="3.10.7"),
+        remedies=(Remedy(version="3.10.8"), Remedy({"topic.x-queue-type": "quorum"})),
+        reports=("#5433",),
+        mechanism="The recovery of the message store skips a queue whose index has only a journal, and so deletes "
+        "that queue's messages as unreferenced.",
+        breaks=Promise.WRITTEN,
+        evidence=_journal_overlooked,
+        frequency=Frequency(1, 1),
+        found_by_search=True,
+    ),
+)
