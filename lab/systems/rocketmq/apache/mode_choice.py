@@ -12,7 +12,7 @@ AUTOMATIC_FAILOVER_S: Final = 25
 
 MODE_CHOICE: Final = ModeChoice(
     "Master and slave, DLedger or controllers?",
-    "If you must lose nothing, run two master-slave pairs with `SYNC_MASTER`, `inSyncReplicas=2` and `SYNC_FLUSH`, and "
+    "For the fewest losses, run two master-slave pairs with `SYNC_MASTER`, `inSyncReplicas=2` and `SYNC_FLUSH`, and "
     "never let a former master return with its own store or an empty one, nor promote a slave with its copied progress "
     "of delays and transactions, since each loses messages (`lab docs rocketmq`, "
     '"Failover and failback by hand"): in '
