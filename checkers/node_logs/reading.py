@@ -128,7 +128,8 @@ def _own_entries(node: str, lines: Iterable[str], start: Start) -> Iterator[LogE
     for line in lines:
         try:
             fields = decode(line)
-            clock, wall_ms = fields["t_ns"], fields["wall_ms"]
+            clock = fields["t_ns"]
+            wall_ms = fields["wall_ms"]
             time = int((int(wall_ms) - start.wall_ms) * _MS if start.clock_ns is None else clock - start.clock_ns)
         except (msgspec.MsgspecError, KeyError, TypeError, ValueError):
             continue
