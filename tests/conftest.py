@@ -18,6 +18,23 @@ from xdist.dsession import LoadScopeScheduling
 from tests.examples import THOROUGH, examples
 from tests.live.repeated_runs import made_again
 
+pytest.register_assert_rewrite(  # so that failed assertions in these helpers show their values
+    "tests.live.assessments",
+    "tests.live.dumped_clusters",
+    "tests.live.leftovers",
+    "tests.unit.checkers.check_scripts",
+    "tests.unit.checkers.formats.verdicts",
+    "tests.unit.checkers.linearizability.decisions",
+    "tests.unit.checkers.offset_stories",
+    "tests.unit.lab.audit.sample_dumps",
+    "tests.unit.lab.run.operators",
+    "tests.unit.lab.systems.system_files.in_memory",
+    "tests.unit.nodes.client_guarantees",
+    "tests.unit.nodes.group_steps",
+    "tests.unit.nodes.group_storm",
+    "tests.unit.nodes.held_messages",
+    "tests.unit.proxy.proxy_client",
+)
 os.environ["BROKERLAB_OFFLINE"] = "1"  # a command under test downloads no server by itself
 gc.set_threshold(100_000)  # with Python's default, collections take a tenth of the tests' CPU time
 settings.register_profile(

@@ -12,7 +12,7 @@ from nodes import compiled
 from tests import COMPILED
 from tests.examples import THOROUGH
 from tests.simulated import SMALL, history_digest
-from tests.unit.nodes.test_compiled import state_of_a_new_process
+from tests.unit.nodes.compiled_state import state_of_a_new_process
 
 TESTS = Path(__file__).parents[1]
 WITHOUT_DOUBLES = (

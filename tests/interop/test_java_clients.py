@@ -20,6 +20,7 @@ from tests.examples import THOROUGH, thorough
 from tests.interop.cluster import GROUP, ElectedCluster, OurCluster
 from tests.interop.conftest import release_or_skip
 from tests.interop.driver import SOURCE, Told, drive
+from tests.interop.refusals import REFUSALS
 
 VERSIONS = ("4.9.8", "5.3.3")
 
@@ -64,16 +65,6 @@ ADMINISTRATION = (
     "admin-queryMsgByKey",
     "admin-cheat-sheet",
 )
-# The code that the application sees; -1 comes from the client itself, which has no route.
-REFUSALS: Mapping[str, str] = {
-    "error-no-route": "-1",
-    "error-not-writable": "16",
-    "error-not-readable": "16",
-    "error-too-large": "13",
-    "error-long-properties": "13",
-    "error-queue-id": "29",
-    "error-offset-beyond": "1",
-}
 EVERYWHERE = (*SENDING, *CONSUMING, *ADMINISTRATION, *REFUSALS)
 # A client holds the dead master's address still, or no master's, or no queue to write to: routes come on their own.
 NO_MASTER = {"10001", "10003", "10005"}

@@ -16,7 +16,7 @@ from tests.interop.apache import ApacheCluster
 from tests.interop.cluster import OurCluster
 from tests.interop.conftest import release_or_skip
 from tests.interop.driver import drive
-from tests.interop.test_java_clients import REFUSALS
+from tests.interop.refusals import REFUSALS
 
 pytestmark = [pytest.mark.interop]
 

@@ -10,13 +10,13 @@ import pytest
 from lab.assessment.patching import write_audit_patch
 from lab.audit.sources import AuditOptions, audit_source
 from lab.systems.registry import product_named
+from tests.live.dumped_clusters import dumped
 from tests.live.patched_servers import STARTS, VERSIONS
-from tests.live.test_dumps import dumped
 from tests.live.vendor_tools import install_nats_program
 from tests.servers import server_or_skip
 from tests.unit.lab.audit.clusters import edited
-from tests.unit.lab.audit.test_refused_lines import REFUSED, TAKEN, with_line
-from tests.unit.lab.audit.test_rules import WEAKER
+from tests.unit.lab.audit.refused_lines import REFUSED, TAKEN, with_line
+from tests.unit.lab.audit.weaker_clusters import WEAKER
 
 pytestmark = [pytest.mark.live("private-mounts"), pytest.mark.thorough]
 

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.systems.system_files.templates import first_system_file
+from tests.live.assessments import assessed
 from tests.live.judged import lab
 from tests.servers import server_or_skip
 
@@ -18,12 +19,6 @@ load = {hosts = 1}
 [broker]
 sync = "false"
 """
-
-
-def assessed(folder, *arguments, **options):
-    judged = lab(folder / "runs", "assess", *arguments, "--no-latency", "--json", **options)
-    assert judged.out, judged.err
-    return judged.code, json.loads(judged.out)
 
 
 @pytest.mark.sample

@@ -7,7 +7,7 @@ import pytest
 
 from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Verified, World, parse, with_flawed_levers
 from tests.live.conftest import PORT
-from tests.live.test_levers import FixedRoles
+from tests.live.fixed_roles import FixedRoles
 
 pytestmark = pytest.mark.live
 

@@ -27,7 +27,7 @@ from lab.run import store_evidence
 from lab.run.store_disks import StoreDisks
 from nemesis.world import DiskFailure, LeverError, PortState
 from tests.live.conftest import READY_S
-from tests.live.test_hosts_killed import ROOT, eventually
+from tests.live.leftovers import ROOT, eventually
 from tests.stand_in_images import build
 
 pytestmark = pytest.mark.live("containers")

@@ -5,21 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.judged import lab
-from tests.servers import server_or_skip
+from tests.live.assessments import row_of
 from tests.stateful_sets import stateful_set
 
 pytestmark = [pytest.mark.live("private-mounts", "loop-ext4"), pytest.mark.thorough]
-
-
-def row_of(folder, event, system, version, *arguments, settings=(), with_advice=False):
-    server_or_skip(system, version)
-    options = ["--system", system, "--version", version, "--only", event, "--no-latency", "--json"]
-    options += [f"--set={setting}" for setting in settings] + ([] if with_advice else ["--no-advice"])
-    judged = lab(folder / "runs", "assess", *map(str, arguments), *options)
-    assert judged.out, judged.err
-    (folder / "result.json").write_text(judged.out)
-    return json.loads(judged.out)["rows"][0]
 
 
 def assert_survived(row):

@@ -1,11 +1,5 @@
 """A cluster with unusual settings is dumped with the commands of the manual, and the dump gives the same claims."""
 
-import contextlib
-import json
-import os
-import subprocess
-import sys
-
 import msgspec
 import pytest
 
@@ -13,12 +7,11 @@ from lab.discovery.reading import read_configuration
 from lab.plan_checks.checked_plan import check_tables
 from lab.plans.mistakes import Source
 from lab.plans.planfile import tables_text
-from lab.systems.registry import product_named, product_of
-from tests.live.vendor_tools import install_tools
+from lab.systems.registry import product_of
+from tests.live.dumped_clusters import dumped
 
 pytestmark = [pytest.mark.live("private-mounts"), pytest.mark.thorough]
 
-PATIENCE_S = 300
 CLUSTERS = {
     "nats": {
         "cluster": {"system": "nats", "version": "2.10.22", "replicas": 5},
@@ -71,64 +64,6 @@ CLUSTERS = {
         "master": {"brokerRole": "SYNC_MASTER"},
     },
 }
-
-
-class Operator:
-    """Someone with the vendor's tools and a shell on the first broker."""
-
-    def __init__(self, folder):
-        self.folder = folder
-        self.dump = folder / "dump"
-        self.dump.mkdir()
-        self.nodes = []
-
-    def lab(self, command, *words):
-        argv = [sys.executable, "-m", "lab", command, "--out", str(self.folder / "runs"), *words]
-        done = subprocess.run(argv, capture_output=True, text=True, timeout=PATIENCE_S, check=False, cwd=self.dump)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
-
-    def hosts(self, *kinds):
-        return [node["address"].partition(":")[0] for node in self.nodes if node["kind"] in kinds]
-
-    def type(self, lines):
-        broker = next(node["node"] for node in self.nodes if node["kind"] == "broker")
-        variables = [
-            f"PATH={self.folder / 'tools'}:{os.defpath}",
-            f"RABBITMQ_NODENAME=rabbit@{self.hosts('broker')[0]}",
-            "no_proxy=*",
-        ]
-        return self.lab("exec", broker, "--", "env", *variables, "sh", "-ec", "\n".join(lines))
-
-    def filled(self, command):
-        """Return the lines for a command of the manual, with this cluster's names in place of the capitals."""
-        line = str(command).replace("CLUSTER", "DefaultCluster")
-        hosts = self.hosts("sentinel") if "SENTINEL" in line else self.hosts("namesrv") or self.hosts("broker")
-        if "CONTROLLER" in line:
-            return [line.replace("CONTROLLER", self.hosts("controller", "namesrv")[0])]
-        return [line.replace("HOST", host) for host in (hosts if "HOST" in command.file else hosts[:1])]
-
-
-@contextlib.contextmanager
-def dumped(tables, folder):
-    """Start a cluster, write its dump, and yield its operator."""
-    cluster = tables["cluster"]
-    operator = Operator(folder)
-    install_tools(cluster["system"], cluster["version"], folder / "tools")
-    (folder / "plan.toml").write_text(tables_text(tables))
-    has_controllers = "controller" in (cluster.get("mode"), *cluster.get("roles", ()))
-    commands = [
-        one
-        for one in product_named(cluster["system"]).dump_commands()
-        if has_controllers or "CONTROLLER" not in one.command
-    ]
-    operator.lab("up", str(folder / "plan.toml"))
-    try:
-        operator.nodes = json.loads(operator.lab("status", "--json"))["nodes"]
-        operator.type(line for command in commands for line in operator.filled(command))
-        yield operator
-    finally:
-        operator.lab("down")
 
 
 def claims_of(configuration):

@@ -12,7 +12,7 @@ import pytest
 from lab.cluster.networking.hosts import Hosts
 from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Verified, World, parse, with_flawed_levers
 from tests.live.conftest import PORT
-from tests.live.test_levers import FixedRoles
+from tests.live.fixed_roles import FixedRoles
 
 pytestmark = pytest.mark.live
 

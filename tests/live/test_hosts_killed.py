@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,12 +14,10 @@ from typing import Any
 import pytest
 
 from lab.cluster.cleanup.manifest import clean
-from tests.live.test_levers import in_sessions
+from tests.live.fixed_roles import in_sessions
+from tests.live.leftovers import ROOT, WAIT_S, eventually, loop_backings
 
 pytestmark = pytest.mark.live
-
-ROOT = Path(__file__).parents[2]
-WAIT_S = 60.0
 
 
 @dataclass
@@ -105,14 +101,6 @@ def test_a_disk_is_seen_by_the_lab_and_its_nodes_only(start: Callable[..., Child
     assert child.report["stored_outside"] == False  # noqa: E712
 
 
-def eventually(holds: Callable[[], bool]) -> None:
-    """Wait for the kernel, which takes things down in the background."""
-    deadline = time.monotonic() + WAIT_S
-    while not holds():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
-
-
 def holders(namespaces: list[int]) -> set[int]:
     """Processes that run in one of these network namespaces, or hold a descriptor of one.
 
@@ -123,15 +111,6 @@ def holders(namespaces: list[int]) -> set[int]:
         for process in Path("/proc").glob("[0-9]*")
         if not (_inodes(process / "ns" / "net") | _inodes(process / "fd")).isdisjoint(namespaces)
     }
-
-
-def loop_backings() -> list[str]:
-    """The files behind all loop devices in use."""
-    files = []
-    for path in Path("/sys/block").glob("loop*/loop/backing_file"):
-        with contextlib.suppress(OSError):  # somebody else's, which ends just now
-            files.append(path.read_text().strip())
-    return files
 
 
 def _inodes(path: Path) -> set[int]:

@@ -22,7 +22,7 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
 from lab.run.testcluster import TestCluster
-from tests.live.test_hosts_killed import eventually, loop_backings
+from tests.live.leftovers import eventually, loop_backings
 
 ROOT = Path(__file__).parents[2]
 WAIT_S = 60.0

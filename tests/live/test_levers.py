@@ -10,7 +10,7 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Mapping, Set
+from collections.abc import Callable, Set
 from dataclasses import replace
 from typing import Any
 
@@ -21,9 +21,10 @@ from lab.cluster.networking.hosts import Hosts
 from lab.cluster.networking.iptables import IptablesLever
 from lab.cluster.networking.network import LeverName
 from lab.infrastructure import NodeNotReadyError
-from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Role, RoleReport, Verified, World, parse, with_flawed_levers
+from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Verified, World, parse, with_flawed_levers
 from nemesis.world import LeverError, NodeState, PortState
 from tests.live.conftest import NAMES, PING, READY_S, Cluster
+from tests.live.fixed_roles import FixedRoles, in_sessions
 
 pytestmark = pytest.mark.live
 
@@ -36,20 +37,6 @@ LONG = ProofTimeouts(silent_s=0.3, refuse_s=20, matrix_s=20, start_s=30, resume_
 """For proofs that must hold: they end when the world shows it, however slow the machine."""
 
 Play = Callable[..., Any]
-
-
-class FixedRoles:
-    """Fixed roles of the stand-ins: node-1 is the master of group g, node-2 its slave, node-3 a name server."""
-
-    def __init__(self, cluster: Cluster) -> None:
-        self.cluster = cluster
-
-    async def roles(self) -> Mapping[str, RoleReport]:
-        parts = {"node-1": Role.MASTER, "node-2": Role.SLAVE, "node-3": Role.NAME_SERVER, "client-1": Role.CLIENT}
-        return {name: RoleReport(name, name, "g" if name < "node-3" else "", part) for name, part in parts.items()}
-
-    async def promote(self, node: str) -> str:
-        raise LeverError(f"{node} is a stand-in")
 
 
 def world(cluster: Cluster, patience: ProofTimeouts = LONG) -> World:
@@ -418,18 +405,3 @@ async def gone(sessions: list[int]) -> None:
             return
         await asyncio.sleep(0.01)
     assert in_sessions(sessions) == []
-
-
-def in_sessions(sessions: list[int]) -> list[int]:
-    """Living processes, zombies left out, of these sessions."""
-    pids = []
-    for name in os.listdir("/proc"):
-        if name.isdigit():
-            try:
-                with open(f"/proc/{name}/stat") as file:
-                    fields = file.read().rpartition(")")[2].split()
-            except OSError:
-                continue
-            if fields[0] not in "ZX" and int(fields[3]) in sessions:
-                pids.append(int(name))
-    return pids

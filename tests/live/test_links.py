@@ -17,7 +17,7 @@ from lab.cluster.privileges import abilities
 from nemesis import FaultRun, LeverFlaw, ProofTimeouts, Verified, World, parse, with_flawed_levers
 from nemesis.impairment import UNIMPAIRED
 from tests.live.conftest import NAMES
-from tests.live.test_levers import FixedRoles
+from tests.live.fixed_roles import FixedRoles
 
 pytestmark = pytest.mark.live("line")
 

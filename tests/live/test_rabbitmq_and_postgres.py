@@ -8,26 +8,10 @@ import pytest
 
 import brokerlab
 from tests.live.judged import lab
+from tests.live.rabbitmq_publisher import PUBLISHER
 from tests.servers import server_or_skip
 
 pytestmark = [pytest.mark.live("private-mounts", "loop-ext4"), pytest.mark.thorough]
-
-PUBLISHER = """
-import asyncio, os, sys, aio_pika
-
-async def main():
-    async with await aio_pika.connect("amqp://" + os.environ["BROKERS"].split(",")[0]) as connection:
-        channel = await connection.channel()
-        queue = await channel.declare_queue("orders", durable=True, arguments={"x-queue-type": sys.argv[1]})
-        exchange = await channel.declare_exchange("shop", "topic")
-        await queue.bind(exchange, "order.*")
-        for number in range(20):
-            await exchange.publish(aio_pika.Message(b"{}", message_id=f"order-{number}"), "order.placed")
-        if "consume" in sys.argv:
-            await (await queue.get()).ack()
-
-asyncio.run(main())
-"""
 
 
 @pytest.fixture

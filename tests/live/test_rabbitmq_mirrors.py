@@ -6,7 +6,7 @@ import pytest
 
 import brokerlab
 from tests.live.judged import lab
-from tests.live.test_rabbitmq_and_postgres import PUBLISHER
+from tests.live.rabbitmq_publisher import PUBLISHER
 from tests.servers import server_or_skip
 
 pytestmark = [pytest.mark.live("private-mounts"), pytest.mark.thorough]

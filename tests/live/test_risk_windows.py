@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.live.assessments import assessed
 from tests.live.judged import lab
-from tests.live.test_assess import assessed
 from tests.servers import server_or_skip
 
 pytestmark = [pytest.mark.live("private-mounts", "loop-ext4", "fuse"), pytest.mark.thorough]

@@ -2,10 +2,11 @@
 
 import pytest
 
-from tests.live.test_deployment_events import pytestmark as pytestmark
-from tests.live.test_deployment_events import row_of
-from tests.unit.lab.audit.test_containers import written
-from tests.unit.lab.audit.test_setup_mistakes import CASES
+from tests.live.assessments import row_of
+from tests.unit.lab.audit.container_files import written
+from tests.unit.lab.audit.setup_mistakes import CASES
+
+pytestmark = [pytest.mark.live("private-mounts", "loop-ext4"), pytest.mark.thorough]
 
 
 @pytest.mark.parametrize(

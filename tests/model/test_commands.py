@@ -8,7 +8,7 @@ import pytest
 from tests.model.assessment import Order, assessed
 from tests.model.assessment_truth import wrong_statements_of_assessment
 from tests.model.commands import assessment_of, try_of
-from tests.model.test_comparison import POWER_CUT
+from tests.model.power_cut import POWER_CUT
 from tests.model.trial import trial_of
 
 ASSESSMENTS = {

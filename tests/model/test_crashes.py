@@ -10,8 +10,8 @@ from lab.batch.real_search.examined_run import Category, examine
 from lab.batch.same_failure import Ending, failure_of
 from lab.finished_runs.outcome import read_outcome
 from lab.recording.rundir import RunDir
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import FORGET_GROUP, HIDE_GROUP, HIDE_TOPIC, NO_START, Defect, Fault
-from tests.model.test_comparison import POWER_CUT
 from tests.model.trial import trial_with
 
 PROMPT_S = 45

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from tests.model.assessed_programs import SOUND, assessed_with
 from tests.model.assessment import Order, assessed
 from tests.model.assessment_truth import wrong_statements_of_assessment
 from tests.model.scenario import STANDSTILL, Defect
-from tests.model.test_programs import SOUND, assessed_with
 
 
 @pytest.mark.slow_after_first

@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 
 from tests.model.excuses import Pair, has_failed, judged_run, pair_of
+from tests.model.power_cut import POWER_CUT, with_summary
 from tests.model.scenario import FAR_LIMIT, STALL, STANDSTILL, TRIM_CONSUMED, TRIM_TO_LENGTH, CommandStep, Defect, Fault
-from tests.model.test_comparison import POWER_CUT, with_summary
 from tests.model.truth import LOST
 
 SEEDS = 20

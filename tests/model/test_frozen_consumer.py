@@ -7,8 +7,8 @@ import pytest
 from lab.assessment.result import Result
 from tests.model.assessment import Order, assessed
 from tests.model.assessment_truth import wrong_statements_of_assessment
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import SKIP, Defect
-from tests.model.test_comparison import POWER_CUT
 
 SOUND = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, consumers=2, readers=0))
 

@@ -12,8 +12,8 @@ from lab.batch.real_search.examined_run import Category, examine
 from lab.finished_runs.outcome import read_outcome
 from lab.recording.rundir import RunDir
 from tests.model.broker import Broker
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import DROP, HANG, Defect, Fault
-from tests.model.test_comparison import POWER_CUT
 from tests.model.trial import trial_with
 from tests.model.truth import LOST
 

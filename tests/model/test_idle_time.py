@@ -6,8 +6,8 @@ import pytest
 
 from tests.model.comparison import wrong_faults
 from tests.model.downtime import wrong_downtimes
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import HANG, Defect, Fault, scenario_of
-from tests.model.test_comparison import POWER_CUT
 from tests.model.trial import trial_with
 
 EMPTY_TOPIC = replace(POWER_CUT, faults=(Fault("kill:leader", 1.0, 2.0),), idle=(Fault("idle", 0.0, 5.0),))

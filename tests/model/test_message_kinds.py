@@ -7,8 +7,8 @@ import pytest
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from tests.model.answer import answer_about
 from tests.model.kinds_system import ADDITIONS, HOLDER, Holder
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import Fault
-from tests.model.test_comparison import POWER_CUT
 from tests.model.virtual_run import recorded_plan, replaced, write_system_file
 
 FAILOVER = replace(

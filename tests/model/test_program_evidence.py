@@ -23,8 +23,8 @@ from tests.model.application import (
     WORKS_AT_ONCE,
     Shop,
 )
+from tests.model.assessed_programs import PROGRAMS, SOUND, assessed_with
 from tests.model.scenario import Fault
-from tests.model.test_programs import PROGRAMS, SOUND, assessed_with
 from tests.model.virtual_run import write_system_file
 from tests.model.virtual_try import model_trial
 

@@ -13,8 +13,8 @@ from lab.commands.run_commands import check_any
 from lab.errors import ExitCode
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from lab.recording.merge import merge_again
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import Fault
-from tests.model.test_comparison import POWER_CUT
 from tests.model.virtual_run import recorded_plan, write_system_file
 
 SAFE = {"sync": "true", "copies": "majority"}

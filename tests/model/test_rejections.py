@@ -7,7 +7,7 @@ import pytest
 from lab.finished_runs.situations import occurred_situations
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from tests.model.answer import answer_about
-from tests.model.test_comparison import POWER_CUT
+from tests.model.power_cut import POWER_CUT
 from tests.model.virtual_run import recorded_plan, write_system_file
 
 SITUATION = "rejected-at-failover"

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from lab.run.drain import DrainPhase
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import FAR_LIMIT, TRIM, Defect
-from tests.model.test_comparison import POWER_CUT
 from tests.model.trial import trial_with
 from tests.model.truth import LOST
 

@@ -8,8 +8,8 @@ import pytest
 from lab.assessment.result import Result
 from tests.model.assessment import Order, assessed
 from tests.model.assessment_truth import wrong_statements_of_assessment
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import KEEPS_TAIL, Defect
-from tests.model.test_comparison import POWER_CUT
 
 SHAPE = replace(POWER_CUT.shape, replicas=2, consumers=2, readers=0, needs_operator=True)
 PAIR = replace(POWER_CUT, faults=(), shape=SHAPE, sends=200).with_settings({"sync": "true", "copies": "majority"})

@@ -6,9 +6,9 @@ import pytest
 
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from tests.model.answer import answer_about
+from tests.model.power_cut import POWER_CUT
 from tests.model.routing_system import ROUTER, Router
 from tests.model.scenario import DROP, ELECTION_S, STALL, UNREADABLE, Defect, Fault
-from tests.model.test_comparison import POWER_CUT
 from tests.model.virtual_run import recorded_plan, write_system_file
 
 SOUND = replace(

@@ -14,8 +14,8 @@ from lab.finished_runs.outcome import read_outcome
 from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from nemesis.consumer_lever import ConsumerChange
 from tests.model.answer import answer_about
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import COPY, DROP, UNREADABLE, Defect
-from tests.model.test_comparison import POWER_CUT
 from tests.model.virtual_run import recorded_plan, write_system_file
 
 SYNCED = POWER_CUT.with_settings({"sync": "true"})

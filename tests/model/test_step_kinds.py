@@ -10,9 +10,9 @@ from nemesis.kind import Option
 from nemesis.vocabulary import effects_of
 from tests.model.additions import FAULT_S, with_step
 from tests.model.excuses import judged_run
+from tests.model.power_cut import POWER_CUT
 from tests.model.record import Period
 from tests.model.step_kinds import disturbs, steps_of, supported_steps
-from tests.model.test_comparison import POWER_CUT
 
 CALM = replace(POWER_CUT, faults=(), shape=replace(POWER_CUT.shape, replicas=3, readers=0), sends=60)
 SAFE = CALM.with_settings({"sync": "true", "copies": "majority"})

@@ -6,8 +6,8 @@ from functools import cache
 import pytest
 
 from tests.model.answer import Finding
+from tests.model.power_cut import POWER_CUT
 from tests.model.scenario import DIRTY, FORGET, LOSE, SHOW, TEAR, WITHHOLD, Defect, Fault, Transactions
-from tests.model.test_comparison import POWER_CUT
 from tests.model.transaction_truth import CHECK, wrong_transactions
 from tests.model.trial import trial_with
 

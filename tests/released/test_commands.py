@@ -15,8 +15,8 @@ import pytest
 
 from lab.commands.cli import main
 from tests.examples import thorough
+from tests.released.lists import listed
 from tests.released.programs import typed
-from tests.released.test_names import listed
 
 ROOT = Path(__file__).resolve().parents[2]
 LINES = listed("commands.txt")

@@ -12,8 +12,8 @@ from lab.plans.planfile import build_plan
 from lab.plans.system_names import SHIPPED_SYSTEMS
 from lab.systems.kafka import protocol
 from tests.released import copied, names
-from tests.released.test_names import listed
-from tests.unit.lab.systems.kafka.test_system_file import batch
+from tests.released.lists import listed
+from tests.unit.lab.systems.kafka.samples import batch
 
 
 def test_all_that_the_copies_import_is_there_and_takes_the_same_arguments():

@@ -15,21 +15,16 @@ import pytest
 from checkers.module_aliases import AliasFinder
 from nodes import released_paths
 from tests.released import returned
+from tests.released.lists import HERE, listed
 
-HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 PATHS_UP_TO_0_3_0 = 1704
 """So many lines of modules.txt are from the releases that promised the path of every module."""
 COMPARISON = """
-from tests.released import names, returned, test_names
-for line in (*names.broken(test_names.listed("names.txt")), *returned.lost(test_names.listed("returned.txt"))):
+from tests.released import lists, names, returned
+for line in (*names.broken(lists.listed("names.txt")), *returned.lost(lists.listed("returned.txt"))):
     print(line)
 """
-
-
-def listed(name):
-    """The lines of a list without its headings."""
-    return [line for line in (HERE / name).read_text().splitlines() if line and not line.startswith("#")]
 
 
 def test_documented_names_and_the_objects_that_they_return_keep_arguments_and_members():

@@ -11,7 +11,7 @@ from nemesis import Verified, catalogue, vocabulary
 from nemesis.flaws import HEALINGS, INJECTIONS
 from tests.unit.checkers.story import Story
 from tests.unit.nemesis.fake_world import FakeWorld
-from tests.unit.nemesis.test_incidents import run
+from tests.unit.nemesis.fault_runs import run
 
 TEXT = (Path(__file__).parents[2] / "CONTRIBUTING.md").read_text()
 

@@ -18,6 +18,7 @@ BANNED_IN_NODES = {
     "random.choice": "randomness comes from an injected random.Random",
     "os.system": "a node starts no programs",
 }
+IMPORT_FROM_TESTS = re.compile(r"^ *(?:from|import) (?:tests\b|\.)[^(#\n]*(?:\([^)]*\))?", re.MULTILINE)
 UNFINISHED = re.compile(r"\b(TODO|FIXME|XXX)\b|raise NotImplementedError")
 
 
@@ -83,3 +84,32 @@ def test_every_module_says_what_it_is() -> None:
         if path.read_text().strip() and not ast.get_docstring(parsed(path))
     ]
     assert silent == []
+
+
+def imported_test_files(source: str, test_files: set[str]) -> set[str]:
+    """Return those names of test files that occur in the import statements of a source text."""
+    statements = " ".join(IMPORT_FROM_TESTS.findall(source))
+    return test_files.intersection(re.findall(r"\w+", statements))
+
+
+def test_nothing_imports_a_test_file() -> None:
+    """What tests share lives in other modules, so that a change to one test file cannot break another."""
+    paths = list(modules("tests"))
+    test_files = {path.stem for path in paths if path.name.startswith("test_")}
+    found = {
+        str(path.relative_to(ROOT)): imported
+        for path in paths
+        if (imported := imported_test_files(path.read_text(), test_files))
+    }
+    assert found == {}
+
+
+def test_each_way_to_import_a_test_file_is_noticed() -> None:
+    statements = [
+        "from tests.unit.test_one import helper",
+        "from tests.unit import (\n    ports,\n    test_one,\n)",
+        "    import tests.unit.test_one as one",
+        "from .test_one import helper",
+    ]
+    for statement in statements:
+        assert imported_test_files(statement, {"test_one"}) == {"test_one"}

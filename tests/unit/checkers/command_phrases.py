@@ -3,8 +3,8 @@
 import json
 
 from checkers.judgement import judge
+from tests.unit.checkers.check_scripts import Script
 from tests.unit.checkers.story import QUEUE
-from tests.unit.checkers.test_check_scripts import Script
 
 
 def command(name="op", may_remove="nothing", verified=True, output="", exit_code=0):

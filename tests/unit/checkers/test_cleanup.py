@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.unit.checkers.test_check_scripts import Script
+from tests.unit.checkers.check_scripts import Script
 
 REPORTS = "lab status node=broker-a-1 group=broker-a role=SLAVE"
 OF_APACHE = 'claims.retention_setting="hours" claims.cleanup={"age_s":3600,"disk_share":0.85}'

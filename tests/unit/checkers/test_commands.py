@@ -7,8 +7,8 @@ from checkers.facts.fault_risks import fault_risks
 from checkers.judgement import judge
 from checkers.risk import RiskGap
 from checkers.verdict import Severity, Validity
+from tests.unit.checkers.check_scripts import Script
 from tests.unit.checkers.command_phrases import command
-from tests.unit.checkers.test_check_scripts import Script
 
 
 @pytest.fixture

@@ -16,6 +16,7 @@ from checkers.history.builder import HistoryBuilder, load_history
 from checkers.history.compiled_reader import COMPILED_READER, CompiledReader
 from checkers.history.event import Event, HistoryError
 from tests.examples import examples
+from tests.unit.checkers.files import lines
 from tests.unit.checkers.raft import SimulatedRaftRun, simulate_raft_run
 from tests.unit.checkers.simulated_runs import SimulatedRun, simulate_run
 
@@ -71,12 +72,6 @@ def same(path: Path) -> Any:
     found = loaded(path, COMPILED_READER)
     assert found == loaded(path, None)
     return found
-
-
-def lines(events: list[Event]) -> list[bytes]:
-    return [
-        msgspec.json.encode(msgspec.structs.replace(event, index=number)) for number, event in enumerate(events)
-    ]  # fmt: skip
 
 
 RUNS: dict[str, Callable[[], list[Event]]] = {

@@ -5,11 +5,11 @@ import pytest
 from checkers.judgement import judge
 from checkers.report.first_screen import first_screen
 from checkers.report.series import read_series
+from tests.unit.checkers.check_scripts import story_of
 from tests.unit.checkers.partitioned import PartitionedStory
 from tests.unit.checkers.phrases import Teller
 from tests.unit.checkers.raft import declared_story
 from tests.unit.checkers.story import MS, Story, value
-from tests.unit.checkers.test_check_scripts import story_of
 
 MEMBER = 900
 READER = 901

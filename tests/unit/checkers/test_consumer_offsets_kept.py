@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import replace
-from typing import Any
 
-import msgspec
 import pytest
 
 from checkers.checks.consumers.consumer_offsets_kept import check_consumer_offsets
@@ -15,23 +12,8 @@ from checkers.judgement import judge
 from checkers.report.tables import tables
 from checkers.report.terminal import render_text
 from checkers.verdict import Record, Severity, Validity
-from tests.unit.checkers.story import MS, NODES, QUEUE, TYPE, Story
-
-WORD = re.compile(r"(?P<process>\d+)(?P<mark>[><x?])(?P<f>commit|fetch)(?:\((?P<value>-?\d+|none)\))?")
-NAMES = {"commit": "commit", "fetch": "fetch-offset"}
-
-
-def told(text: str, story: Story | None = None, *, durable: bool | None = True, **offsets: Any) -> Story:
-    """Tell consumer offset operations: `0>commit(100) 0<commit(100) 1>fetch 1<fetch(40)`."""
-    story = story or Story()
-    story.events[0].value["offsets"] = {"durable": durable, **offsets}
-    for word in text.split():
-        match = WORD.fullmatch(word)
-        assert match is not None, word
-        story.now += MS
-        value = None if match["value"] in (None, "none") else int(match["value"])
-        story.add(int(match["process"]), TYPE[match["mark"]], NAMES[match["f"]], value, group="g", queue=QUEUE)
-    return story
+from tests.unit.checkers.offset_stories import answered_by, told
+from tests.unit.checkers.story import MS, NODES, Story
 
 
 def c11(story: Story) -> Record:
@@ -40,17 +22,6 @@ def c11(story: Story) -> Record:
 
 def types(record: Record, severity: Severity = Severity.VIOLATION) -> set[str]:
     return {anomaly.type for anomaly in record.anomalies if anomaly.severity is severity}
-
-
-def answered_by(node: str, text: str, story: Story) -> Story:
-    """Tell operations on offsets that promise nothing, all answered by one node."""
-    begin = len(story.events)
-    told(text, story, durable=False)
-    story.events[begin:] = [
-        msgspec.structs.replace(event, node=f"{node}:10911") if event.type == "ok" else event
-        for event in story.events[begin:]
-    ]
-    return story
 
 
 COMMITS = "0>commit(5) 0<commit(5) 0>commit(40) 0<commit(40)"

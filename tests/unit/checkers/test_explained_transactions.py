@@ -7,7 +7,7 @@ from checkers.history.meta import Meta, Started
 from checkers.judgement import judge
 from checkers.remedy import Remedy
 from tests.unit.checkers.story import NODES
-from tests.unit.checkers.test_whole_transactions import Transactions
+from tests.unit.checkers.transaction_stories import Transactions
 
 HOLD = ("hold", {"effects": ["degrades-network"], "evidence": {"abandoned": 3}})
 CUT_OF_CLIENTS = ("partition", {"cut": [["client-1", node] for node in NODES]})

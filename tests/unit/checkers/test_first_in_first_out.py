@@ -18,9 +18,9 @@ from checkers.linearizability.operations import Operation
 from checkers.reasons import ReasonKind
 from checkers.verdict import Record, Severity, Validity
 from tests.examples import examples
+from tests.unit.checkers.linearizability.decisions import shown
 from tests.unit.checkers.linearizability.histories import KINDS, changed, history, shape
 from tests.unit.checkers.linearizability.oracle import brute_force
-from tests.unit.checkers.linearizability.test_brute_force import shown
 from tests.unit.checkers.story import MS, NODES, QUEUE, Story
 
 

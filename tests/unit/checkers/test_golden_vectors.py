@@ -15,7 +15,7 @@ from checkers.history import History
 from checkers.judgement import judge
 from checkers.verdict import ExitCode, Validity, exit_code
 from tests.unit.checkers.story import MS, Story
-from tests.unit.lab.commands.test_check_model import GOLDEN_VECTORS
+from tests.unit.lab.commands.golden_vectors import GOLDEN_VECTORS
 from tests.unit.scripts import SCRIPTS
 
 VALID = Validity.VALID

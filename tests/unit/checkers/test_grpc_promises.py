@@ -7,8 +7,9 @@ from dataclasses import replace
 import pytest
 
 from checkers.judgement import judge
-from checkers.verdict import Severity, Validity
+from checkers.verdict import Validity
 from tests.unit.checkers.story import GROUP, NODES, QUEUE, Story, value
+from tests.unit.checkers.transaction_stories import judged
 
 SECOND = 10**9
 
@@ -55,11 +56,6 @@ class Clients(Story):
         self.drain(f"[{','.join(stored)}]", finish=False, **drain)
         self.at(self.now / SECOND + pause_s).receive()
         return self.at(self.now / SECOND + quiet_s).receive().finish()
-
-
-def judged(story, check):
-    (record,) = judge(story.history(), only=[check]).records
-    return record.valid, {anomaly.type for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION}
 
 
 def transactions():

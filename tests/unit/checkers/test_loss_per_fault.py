@@ -6,9 +6,9 @@ from pathlib import Path
 
 from checkers.judgement import judge
 from checkers.report.terminal import render_text
+from tests.unit.checkers.files import SIZE, dump
 from tests.unit.checkers.raft import THREE, A, B, RaftStory
 from tests.unit.checkers.story import MS
-from tests.unit.checkers.test_replicas_agree import SIZE, dump
 
 
 def two_faults(folder: Path, *, logged: bool = True) -> RaftStory:

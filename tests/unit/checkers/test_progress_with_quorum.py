@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Any
 
 import pytest
@@ -12,6 +12,7 @@ from checkers.facts.facts import gather
 from checkers.facts.serving_conditions import FaultState, Participants, must_serve, possible_leaders
 from checkers.verdict import Record, Severity
 from tests.unit.checkers.raft import CLIENT, SERVERS, THREE, A, RaftStory, apart
+from tests.unit.checkers.raft_load import Load, run
 from tests.unit.checkers.story import QUEUE
 
 
@@ -21,37 +22,6 @@ def c15(story: RaftStory) -> Record:
 
 def types(record: Record, severity: Severity = Severity.VIOLATION) -> set[str]:
     return {anomaly.type for anomaly in record.anomalies if anomaly.severity is severity}
-
-
-class Load:
-    """Sends a message every fifth of a second, each with the answer that `until` is given."""
-
-    def __init__(self, story: RaftStory) -> None:
-        self.story = story
-        self.count = 0
-
-    def until(self, seconds: float, answer: str = "ok") -> Load:
-        while self.story.now < seconds * 1e9:
-            self.story.now += 200_000_000
-            name = str(self.count)
-            self.story.tell(f"{self.count}>s({name})")
-            self.story.tell(f"{self.count}<s({name})@{self.count}" if answer == "ok" else f"{self.count}xs({name})")
-            self.count += 1
-        return self
-
-
-def run(
-    play: Callable[[RaftStory, Load], Any],
-    *,
-    rules: dict[str, bool] | None = None,
-    excluded: tuple[str, ...] = (),
-    **meta: Any,
-) -> RaftStory:
-    story = RaftStory(**meta)
-    load = Load(story)
-    play(story, load)
-    story.drain("[]", rules=rules, excluded=excluded)
-    return story
 
 
 @pytest.mark.parametrize(("commits", "severity"), [(0, Severity.VIOLATION), (9, Severity.UNDECIDED)])

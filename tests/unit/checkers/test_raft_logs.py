@@ -12,9 +12,9 @@ from checkers.checks.replication.positions_go_forward import check_positions
 from checkers.checks.replication.replicas_agree import check_replicas_agree
 from checkers.facts.facts import gather
 from checkers.verdict import Record, Validity
+from tests.unit.checkers.files import SIZE, dump
 from tests.unit.checkers.raft import ADDRESS, THREE, A, B, RaftStory
 from tests.unit.checkers.story import QUEUE
-from tests.unit.checkers.test_replicas_agree import SIZE, dump
 
 FULL = "0:t1:A 1:t1:B 2:t2:C"
 TABLE = [[1, A, 0], [2, B, 2 * SIZE]]

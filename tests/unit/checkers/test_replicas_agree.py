@@ -11,67 +11,8 @@ import pytest
 from checkers.checks.replication.replicas_agree import check_replicas_agree
 from checkers.facts.facts import gather
 from checkers.verdict import Record, Severity, Validity
-from tests.unit.checkers.files import write_lines
-from tests.unit.checkers.story import GROUP, NODES, QUEUE, Story, value
-
-SIZE = 100
-
-
-def records(text: str) -> list[dict[str, Any]]:
-    """Read `0:t1:A 1:t1:B!`: place in the log, epoch, content; `!` unindexes the record, `#` breaks its checksum."""
-    lines: list[dict[str, Any]] = []
-    for word in text.split():
-        place, term, name = word.rstrip("!#").split(":")
-        line: dict[str, Any] = {
-            "o": int(place) * SIZE,
-            "s": SIZE,
-            "d": hashlib.sha1(name.encode()).hexdigest(),
-            "t": int(term[1:]),
-            "q": QUEUE,
-            "k": int(place),
-            "v": value(name),
-            "x": not word.endswith("!"),
-        }
-        if word.endswith("#"):
-            line["c"] = False
-        lines.append(line)
-    return lines
-
-
-def dump(
-    story: Story,
-    folder: Path,
-    node: str,
-    text: str,
-    *,
-    commit: int | None = 0,
-    epochs: list[list[Any]] | None = None,
-    complete: bool = True,
-    **more: Any,
-) -> None:
-    """Write a dump file of a node and the event that tells of it. `commit` counts records."""
-    lines = records(text)
-    name = f"{node}-{len(story.events)}.jsonl.zst"
-    write_lines(folder / name, lines)
-    begin = lines[0]["o"] if lines else 0
-    terms = epochs if epochs is not None else []
-    story.add(
-        "lab",
-        "info",
-        "dump",
-        {
-            "group": GROUP,
-            "node": node,
-            "incarnation": "1",
-            "file": name,
-            "begin": begin,
-            "end": (lines[-1]["o"] + SIZE) if lines else 0,
-            "commit": None if commit is None else commit * SIZE,
-            "epochs": terms,
-            "complete": complete,
-            **more,
-        },
-    )
+from tests.unit.checkers.files import dump, records, write_lines
+from tests.unit.checkers.story import GROUP, NODES, Story
 
 
 def check(folder: Path, left: str, right: str, *, ready: bool = True, **options: Any) -> Record:

@@ -6,10 +6,10 @@ from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.facts.facts import gather
 from checkers.judgement import judge
 from checkers.node_logs.traces import REDELIVERED, STALLED
+from tests.unit.checkers.offset_stories import answered_by
 from tests.unit.checkers.raft import SERVERS, THREE
+from tests.unit.checkers.raft_load import run
 from tests.unit.checkers.story import NODES, Story
-from tests.unit.checkers.test_consumer_offsets_kept import answered_by
-from tests.unit.checkers.test_progress_with_quorum import run
 
 MASTER, SLAVE = NODES
 

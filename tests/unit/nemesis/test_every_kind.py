@@ -11,7 +11,7 @@ from nemesis.flaws import HEALINGS
 from nemesis.kind import Kind
 from nemesis.vocabulary import all_kinds, declared_kind, kind_of
 from tests.unit.nemesis.fake_world import FakeWorld
-from tests.unit.nemesis.test_incidents import run
+from tests.unit.nemesis.fault_runs import run
 
 WITHOUT_FAKE_LEVER = {
     "block",

@@ -10,7 +10,7 @@ from nemesis.file_moments import FileCall, FileMoment, FileOperation, pattern_fo
 from nemesis.targets import names_clients
 from nemesis.world import NodeState
 from tests.unit.nemesis.fake_world import FakeWorld
-from tests.unit.nemesis.test_moments import run
+from tests.unit.nemesis.fault_runs import run
 
 NODE = "broker-a-1"
 RENAME = FileOperation(node=NODE, role="broker", incarnation=1, call=FileCall.RENAME, path="t/7.sum", old_path="t/new")

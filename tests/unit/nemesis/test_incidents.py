@@ -9,11 +9,12 @@ import pytest
 
 from nemesis.catalogue import SHAPES, parse
 from nemesis.disk import TROUBLES
-from nemesis.fault import Action, FaultRun, Record, UnsupportedError, Verified
-from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw, with_flawed_levers
+from nemesis.fault import Action, Record, UnsupportedError, Verified
+from nemesis.flaws import ELECTED_INJECTIONS, HEALINGS, INJECTIONS, LeverFlaw
 from nemesis.impairment import Impairment, ProbeResult
 from nemesis.world import DiskProbe, LeverError, Matrix, NodeState, Pair, ProofTimeouts, Role, Share, WrongTime
 from tests.unit.nemesis.fake_world import HOSTS, FakeWorld
+from tests.unit.nemesis.fault_runs import fault_run, run
 
 CLOCKS = ("clock:master", "clock:master,step=-30s", "clock:all,drift=-5%", "clock:slave,skew=2s")
 HUNGRY = ("starve:master", "starve:all,cpu=5%,memory=256MB", "starve:slave,memory=64MB")
@@ -42,18 +43,6 @@ SPECS = (
     "partition:[[broker-a-0,client-1],[broker-a-1,client-2]]",
     "partition:[[client-1],[leader]]",
 )
-
-
-def fault_run(fake: FakeWorld, spec: str, fault_id: str = "f1", flaws: tuple[LeverFlaw, ...] = ()) -> FaultRun:
-    return FaultRun(fault_id, parse(spec).fault(), with_flawed_levers(fake.world, flaws))
-
-
-def run(fake: FakeWorld, spec: str, flaws: tuple[LeverFlaw, ...] = ()) -> tuple[Record, Record]:
-    async def both() -> tuple[Record, Record]:
-        one = fault_run(fake, spec, flaws=flaws)
-        return await one.inject(), await one.heal()
-
-    return asyncio.run(both())
 
 
 @pytest.mark.parametrize("spec", SPECS)

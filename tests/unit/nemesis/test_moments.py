@@ -6,22 +6,15 @@ import dataclasses
 import pytest
 
 from nemesis.catalogue import CatalogueError, parse
-from nemesis.fault import FaultRun, Record, Verified
+from nemesis.fault import Verified
 from nemesis.log_pattern import LogPattern
 from nemesis.targets import names_clients
 from nemesis.world import Election, Moment, NodeState, Sighting
 from tests.unit.nemesis.fake_world import FakeWorld
+from tests.unit.nemesis.fault_runs import run
 
 VOTED = (Moment.VOTER, Election("broker-a-1", "broker-a", 7))
 ELECTED = (Moment.ELECTED, Election("broker-b-1", "broker-b", 9))
-
-
-def run(fake: FakeWorld, spec: str) -> tuple[Record, Record]:
-    async def story() -> tuple[Record, Record]:
-        fault_run = FaultRun("f1", parse(spec).fault(), fake.world)
-        return await fault_run.inject(), await fault_run.heal()
-
-    return asyncio.run(story())
 
 
 def test_the_next_voter_is_killed_and_returns() -> None:

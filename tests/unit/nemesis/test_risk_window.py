@@ -15,7 +15,7 @@ from nemesis.risk_window import ATTEMPTS, SENDS
 from nemesis.watching import SendsSeen
 from nemesis.world import LeverError
 from tests.unit.nemesis.fake_world import FakeWorld
-from tests.unit.nemesis.test_incidents import fault_run, run
+from tests.unit.nemesis.fault_runs import fault_run, run
 
 TO_FOLLOWER = ("broker-a-0", "broker-a-1")
 ENOUGH = SendsSeen((0,) * SENDS, SENDS)

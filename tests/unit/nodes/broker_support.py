@@ -13,6 +13,7 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+from benches.ports import FAST_PORT, free_ports
 from nodes.broker.broker import Broker
 from nodes.broker.leadership.master_slave_roles import MasterSlaveRoles
 from nodes.clock import Clock
@@ -316,3 +317,9 @@ __all__ = [
     "until",
     "until_true",
 ]
+
+
+def eight_ports() -> int:
+    """The first of eight in a row that nobody else gets."""
+    [port] = free_ports(1)
+    return port + FAST_PORT

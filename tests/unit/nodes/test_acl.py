@@ -22,30 +22,9 @@ from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import Command, request
 from nodes.remoting.signature import AccessKey
 from tests.examples import thorough
-from tests.unit.nodes.broker_support import name_server, pair, running, settings, until, until_true
-from tests.unit.nodes.test_broker_vip_channel import eight_ports
+from tests.unit.nodes.acl_files import FILE, home
+from tests.unit.nodes.broker_support import eight_ports, name_server, pair, running, settings, until, until_true
 
-FILE = """
-globalWhiteRemoteAddresses:
-  - 10.10.103.*
-accounts:
-  - accessKey: RocketMQ
-    secretKey: 012345678
-    whiteRemoteAddress:
-    admin: false
-    defaultTopicPerm: DENY
-    defaultGroupPerm: SUB
-    topicPerms:
-      - T=PUB|SUB
-      - read=SUB
-      - write=PUB
-    groupPerms:
-      - closed=DENY
-  - accessKey: operator
-    secretKey: "12345678"
-    whiteRemoteAddress: 192.168.1.*
-    admin: true
-"""
 USER = ("RocketMQ", "012345678")
 OPERATOR = ("operator", "12345678")
 STRANGER = "172.16.0.1"
@@ -78,12 +57,6 @@ class Signing:
 
     async def call(self, address: str, command: Command, timeout_s: float) -> Command:
         return await self._call(address, sign(command, *self.keys), timeout_s)
-
-
-def home(folder: Path, text: str = FILE) -> str:
-    (folder / "conf").mkdir(exist_ok=True)
-    (folder / "conf" / "plain_acl.yml").write_text(text)
-    return str(folder)
 
 
 def accounts(folder: Path, text: str = FILE) -> Accounts:

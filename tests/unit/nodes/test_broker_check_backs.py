@@ -9,7 +9,7 @@ from nodes.broker.visibility import group_checks
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.transactions import HalfMessage
 from tests.unit.nodes.failover_support import brokers, run_virtually
-from tests.unit.nodes.test_broker_transactions import COMMIT, UNKNOWN, asked, checks, send_half
+from tests.unit.nodes.held_messages import COMMIT, UNKNOWN, asked, checks, send_half
 
 SOON = {"transaction_time_out": 100, "transaction_check_interval": 200, "transaction_check_max": 3}
 GIVEN_UP = "TRANS_CHECK_MAX_TIME_TOPIC"

@@ -6,23 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from nodes.clock import SystemClock
 from nodes.remoting.codes import RequestCode
 from nodes.store.disk import RealDisk
 from tests.unit.nodes.broker_support import running, settings, until
-from tests.unit.nodes.test_raft_node_group import run
-
-HOUR_MS = 3_600_000
-
-
-class SetClock(SystemClock):
-    """The machine's clock, shifted by `wrong_ms`."""
-
-    def __init__(self) -> None:
-        self.wrong_ms = 0
-
-    def now_ms(self) -> int:
-        return super().now_ms() + self.wrong_ms
+from tests.unit.nodes.group_steps import run
+from tests.unit.nodes.held_messages import HOUR_MS, SetClock
 
 
 @pytest.mark.parametrize("restart", [False, True], ids=["at once", "after a restart"])

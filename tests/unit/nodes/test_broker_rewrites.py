@@ -14,8 +14,7 @@ from nodes.broker.visibility.pop_progress import Event, Now, QueueProgress
 from nodes.remoting.message import decode_record
 from tests.examples import examples
 from tests.unit.nodes.failover_support import brokers, every_failover, run_virtually
-from tests.unit.nodes.test_broker_timers import recall, send_timed
-from tests.unit.nodes.test_broker_transactions import COMMIT, asked, end, send_half
+from tests.unit.nodes.held_messages import COMMIT, asked, end, recall, send_half, send_timed
 
 
 @pytest.fixture

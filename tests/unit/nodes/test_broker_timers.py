@@ -6,20 +6,8 @@ import pytest
 
 from nodes import time_slices
 from nodes.broker.visibility import held_messages, timers
-from nodes.remoting.codes import RequestCode
-from nodes.remoting.message import encode_properties
-from nodes.remoting.timers import RecallHandle
 from tests.unit.nodes.failover_support import brokers, every_failover, run_virtually
-
-
-async def send_timed(cluster, name, **properties):
-    texts = {key: str(value) for key, value in properties.items()}
-    answer = await cluster.send(name.encode(), properties=encode_properties({"UNIQ_KEY": name, **texts}))
-    return RecallHandle.decode(answer.ext["recallHandle"]) if "recallHandle" in answer.ext else None
-
-
-async def recall(cluster, handle):
-    return (await cluster.master.ask(RequestCode.RECALL_MESSAGE, handle.recall_fields("P"))).code
+from tests.unit.nodes.held_messages import recall, send_timed
 
 
 async def delivered(cluster, since_ms):

@@ -8,36 +8,13 @@ import pytest
 from nodes.broker.visibility import held_messages
 from nodes.remoting.codes import RequestCode
 from nodes.remoting.message import decode_record, encode_properties
-from nodes.remoting.transactions import CHECK_IMMUNITY, CHECK_TIMES, HalfMessage, Resolution, half_properties
+from nodes.remoting.transactions import CHECK_IMMUNITY, HalfMessage, Resolution, half_properties
 from tests.unit.nodes.broker_support import ASYNC
 from tests.unit.nodes.failover_support import brokers, every_failover, run_virtually
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk
+from tests.unit.nodes.held_messages import COMMIT, UNKNOWN, asked, checks, end, send_half
 
-COMMIT = Resolution.COMMIT
 ROLLBACK = Resolution.ROLLBACK
-UNKNOWN = Resolution.UNKNOWN
-
-
-async def send_half(cluster, name, queue=0, **more):
-    properties = encode_properties({**half_properties("P"), "UNIQ_KEY": name, **more})
-    answer = await cluster.send(name.encode(), properties=properties, sys_flag=4, queue=queue)
-    assert (answer.ext["transactionId"], answer.ext["queueId"]) == (name, str(queue))
-    return HalfMessage.from_send_answer("T", name, answer.ext)
-
-
-async def end(cluster, half, resolution, group="P"):
-    return (await cluster.master.ask(RequestCode.END_TRANSACTION, half.end_fields(group, resolution))).code
-
-
-def checks(cluster):
-    """Remove and return the checks that the producer at the master has got."""
-    pushed = [command for command in cluster.master.pushed if command.code == RequestCode.CHECK_TRANSACTION_STATE]
-    cluster.master.pushed.clear()
-    return pushed
-
-
-def asked(cluster):
-    return [(check.ext["msgId"], decode_record(check.body).properties[CHECK_TIMES]) for check in checks(cluster)]
 
 
 def test_only_a_committed_message_is_delivered_and_the_first_decision_stands():

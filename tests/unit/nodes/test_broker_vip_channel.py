@@ -4,15 +4,8 @@ import asyncio
 import socket
 from pathlib import Path
 
-from benches.ports import FAST_PORT, free_ports
 from nodes.remoting.codes import RequestCode
-from tests.unit.nodes.broker_support import running, settings, until
-
-
-def eight_ports() -> int:
-    """The first of eight in a row that nobody else gets."""
-    [port] = free_ports(1)
-    return port + FAST_PORT
+from tests.unit.nodes.broker_support import eight_ports, running, settings, until
 
 
 def test_a_client_with_the_vip_channel_is_served_like_any_other(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ from nodes.client.name_servers import NameServers
 from nodes.client.outcomes import LocalCode
 from nodes.client.results import Outcome, SendFailed
 from nodes.client.route_queries import RouteQueries
-from tests.unit.nodes import fake_cluster, test_client_routes, test_client_send
+from tests.unit.nodes import client_guarantees, fake_cluster
 
 
 @pytest.mark.slow_after_first
@@ -26,35 +26,35 @@ from tests.unit.nodes import fake_cluster, test_client_routes, test_client_send
             Exchange,
             "end_calls_to_old_master",
             lambda *_: 0,
-            test_client_send.test_pending_attempts_end_as_unknown_when_another_master_is_named,
+            client_guarantees.test_pending_attempts_end_as_unknown_when_another_master_is_named,
         ),
         (
             Exchange,
             "end_calls_to_old_master",
             lambda *_: 0,
-            test_client_send.test_with_retries_pending_attempts_are_sent_again_to_the_new_master,
+            client_guarantees.test_with_retries_pending_attempts_are_sent_again_to_the_new_master,
         ),
         (
             Exchange,
             "disconnect_if_silent",
             lambda *_: None,
-            test_client_routes.test_a_connection_that_fell_silent_is_opened_anew,
+            client_guarantees.test_a_connection_that_fell_silent_is_opened_anew,
         ),
         (
             RouteQueries,
             "refresh_broker",
             lambda *_: None,
-            test_client_send.test_a_refused_connection_is_certain_and_asks_for_the_route_at_once,
+            client_guarantees.test_a_refused_connection_is_certain_and_asks_for_the_route_at_once,
         ),
         (
             Client,
             "_on_slow",
             lambda *_: None,
-            test_client_send.test_an_outstanding_answer_asks_for_the_route_one_query_at_a_time,
+            client_guarantees.test_an_outstanding_answer_asks_for_the_route_one_query_at_a_time,
         ),
-        (NameServers, "rotate", lambda _: None, test_client_routes.test_a_name_server_with_an_old_route_is_left),
-        (outcomes, "WRITE_OUTCOMES", {LocalCode.TIMEOUT: Outcome.FAIL}, test_client_send.test_a_timeout_is_unknown),
-        (producer_module, "RETRY_CODES", frozenset(), test_client_send.test_retries_go_to_another_group),
+        (NameServers, "rotate", lambda _: None, client_guarantees.test_a_name_server_with_an_old_route_is_left),
+        (outcomes, "WRITE_OUTCOMES", {LocalCode.TIMEOUT: Outcome.FAIL}, client_guarantees.test_a_timeout_is_unknown),
+        (producer_module, "RETRY_CODES", frozenset(), client_guarantees.test_retries_go_to_another_group),
     ],
 )
 def test_a_planted_flaw_is_noticed(

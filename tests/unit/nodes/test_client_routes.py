@@ -11,11 +11,13 @@ from nodes.client.config import ClientConfig
 from nodes.client.outcomes import LocalCode
 from nodes.client.producer import Producer
 from nodes.client.queues import MessageQueue
-from nodes.client.results import CommandFailed, SendFailed, SendStatus
+from nodes.client.results import CommandFailed, SendStatus
 from nodes.remoting.codes import RequestCode, ResponseCode
-from nodes.remoting.command import Command
-from nodes.remoting.connection import Connection
 from tests.unit.nodes import fake_cluster
+from tests.unit.nodes.client_guarantees import (
+    test_a_connection_that_fell_silent_is_opened_anew,  # noqa: F401
+    test_a_name_server_with_an_old_route_is_left,  # noqa: F401
+)
 from tests.unit.nodes.client_support import SEND, config, failure, producing, with_fake_cluster
 from tests.unit.nodes.fake_cluster import FakeCluster, refuse, until
 from tests.unit.ports import refusing_port
@@ -64,43 +66,6 @@ async def test_an_empty_name_server_is_not_believed_while_another_knows_better(c
             node.scripts[int(RequestCode.GET_ROUTEINFO_BY_TOPIC)] = script if number == fresh else cluster.answer_route
         async with producing(cluster) as producer:
             assert (await producer.send("T", b"x")).status is SendStatus.SEND_OK
-
-
-@with_fake_cluster(name_servers=2)
-async def test_a_name_server_with_an_old_route_is_left(cluster: FakeCluster) -> None:
-    """One name server still names the dead master. When its answer brings no change, the other one is asked."""
-    old = dict(cluster.routes)
-    new = cluster.name_servers[1]
-    cluster.route("T", {"broker-a": {0: "a1"}})
-    fresh = cluster.routes
-    cluster.routes = old
-    await cluster.brokers["a0"].stop()
-
-    def told(connection: Connection, command: Command) -> Command | None:
-        cluster.routes, kept = fresh, cluster.routes
-        try:
-            return cluster.answer_route(connection, command)
-        finally:
-            cluster.routes = kept
-
-    new.scripts[int(RequestCode.GET_ROUTEINFO_BY_TOPIC)] = told
-
-    async with producing(cluster, retries=0) as producer:
-        client = producer.client
-        client.names._index = client.names._addresses.index(cluster.name_servers[0].address)
-
-        async def sent() -> bool:
-            try:
-                return (await producer.send("T", b"x")).address == cluster.brokers["a1"].address
-            except SendFailed:
-                return False
-
-        for _ in range(200):
-            if await sent():
-                break
-            await asyncio.sleep(0.01)
-        else:
-            pytest.fail("the client stayed with the old route")
 
 
 @with_fake_cluster(name_servers=2)
@@ -200,21 +165,6 @@ async def test_too_many_outstanding_calls_are_refused(cluster: FakeCluster) -> N
         refused = await failure(producer.send("T", b"x"))
         assert (refused.code, refused.certain) == (LocalCode.TOO_MANY_OUTSTANDING, True)
     await asyncio.gather(*sends)
-
-
-@with_fake_cluster()
-async def test_a_connection_that_fell_silent_is_opened_anew(cluster: FakeCluster) -> None:
-    """After a timeout the next send opens a new connection; it does not wait until the kernel gives up the old one."""
-    async with producing(cluster, send_timeout_s=0.2, route_query_after_s=5) as producer:
-        await producer.send("T", b"x")
-        node = cluster.brokers["a0"]
-        assert node.server is not None
-        before = node.server.connections
-        node.silent = True
-        await failure(producer.send("T", b"x"))
-        node.silent = False
-        await producer.send("T", b"x")
-        await until(lambda: node.server is not None and before[0] not in node.server.connections)
 
 
 def test_nothing_listens_anywhere() -> None:

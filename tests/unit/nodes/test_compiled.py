@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import ast
-import os
-import subprocess
-import sys
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 from types import ModuleType
@@ -13,14 +10,9 @@ from types import ModuleType
 import pytest
 
 from nodes import compiled
+from tests.unit.nodes.compiled_state import state_of_a_new_process
 
 ROOT = Path(compiled.__file__).parents[1]
-
-
-def state_of_a_new_process(**environment: str) -> str:
-    code = "import nodes.compiled as c, nodes.remoting.frame as f; print(f.__file__, c.describe_modules())"
-    env = {**os.environ, **environment}
-    return subprocess.run([sys.executable, "-c", code], env=env, check=True, capture_output=True, text=True).stdout
 
 
 def test_sources_run_when_nothing_is_compiled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,9 +17,9 @@ from nodes.replication.raft.ready import Role
 from tests.examples import examples
 from tests.unit.nodes.broker_support import Node, until
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk, Keep
+from tests.unit.nodes.group_steps import run
+from tests.unit.nodes.group_storm import Producers, kill, power_loss, storm, weather
 from tests.unit.nodes.group_support import Group, messages_of
-from tests.unit.nodes.test_raft_node_group import run
-from tests.unit.nodes.test_raft_node_storm import Producers, kill, power_loss, storm, weather
 
 ASYNC = FlushDiskType.ASYNC_FLUSH
 

@@ -2,8 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any
 
@@ -15,37 +14,14 @@ from nodes.client.config import ClientConfig
 from nodes.client.producer import Producer
 from nodes.client.results import Outcome, SendFailed, SendResult
 from nodes.commands import mqadmin
-from nodes.config import NamesrvConfig
-from nodes.log import EventLog
 from nodes.namesrv.service import NameServer
 from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.remoting.command import Command
 from nodes.remoting.connection import Connection
 from nodes.replication.dledger.changes import GroupChanges
-from nodes.store.disk import RealDisk
 from tests.unit.nodes.broker_support import FakeNameServer, running, settings, until
-from tests.unit.nodes.group_support import Group, group
-from tests.unit.nodes.test_raft_node_group import bodies, run
-
-
-@asynccontextmanager
-async def cluster_with_names(
-    tmp_path: Path, count: int = 2
-) -> AsyncIterator[tuple[Group, list[NameServer], tuple[str, ...]]]:
-    """A group of three that registers with some name servers."""
-    names = []
-    addresses = []
-    for number in range(count):
-        config = NamesrvConfig(listen_port=0, bind_address="127.0.0.1", kv_config_path=f"{tmp_path}/kv{number}.json")
-        server = NameServer(config, EventLog(f"ns{number}"), RealDisk())
-        addresses.append(f"127.0.0.1:{await server.start()}")
-        names.append(server)
-    try:
-        async with group(tmp_path, namesrv_addr=tuple(addresses)) as cluster:
-            yield cluster, names, tuple(addresses)
-    finally:
-        for server in names:
-            await server.stop()
+from tests.unit.nodes.group_steps import bodies, cluster_with_names, run
+from tests.unit.nodes.group_support import group
 
 
 async def sent(producer: Producer, body: bytes) -> SendResult:

@@ -7,9 +7,9 @@ import pytest
 
 from nodes.replication.raft.ready import Role
 from tests.unit.nodes.broker_support import FakeNameServer, until
+from tests.unit.nodes.group_steps import run, same_logs
 from tests.unit.nodes.group_support import group
 from tests.unit.nodes.raft_world import Weather, World
-from tests.unit.nodes.test_raft_node_group import run, same_logs
 
 
 @pytest.mark.slow

@@ -7,8 +7,8 @@ import pytest
 from nodes.flaws import Flaw
 from nodes.remoting.codes import RequestCode
 from tests.unit.nodes.broker_support import until
+from tests.unit.nodes.group_steps import SEND, bodies, run
 from tests.unit.nodes.group_support import Asker, Group, group
-from tests.unit.nodes.test_raft_node_group import SEND, bodies, run
 
 
 @pytest.mark.parametrize("flaw", [None, Flaw.READ_ABOVE_COMMIT])

@@ -2,9 +2,7 @@
 
 import asyncio
 import shutil
-from collections.abc import Coroutine
 from pathlib import Path
-from typing import Any
 
 import pytest
 
@@ -12,22 +10,8 @@ from nodes.remoting.codes import RequestCode, ResponseCode
 from nodes.replication.dledger.records import SYSTEM_TOPIC
 from nodes.replication.raft.ready import Role
 from tests.unit.nodes.broker_support import until
-from tests.unit.nodes.group_support import Asker, Group, group
-
-SEND = {"a": "P", "b": "T", "c": "TBW102", "d": "4", "e": "0", "f": "0", "g": "1700000000000", "h": "0", "i": ""}
-
-
-def run(story: Coroutine[Any, Any, None]) -> None:
-    asyncio.run(story)
-
-
-def same_logs(cluster: Group) -> None:
-    logs = {cluster.log_of(name) for name in cluster.nodes}
-    assert len(logs) == 1, "the members' logs differ"
-
-
-async def bodies(cluster: Group, name: str, topic: str = "T", queue: int = 0) -> list[bytes]:
-    return await cluster.nodes[name].bodies(topic, queue)
+from tests.unit.nodes.group_steps import SEND, bodies, run, same_logs
+from tests.unit.nodes.group_support import Asker, group
 
 
 def test_one_member_becomes_master_and_the_others_name_it(tmp_path: Path) -> None:

@@ -13,21 +13,14 @@ from nodes.broker.broker import Broker, StartRefused
 from nodes.broker.leadership.dledger_roles import DledgerRoles
 from nodes.log import EventLog
 from nodes.remoting.codes import RequestCode, ResponseCode
-from nodes.remoting.command import Command
 from nodes.replication.dledger.state import GroupFiles
 from nodes.replication.dledger.wire import VERSION, Envelope, Hello, encode_hello
 from nodes.replication.raft.messages import Heartbeat
 from nodes.replication.raft.ready import Role
 from nodes.store.disk import RealDisk
 from tests.unit.nodes.broker_support import ASYNC, GatedDisk, running, settings, until
+from tests.unit.nodes.group_steps import bodies, change, run, same_logs
 from tests.unit.nodes.group_support import Group, group
-from tests.unit.nodes.test_raft_node_group import bodies, run, same_logs
-
-
-async def change(cluster: Group, leader: str, action: str, member: str) -> Command:
-    address = cluster.peers([member])[0].address if action == "add" else ""
-    ext = {"action": action, "member": member, "address": address}
-    return await cluster.nodes[leader].ask(RequestCode.GROUP_CHANGE_MEMBER, ext)
 
 
 def test_a_group_grows_to_five_and_shrinks_to_three_while_it_serves(tmp_path: Path) -> None:

@@ -9,10 +9,8 @@ import pytest
 from nodes.namesrv.service import NameServer
 from nodes.remoting.codes import RequestCode, ResponseCode
 from tests.unit.nodes.broker_support import FakeNameServer, until
+from tests.unit.nodes.group_steps import change, cluster_with_names, run
 from tests.unit.nodes.group_support import Group, group
-from tests.unit.nodes.test_raft_node_cluster import cluster_with_names
-from tests.unit.nodes.test_raft_node_group import run
-from tests.unit.nodes.test_raft_node_members import change
 
 
 def listed(names: list[NameServer], address: str) -> list[bool]:

@@ -11,8 +11,8 @@ from nodes.replication.dledger.state import GroupFiles
 from nodes.replication.raft.persistent import HardState, Snapshot
 from nodes.store.disk import RealDisk
 from tests.unit.nodes.broker_support import until
+from tests.unit.nodes.group_steps import run
 from tests.unit.nodes.group_support import group
-from tests.unit.nodes.test_raft_node_group import run
 
 
 def test_a_member_whose_store_has_failed_stops_in_order(tmp_path: Path) -> None:

@@ -17,9 +17,9 @@ from nodes.store.checksum import with_checksum, without_checksum
 from nodes.store.errors import StoreFailed
 from tests.unit.nodes.broker_support import until
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk
+from tests.unit.nodes.group_steps import run
 from tests.unit.nodes.group_support import group
 from tests.unit.nodes.store_samples import HOST, SMALL, TOPIC, message, open_store
-from tests.unit.nodes.test_raft_node_group import run
 
 ALL = 1 << 30
 READERS = {

@@ -11,9 +11,18 @@ import pytest
 from nodes.store import commit_log
 from nodes.store.errors import StoreFailed
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk, ForgetfulFile
-from tests.unit.nodes.store_samples import HOST, SMALL, message, new_store, open_store
-from tests.unit.nodes.test_store_messages import fill
-from tests.unit.nodes.test_store_recovery import damage, killed, numbers, record_bytes
+from tests.unit.nodes.store_samples import (
+    HOST,
+    SMALL,
+    damage,
+    fill,
+    killed,
+    message,
+    new_store,
+    numbers,
+    open_store,
+    record_bytes,
+)
 
 
 @pytest.mark.parametrize("committed_only", [False, True])

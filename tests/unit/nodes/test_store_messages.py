@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from typing import Any
 
 import pytest
 
@@ -17,25 +16,18 @@ from nodes.store.results import MessageIn, ReadStatus
 from nodes.store.settings import SCHEDULE_TOPIC, StoreConfig, parse_delay_levels
 from nodes.store.store import MessageStore
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk, Keep
-from tests.unit.nodes.store_samples import HOST, SMALL, TOPIC, ManualClock, message, new_store, open_store
-
-ALL = 1 << 30
-
-
-def fill(store: MessageStore, count: int, *, queues: int = 1, size: int = 20) -> list[int]:
-    """Write and sync numbered messages one by one; returns their log offsets."""
-    offsets = []
-    for number in range(count):
-        body = f"{number}:".ljust(size, "x")
-        offsets.append(store.append([message(body, queue_id=number % queues)], HOST).places[0].offset_log)
-        store.write_pending()
-    asyncio.run(store.sync())
-    return offsets
-
-
-def bodies(store: MessageStore, queue_id: int = 0, offset: int = 0, count: int = 32, **options: Any) -> list[str]:
-    result = store.read_queue(TOPIC, queue_id, offset, count, ALL, **options)
-    return [decode_record(record).body.decode() for record in result.records]
+from tests.unit.nodes.store_samples import (
+    ALL,
+    HOST,
+    SMALL,
+    TOPIC,
+    ManualClock,
+    bodies,
+    fill,
+    message,
+    new_store,
+    open_store,
+)
 
 
 def test_places_are_consecutive_and_records_carry_them() -> None:

@@ -15,44 +15,22 @@ from nodes.remoting.message import decode_record
 from nodes.store import commit_log, recovery
 from nodes.store.disk import RealDisk
 from nodes.store.errors import StoreCorrupt
-from nodes.store.settings import StoreConfig
-from nodes.store.store import MessageStore
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk, Keep
-from tests.unit.nodes.store_samples import HOST, SMALL, TOPIC, ManualClock, message, new_store, open_store
-from tests.unit.nodes.test_store_messages import bodies, fill
-
-
-def killed(count: int, *, unflushed: int = 0, config: StoreConfig = SMALL) -> tuple[ForgetfulDisk, list[int]]:
-    """A store that was killed after `count` flushed and `unflushed` written messages; their log offsets."""
-    disk = ForgetfulDisk()
-    store = open_store(disk, config)
-    offsets = fill(store, count)
-    for number in range(unflushed):
-        offsets.append(store.append([message(f"late {number}")], HOST).places[0].offset_log)
-        store.write_pending()
-    disk.kill()
-    return disk, offsets
-
-
-def damage(disk: ForgetfulDisk, position: int, data: bytes | None, segment_size: int = 2048) -> None:
-    """Overwrite bytes of the log in its file; None truncates the file there."""
-    start = position - position % segment_size
-    file = disk.open(f"/store/commitlog/{start:020d}")
-    if data is None:
-        file.truncate(position - start)
-    else:
-        file.pwrite(position - start, data)
-    file.fsync()
-
-
-def record_bytes(disk: ForgetfulDisk, offset: int) -> int:
-    """Size of the record at that log offset."""
-    name = disk.listdir("/store/commitlog")[offset // 2048]
-    return int.from_bytes(disk.open(f"/store/commitlog/{name}").pread(offset % 2048, 4), "big")
-
-
-def numbers(store: MessageStore) -> list[int]:
-    return [int(body.split(":")[0]) for body in bodies(store, count=1000)]
+from tests.unit.nodes.store_samples import (
+    HOST,
+    SMALL,
+    TOPIC,
+    ManualClock,
+    bodies,
+    damage,
+    fill,
+    killed,
+    message,
+    new_store,
+    numbers,
+    open_store,
+    record_bytes,
+)
 
 
 def test_a_killed_process_loses_nothing_that_it_wrote() -> None:

@@ -11,8 +11,7 @@ from nodes.flaws import Flaw
 from nodes.store.errors import Refusal, StoreFailed, StoreRefused
 from nodes.store.store import MessageStore
 from tests.unit.nodes.forgetful_disk import ForgetfulDisk, Keep
-from tests.unit.nodes.store_samples import HOST, TOPIC, message, open_store
-from tests.unit.nodes.test_store_messages import bodies, fill
+from tests.unit.nodes.store_samples import HOST, TOPIC, bodies, fill, message, open_store
 
 
 def pump(primary: MessageStore, replica: MessageStore, chunk: int = 777) -> None:

@@ -10,8 +10,7 @@ from nodes.clock import time_of_day
 from nodes.store.results import ReadStatus
 from nodes.store.store import MessageStore
 from tests.unit.nodes.forgetful_disk import Crash, ForgetfulDisk, Keep
-from tests.unit.nodes.store_samples import HOST, TOPIC, ManualClock, message, open_store
-from tests.unit.nodes.test_store_messages import bodies, fill
+from tests.unit.nodes.store_samples import HOST, TOPIC, ManualClock, bodies, fill, message, open_store
 
 HOUR = 3_600_000
 START = 1_700_000_000_000

@@ -17,8 +17,8 @@ from nodes.remoting.codes import RequestCode
 from nodes.remoting.command import request
 from nodes.remoting.message import encode_record
 from nodes.remoting.transactions import HalfMessage
-from tests.unit.nodes.test_broker_delays import HOUR_MS, SetClock
-from tests.unit.proxy.test_calls import GROUP, TOPIC, bodies, with_two_proxies
+from tests.unit.nodes.held_messages import HOUR_MS, SetClock
+from tests.unit.proxy.proxy_client import GROUP, TOPIC, bodies, with_two_proxies
 
 
 class AskingBroker:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.checkers.formats.test_right_verdicts import assert_verdict
+from tests.unit.checkers.formats.verdicts import assert_verdict
 
 NUMBERS = "[operations]\nread = [0]\nwrite = [1]\ncas = [2]\n"
 

@@ -14,10 +14,10 @@ from checkers.history.event import Event
 from checkers.linearizability.formats import lab_history, read
 from checkers.linearizability.formats.source import FormatError, Source
 from tests.examples import examples
+from tests.unit.checkers.files import lines
 from tests.unit.checkers.raft import SimulatedRaftRun, simulate_raft_run
 from tests.unit.checkers.simulated_runs import SimulatedRun, simulate_run
 from tests.unit.checkers.story import Story
-from tests.unit.checkers.test_compiled_reader import lines
 
 MODELS = lab_history.MODELS
 READERS = [None] if COMPILED_READER is None else [COMPILED_READER, None]

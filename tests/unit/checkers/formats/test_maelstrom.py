@@ -9,7 +9,7 @@ import pytest
 from checkers import Operation, check
 from checkers.linearizability import counters
 from checkers.linearizability.models import MAELSTROM_WORKLOADS
-from tests.unit.checkers.formats.test_right_verdicts import assert_verdict
+from tests.unit.checkers.formats.verdicts import assert_verdict
 
 NEMESIS = "{:type :info, :f :start-partition, :value :majority, :time %d, :process :nemesis, :index %d}"
 

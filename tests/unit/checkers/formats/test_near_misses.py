@@ -9,34 +9,7 @@ from pathlib import Path
 import pytest
 
 from checkers import FormatError, History, check
-
-KINDS = {">": "invoke", "<": "ok", "x": "fail", "?": "info"}
-
-
-def edn(text: str) -> str:
-    """One map a line."""
-    rows = []
-    for event in filter(None, map(str.strip, text.split("\n"))):
-        event, _, more = event.partition(" | ")
-        process, kind, f, value = event.split(" ", 3)
-        rows.append(
-            f"{{:process {process}, :type :{KINDS[kind]}, :f :{f}, :value {value}{', ' + more if more else ''}}}\n"
-        )
-    return "".join(rows)
-
-
-def jsonl(text: str) -> str:
-    """JSON lines with an index; members are `name=JSON`."""
-    rows = []
-    for index, event in enumerate(filter(None, map(str.strip, text.split("\n")))):
-        event, _, more = event.partition(" | ")
-        process, kind, f, value = event.split(" ", 3)
-        head = f'"index":{index},"process":{process},"type":"{KINDS[kind]}","f":"{f}","value":{value}'
-        rows.append(
-            "{" + ",".join([head, *(f'"{one.split("=")[0]}":{one.split("=")[1]}' for one in more.split())]) + "}\n"
-        )
-    return "".join(rows)
-
+from tests.unit.checkers.formats.written import edn, jsonl
 
 WRITTEN_X_READ = "0 > write 1 | key=%s\n0 < write 1 | key=%s\n1 > read null | key=%s\n1 < read %s | key=%s"
 

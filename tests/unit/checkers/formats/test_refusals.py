@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from checkers import History, Operation, check, minimal
 from checkers.linearizability.formats import read
 from lab.commands.cli import main
-from tests.unit.checkers.formats.test_right_verdicts import WRITERS, assert_verdict, events_of
+from tests.unit.checkers.formats.verdicts import WRITERS, assert_verdict, events_of
 
 TRANSFER = {"from": 0, "to": 1, "amount": 2}
 

@@ -21,8 +21,9 @@ from checkers.linearizability.decision import Decision
 from checkers.linearizability.operations import Operation
 from tests.examples import examples
 from tests.unit.checkers.linearizability import transaction_histories
+from tests.unit.checkers.linearizability.decisions import judged, prove, shown, sources
 from tests.unit.checkers.linearizability.delivery_histories import CONTRACTS, deliveries, keeps_contract
-from tests.unit.checkers.linearizability.histories import BALANCES, BANK, COUNTER, KINDS, Kind, changed, history, shape
+from tests.unit.checkers.linearizability.histories import BALANCES, BANK, COUNTER, KINDS, changed, history, shape
 from tests.unit.checkers.linearizability.oracle import brute_force, replay
 from tests.unit.checkers.linearizability.transaction_histories import LEVELS, WRITES, keeps_level
 
@@ -48,59 +49,6 @@ CLASSES = {
     "mutex": {"not linearizable"},
     "multi-register": {"not linearizable"},
 }
-
-
-def shown(ops: Sequence[Operation]) -> str:
-    """Return a history as text for a failing assertion."""
-    rows = [f"{i}: {op.f} {op.argument} {op.result} [{op.invoked}, {op.returned}]" for i, op in enumerate(ops)]
-    return "\n" + "\n".join(rows)
-
-
-def sources(decision: Decision, rows: Sequence[int]) -> list[int]:
-    """Return which operations some rows came from."""
-    of = decision.operations.row_source
-    return list(dict.fromkeys(int(of[row]) if of is not None else row for row in rows))
-
-
-def judged(kind: Kind, decision: Decision) -> bool:
-    """Return whether a verdict says linearizable; only a total queue may leave open what is still inside."""
-    if decision.verdict == "unknown":
-        assert kind.model == "total-queue"
-        assert "never seen again" in decision.reasons[0]
-        return True
-    return decision.verdict == "valid"
-
-
-def only_members_of(part: Sequence[Operation]) -> list[Operation]:
-    """Leave in reads only what the part adds: what else they show proves nothing."""
-    added = {op.argument for op in part if op.f == "add"}
-    return [
-        changed(op, result=[member for member in op.result if member in added]) if op.f == "read" and op.result else op
-        for op in part
-    ]
-
-
-def prove(kind: Kind, ops: Sequence[Operation], decision: Decision) -> None:
-    """Check the evidence that comes with a verdict."""
-    if decision.verdict == "valid":
-        order = decision.linearization()
-        assert order is not None
-        assert replay(kind.spec, kind.init, ops, sources(decision, order)), (order, shown(ops))
-    if decision.verdict != "invalid":
-        return
-    assert decision.witnesses, shown(ops)
-    for witness in decision.witnesses:
-        part = [ops[i] for i in sorted(sources(decision, witness.rows))]
-        if witness.anomaly == "not linearizable":
-            prefix = decision.prefix
-            assert prefix is not None
-            part = [
-                op if op.returned is None or op.returned <= prefix.event else changed(op, returned=None, outcome="info")
-                for op in part
-            ]
-        if kind.model == "set" and witness.anomaly not in ("duplicate", "unexpected"):
-            part = only_members_of(part)
-        assert not brute_force(kind.spec, kind.init, part), (witness, shown(ops))
 
 
 def assert_classes(classes: set[str], hits: Counter[str]) -> None:

@@ -19,9 +19,9 @@ from checkers.linearizability.encoding import ENCODERS
 from checkers.linearizability.event_order import rank
 from checkers.linearizability.operations import NEVER, NULL, Code, HistoryError, Operation, Operations, columns
 from tests.examples import examples
+from tests.unit.checkers.linearizability.decisions import judged, shown
 from tests.unit.checkers.linearizability.histories import KINDS, changed, history
 from tests.unit.checkers.linearizability.oracle import brute_force
-from tests.unit.checkers.linearizability.test_brute_force import judged, shown
 
 BIG = (1 << 60) + 12345
 

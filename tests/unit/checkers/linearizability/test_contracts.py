@@ -9,9 +9,9 @@ import pytest
 from checkers import check, minimal
 from checkers.linearizability.checker import decide
 from checkers.linearizability.operations import HistoryError, Operation
+from tests.unit.checkers.linearizability.decisions import sources
 from tests.unit.checkers.linearizability.delivery_histories import EMPTY, may_repeat
 from tests.unit.checkers.linearizability.oracle import replay
-from tests.unit.checkers.linearizability.test_brute_force import sources
 
 
 def put(value: Any, at: int) -> Operation:

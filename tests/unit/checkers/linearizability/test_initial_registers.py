@@ -11,7 +11,7 @@ from unittest.mock import Mock
 import pytest
 
 from checkers import Budget, History, api, check
-from tests.unit.checkers.formats.test_right_verdicts import WRITERS, assert_verdict, events_of
+from tests.unit.checkers.formats.verdicts import WRITERS, assert_verdict, events_of
 from tests.unit.checkers.linearizability.transaction_histories import KEYS, LEVELS, keeps_level, transactions
 
 MODEL = "rw-register"

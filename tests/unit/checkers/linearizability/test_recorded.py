@@ -13,8 +13,8 @@ from checkers.linearizability.operations import Operation
 from tests.input_files import public_histories
 from tests.unit.checkers.formats.samples import GOLDEN, RECORDINGS, recording, table
 from tests.unit.checkers.linearizability import oracle
+from tests.unit.checkers.linearizability.decisions import shown, sources
 from tests.unit.checkers.linearizability.oracle import brute_force, replay
-from tests.unit.checkers.linearizability.test_brute_force import shown, sources
 
 SPECS: dict[str, tuple[oracle.Spec, Any]] = {
     "cas-register": (oracle.register, None),

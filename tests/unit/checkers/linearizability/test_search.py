@@ -16,9 +16,9 @@ from checkers.linearizability.encoding import ENCODERS
 from checkers.linearizability.operations import NEVER, NULL, Operation, Operations, columns
 from tests.examples import examples
 from tests.unit.checkers.linearizability import oracle
+from tests.unit.checkers.linearizability.decisions import shown, sources
 from tests.unit.checkers.linearizability.histories import KINDS, history
 from tests.unit.checkers.linearizability.oracle import brute_force, replay
-from tests.unit.checkers.linearizability.test_brute_force import shown, sources
 
 READ = 0
 WRITE = 1

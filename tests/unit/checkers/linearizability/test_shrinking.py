@@ -13,9 +13,9 @@ from checkers.linearizability.checker import decide
 from checkers.linearizability.minimize import shrink
 from checkers.linearizability.operations import Operation
 from tests.examples import examples
+from tests.unit.checkers.linearizability.decisions import judged, prove, shown
 from tests.unit.checkers.linearizability.histories import KINDS, changed, history
 from tests.unit.checkers.linearizability.oracle import brute_force
-from tests.unit.checkers.linearizability.test_brute_force import judged, prove, shown
 
 SMALL = st.integers(0, 2)
 MAYBE = st.none() | SMALL

@@ -18,9 +18,9 @@ from checkers.linearizability.decision import Budget, Decision
 from checkers.linearizability.operations import Operation
 from tests.examples import examples
 from tests.unit.checkers.linearizability import oracle
+from tests.unit.checkers.linearizability.decisions import shown, sources
 from tests.unit.checkers.linearizability.histories import KINDS, Kind, changed, history, shape
 from tests.unit.checkers.linearizability.oracle import Spec, brute_force, replay
-from tests.unit.checkers.linearizability.test_brute_force import shown, sources
 
 HISTORIES = examples(150, 500)
 BOTH: tuple[Any, ...] = ("core", "fallback")

@@ -6,15 +6,15 @@ import json
 import random
 import re
 import subprocess
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
-from checkers.log_comparison.audit import Audit, AuditOptions, audit
+from checkers.log_comparison.audit import AuditOptions, audit
 from checkers.log_comparison.log_text import LogError
 from lab.commands.cli import main
 from tests.examples import examples, thorough
+from tests.unit.checkers.log_comparison.audits import judged, short
 
 SENT = """id,partition,time
 7001,0,2026-12-20T23:00:01Z
@@ -29,23 +29,6 @@ SEEN = [(7001, 1.1), (7004, 4.2), (7002, 4.3), (7005, 5.3), (7005, 5.4), (7006, 
 
 def lines(seen: list[tuple[object, float]]) -> str:
     return "".join(json.dumps({"id": key, "time": f"2026-12-20T23:00:0{at}Z"}) + "\n" for key, at in seen)
-
-
-def judged(folder: Path, sent: str | bytes, seen: str | bytes, key: str = "id", **options: object) -> Audit:
-    for name, content in (("sent.csv", sent), ("seen.jsonl", seen)):
-        (folder / name).write_bytes(content if isinstance(content, bytes) else content.encode())
-    return audit(folder / "sent.csv", folder / "seen.jsonl", AuditOptions(keys=(key,), **options))
-
-
-def short(result: Audit) -> tuple[str, int, dict[str, int], int, int]:
-    comparison = result.comparison
-    return (
-        result.validity.word,
-        comparison.lost,
-        dict(comparison.undecided),
-        comparison.repeated,
-        comparison.out_of_order,
-    )
 
 
 INVALID = ("invalid", 1, {}, 1, 1)

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from checkers.log_comparison.log_text import LogError
-from tests.unit.checkers.log_comparison.test_audit import judged, short
+from tests.unit.checkers.log_comparison.audits import judged, short
 
 pytestmark = pytest.mark.slow
 

@@ -19,8 +19,8 @@ from lab.events.claimed_advice import claimed_steps, stops_sends, with_service
 from lab.systems.system_files.product import UsersFile
 from tests.assessments import ACKS, LOSING, UNDECIDED, cured
 from tests.assessments import candidate as candidate_of
-from tests.unit.lab.assessment.test_assess import FAULT, SURVIVED, TO_COPY, assess, losing
-from tests.unit.lab.assessment.test_assess import runs as runs
+from tests.unit.lab.assessment.played_assessment import FAULT, SURVIVED, TO_COPY, assess, losing
+from tests.unit.lab.assessment.played_assessment import runs as runs
 
 pytestmark = pytest.mark.slow
 

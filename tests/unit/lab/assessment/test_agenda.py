@@ -32,7 +32,7 @@ from lab.finished_runs.spread import Difference, Spread
 from lab.show import Silent
 from lab.systems.interface.known_losses import UNBOUNDED, KnownLoss
 from lab.systems.system_files.product import UsersFile
-from tests.unit.lab.assessment.test_assess import (
+from tests.unit.lab.assessment.played_assessment import (
     FAULT,
     SERVED,
     SURVIVED,
@@ -42,7 +42,7 @@ from tests.unit.lab.assessment.test_assess import (
     in_sync_system,
     losing,
 )
-from tests.unit.lab.assessment.test_assess import runs as runs
+from tests.unit.lab.assessment.played_assessment import runs as runs
 
 
 @pytest.mark.slow

@@ -2,17 +2,13 @@
 
 import json
 import shlex
-from concurrent.futures import Future
-from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 import brokerlab
 from checkers.remedy import Remedy
-from checkers.summary import Cause
 from lab.assessment.chosen_candidates import read_candidates
 from lab.assessment.rendering.screen import render_text
 from lab.assessment.rendering.tradeoffs import tradeoff_lines
@@ -20,89 +16,18 @@ from lab.errors import PlanError, SetupError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.planfile import build_plan, read_plan
 from lab.plans.topology import disks_fail
-from lab.systems.system_files.templates import first_system_file
 from tests.released.programs import typed
-from tests.unit.lab.assessment.test_latency_cost import measured
-
-PROMISE = """
-    election_s = 10.0
-    settings = {"acks": "1", "min": "1", "unclean": "true", "flush": "false"}
-
-    def promise(self, settings, node_count):
-        waits = settings["acks"] == "all"
-        return Promise(
-            copies=int(settings["min"]) if waits else 1,
-            synced=settings["flush"] == "true",
-            to_sync={"flush": "true"},
-            to_copy={"acks": "all", "min": "2", "unclean": "false"},
-            successor="any" if settings["unclean"] == "true" else "in-sync",
-            all_in_sync=waits,
-        )
-
-    def program("""
-TO_COPY = {"acks": "all", "min": "2", "unclean": "false"}
-SERVED = {"producers": True, "consumers": True, "acknowledged": 150, "behind": []}
-FAULT = {
-    "targets": ["broker-a-0"],
-    "lasted_s": 9.0,
-    "before": SERVED,
-    "reaction": {"failover": True, "producers": True, "consumers": True},
-    "producers": "recovered",
-    "consumers": "recovered",
-}
-SURVIVED = Outcome("valid", True, 900, 0, 0, (4.0, 4.2), examined={"faults": {"leader": FAULT}})
-
-
-def losing(count, settings):
-    cause = Cause("taken-over", "lost", count, ("leader",), (0.0, 0.4), 0, settings)
-    return replace(SURVIVED, verdict="invalid", lost=count, why=("Lost.", "The cause."), causes=(cause,))
-
-
-def in_sync_system(plan):
-    """Loses messages as a system with an in-sync set does."""
-    settings = {"acks": "1", "min": "1", "flush": "false"} | plan.broker
-    if plan.name == "isolate-leader" and settings["acks"] == "1":
-        return losing(300, TO_COPY)
-    if plan.name == "kill-leader" and settings["acks"] == "1":
-        return losing(1, TO_COPY)
-    if plan.name == "lag-then-lose-leader" and (settings["acks"], settings["min"]) != ("all", "2"):
-        return losing(150, TO_COPY)
-    if plan.name == "power-all" and settings["flush"] == "false":
-        return losing(150, TO_COPY | {"flush": "true"})
-    if plan.name == "lag-then-lose-leader":
-        return replace(SURVIVED, rto_s=(40.0, 40.1))
-    return SURVIVED
-
-
-@pytest.fixture
-def runs(monkeypatch, tmp_path):
-    """Has `outcome_of(plan)`, which a test may replace, and the `plans` that were run."""
-    state = SimpleNamespace(outcome_of=in_sync_system, plans=[], slots=1)
-
-    def submit(plan, name):
-        future = Future()
-        future.set_result(state.outcome_of(plan))
-        state.plans.append(plan)
-        return future
-
-    state.submit = submit
-    monkeypatch.setattr("lab.batch.suite.LocalExecutor", lambda *_: nullcontext(state))
-    monkeypatch.setattr("lab.assessment.trials.candidate_runs.refuse_lacking", lambda plan: None)
-    monkeypatch.setattr("lab.commands.assess.enter_namespace", lambda: None)
-    monkeypatch.chdir(tmp_path)
-    text = first_system_file(None).replace("    def program(", PROMISE, 1).replace('node.settings["sync"]', '"true"')
-    Path("mine.py").write_text(text)
-    Path("now.toml").write_text('[cluster]\nsystem = "mine.py"\n[broker]\nacks = "1"\n')
-    Path("pair.toml").write_text('[master]\nbrokerRole = "ASYNC_MASTER"\n')
-    return state
-
-
-def assess(*sources, **options):
-    return brokerlab.assess(*(sources or ["now.toml"]), latency=False, **options)
-
-
-def advised(row):
-    return [str(change) for change in row.advice.changes]
+from tests.unit.lab.assessment.played_assessment import (
+    FAULT,
+    SURVIVED,
+    TO_COPY,
+    advised,
+    assess,
+    in_sync_system,
+    losing,
+    measured,
+)
+from tests.unit.lab.assessment.played_assessment import runs as runs
 
 
 @pytest.mark.slow

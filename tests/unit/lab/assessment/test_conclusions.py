@@ -11,7 +11,7 @@ from lab.assessment.conclusions.table import Harm, Result, Table, classify_harm,
 from lab.assessment.conclusions.verdict import Standing, VerdictReason, candidate_standing, headline_facts
 from lab.assessment.result import PRODUCERS, Advice, Change
 from tests.assessments import FLUSH, LOSING, LUCKY, SAFE, UNDECIDED, UNSYNCED, UNTRIED, assessment, candidate, cured
-from tests.unit.lab.assessment.test_rows import row
+from tests.unit.lab.assessment.sample_rows import row
 from tests.unit.lab.judged_outcomes import interrupted_run, judged, two_sends
 
 QUORUM = Claims(replicas=3, copies=2, written=True, successor="majority")

@@ -16,16 +16,10 @@ from nemesis.restarting import Handover
 from nemesis.world import LeverError
 from tests.released.programs import typed
 from tests.simulated import SMALL, simulate
-from tests.unit.lab.assessment.test_rows import EVENT, FAULT, SURVIVED
+from tests.unit.lab.assessment.sample_rows import EVENT, gap_of
 
 STOPPED = {"before": {"producers": False}}
 UNNOTICED = {"reaction": {"failover": False}, "producers": "none visible"}
-
-
-def gap_of(event, faults):
-    outcome = replace(SURVIVED, examined={"faults": {name: FAULT | fault for name, fault in faults.items()}})
-    missing = missing_proof(event.evidence, outcome)
-    return missing and missing.gap
 
 
 @pytest.mark.parametrize(

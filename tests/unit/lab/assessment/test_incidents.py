@@ -23,7 +23,7 @@ from lab.systems.config_parsing.configuration import Configuration
 from nemesis.disk_levers import DiskUse
 from nemesis.targets import resolve
 from nemesis.world import Part, Role, RoleReport
-from tests.unit.lab.assessment.test_rows import EVENT, FAULT
+from tests.unit.lab.assessment.sample_rows import EVENT, FAULT
 
 REPLICATED = Claims(replicas=3, successor="any", written=True)
 

@@ -12,16 +12,12 @@ from lab.batch.executors import LocalExecutor
 from lab.batch.suite import FILE, Execution, TableRuns
 from lab.finished_runs.comparison import compare
 from lab.finished_runs.comparison_page import write_page
-from lab.finished_runs.outcome import Check, Outcome
+from lab.finished_runs.outcome import Outcome
 from lab.finished_runs.spread import Difference, Spread, has_latency
 from lab.finished_runs.text_tables import comparison_text
 from lab.plans.plan import Plan
 from lab.show import Silent
-
-
-def measured(ms, acknowledged=1000):
-    records = (Check("C1", counts={"attempted": 1000}), Check("C17", metrics={"send p50 ms": ms, "send p99 ms": 30.0}))
-    return Outcome(verdict="valid", acknowledged=acknowledged, records=records)
+from tests.unit.lab.assessment.played_assessment import measured
 
 
 def test_equally_fast_settings_seem_to_differ_in_2_of_70_orders_of_their_runs():

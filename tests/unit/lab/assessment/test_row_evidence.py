@@ -8,7 +8,7 @@ from lab.assessment.conclusions.table import Result, row_result
 from lab.events import Target
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
-from tests.unit.lab.assessment.test_rows import EVENT, row
+from tests.unit.lab.assessment.sample_rows import EVENT, row
 
 RAFT = Claims(replicas=3, copies=2, written=True, synced=True, successor="majority", election_s=10)
 TOPOLOGY = topology_of(build_plan({"cluster": {"mode": "dledger"}}, "the test's plan"))

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from checkers.claims import Claims
-from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence, distinct_sentences, texts_of
+from checkers.reasons import Reason, ReasonKind, Sentence, SentenceKind, check_sentence
 from checkers.summary import Cause
 from lab.assessment.rendering.phrases import shown_row
 from lab.assessment.result import Worse
@@ -13,38 +13,14 @@ from lab.assessment.trials.advice import VariantRun
 from lab.assessment.trials.rows import build_row
 from lab.assessment.trials.worsening import what_got_worse
 from lab.errors import PlanError
-from lab.events import EVENTS, Target
+from lab.events import Target
 from lab.events.faults import OPERATOR
 from lab.finished_runs.formatting import cell
-from lab.finished_runs.outcome import Outcome
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
 from nemesis.restarting import Handover
+from tests.unit.lab.assessment.sample_rows import EVENT, FAULT, SURVIVED, row, saying
 from tests.unit.lab.judged_outcomes import interrupted_run, judged, two_sends
-
-EVENT = {event.name: event for event in EVENTS}
-FAULT = {
-    "kind": "destroy",
-    "targets": ["broker-a-0"],
-    "lasted_s": 10.0,
-    "before": {"producers": True, "consumers": True, "acknowledged": 150, "behind": []},
-    "reaction": {},
-    "producers": "recovered",
-    "consumers": "recovered",
-}
-SURVIVED = Outcome("valid", True, 900, 0, 0, (4.0, 4.2))
-
-
-def row(fault_id="leader", outcome=SURVIVED, claims=None, downtime_s=None, **fault):
-    outcome = replace(outcome, examined={"faults": {fault_id: FAULT | fault}})
-    event = {"all": "power-all", "consumer": "kill-consumer", "disk": "disk-full"}.get(fault_id, "kill-leader")
-    return build_row(EVENT[event], claims or Claims(), outcome, "", downtime_s)
-
-
-def saying(*parts):
-    """Return the members of an outcome that has these sentences."""
-    sentences = distinct_sentences(parts)
-    return {"why": texts_of(sentences), "sentences": sentences}
 
 
 def violation(check, finding):

@@ -21,9 +21,9 @@ from lab.assessment.trials.program_rows import merge_samples
 from lab.assessment.trials.sample_cells import SampleRun, can_repeat_in_one_run
 from lab.findings.forecast import Service
 from tests.assessments import SAFE, assessment, candidate
-from tests.unit.lab.assessment.test_assess import FAULT, SURVIVED, TO_COPY, assess, losing
-from tests.unit.lab.assessment.test_assess import runs as runs
-from tests.unit.lab.assessment.test_rows import row
+from tests.unit.lab.assessment.played_assessment import FAULT, SURVIVED, TO_COPY, assess, losing
+from tests.unit.lab.assessment.played_assessment import runs as runs
+from tests.unit.lab.assessment.sample_rows import row
 
 UNDECIDED = replace(SURVIVED, verdict="unknown", why=("The fault had no effect.",))
 

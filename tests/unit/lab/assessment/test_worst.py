@@ -12,11 +12,10 @@ from lab.assessment.result import Result
 from lab.finished_runs.outcome import RECOVERY, Check
 from lab.systems.downloads.program_files import digest_of_programs
 from tests.released.programs import typed
-from tests.unit.lab.assessment import test_assess
-from tests.unit.lab.assessment.test_assess import SURVIVED, assess
-from tests.unit.lab.assessment.test_rows import row, saying
+from tests.unit.lab.assessment.played_assessment import SURVIVED, assess
+from tests.unit.lab.assessment.played_assessment import runs as runs
+from tests.unit.lab.assessment.sample_rows import row, saying
 
-runs = test_assess.runs
 UNKNOWN = replace(SURVIVED, verdict="unknown", why=("The first reason.",))
 
 

@@ -18,6 +18,7 @@ from lab.systems.rocketmq.deployment.described import unwrapped_cluster
 EXAMPLES = Path(__file__).resolve().parents[4] / "examples" / "audit"
 SYSTEMS = ("kafka", "nats", "rabbitmq", "valkey", "rocketmq")
 Edit = tuple[str, str, str]  # a pattern of file names, a text and its replacement; an empty text appends a line
+AUDITED = Path(__file__).resolve().parents[4] / "docs" / "audited"
 
 
 def edited(folder: Path, system: str, *edits: Edit) -> Path:

@@ -4,7 +4,7 @@ import pytest
 
 from lab.errors import ExitCode
 from lab.findings.omission import Weight
-from tests.unit.lab.audit.test_setup_mistakes import NATS_POD, audit_of_text, bitnami, mistakes_in, pods, services
+from tests.unit.lab.audit.setup_mistakes import NATS_POD, audit_of_text, bitnami, mistakes_in, pods, services
 
 MOUNTED = "/opt/bitnami/redis/mounted-etc"
 USERS = "user default on >%s ~* &* +@all"

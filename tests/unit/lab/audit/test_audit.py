@@ -15,9 +15,8 @@ from lab.plans.planfile import build_plan
 from lab.systems.rocketmq.deployment.cluster import DeployedCluster, read_cluster, write_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 from lab.systems.rocketmq.rules import findings
-from tests.unit.lab.audit.clusters import nodes_in
+from tests.unit.lab.audit.clusters import AUDITED, nodes_in
 
-AUDITED = Path(__file__).resolve().parents[4] / "docs" / "audited"
 HOSTILE = "<script>alert(1)</script>|`x`"
 
 

@@ -17,16 +17,15 @@ from lab.audit.sources import AuditOptions, audit_source
 from lab.commands.cli import main
 from lab.reference.pages import FOLDER, render_page
 from lab.systems.rocketmq.deployment.cluster import read_cluster
-from tests.unit.lab.audit.clusters import EXAMPLES, audit_of_running, audited, edited
-from tests.unit.lab.audit.test_audit import AUDITED
-from tests.unit.lab.audit.test_changes import GROUP, PAIR, written_after
-from tests.unit.lab.audit.test_containers import MASTER, SLAVE, written
-from tests.unit.lab.audit.test_deployed_cluster import on_two_hosts
-from tests.unit.lab.audit.test_facts_in_dumps import TRIGGERS as OF_DUMPS
-from tests.unit.lab.audit.test_facts_in_manifests import TRIGGERS as OF_MANIFESTS
-from tests.unit.lab.audit.test_rules import WEAKER
-from tests.unit.lab.audit.test_screen import OPERATED_RABBIT, POOL
-from tests.unit.lab.audit.test_setup_mistakes import CASES as MISTAKES
+from tests.unit.lab.audit.clusters import AUDITED, EXAMPLES, audit_of_running, audited, edited
+from tests.unit.lab.audit.container_files import MASTER, SLAVE, written
+from tests.unit.lab.audit.rocketmq_files import GROUP, PAIR, written_after
+from tests.unit.lab.audit.sample_dumps import TRIGGERS as OF_DUMPS
+from tests.unit.lab.audit.sample_manifests import TRIGGERS as OF_MANIFESTS
+from tests.unit.lab.audit.screens import OPERATED_RABBIT, POOL
+from tests.unit.lab.audit.setup_mistakes import CASES as MISTAKES
+from tests.unit.lab.audit.setup_mistakes import on_two_hosts
+from tests.unit.lab.audit.weaker_clusters import WEAKER
 
 NEW_RULE = """
 from lab.audit.rule_input import match_at_setting

@@ -10,8 +10,8 @@ from lab.settings.formats.dependencies import version_in
 from lab.systems.config_parsing.client_values import Evidence
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
 from tests.unit.lab.audit.clusters import audited, forecast_in
-from tests.unit.lab.audit.test_libraries import IGNORED, PROPERTIES, WEAK
-from tests.unit.lab.audit.test_source_rules import FRAMES, program
+from tests.unit.lab.audit.source_snippets import FRAMES, program
+from tests.unit.lab.audit.spring_clients import IGNORED, PROPERTIES, WEAK
 
 PRODUCER = "from kafka import KafkaProducer\np = KafkaProducer(%s)\n"
 UNKNOWN = "import aiokafka\n"

@@ -10,10 +10,8 @@ from lab.discovery.users_cluster import UnappliedFiles
 from lab.systems.rocketmq.deployment.cluster import DeployedCluster
 from lab.systems.rocketmq.rules import findings
 from tests.unit.lab.audit.clusters import audit_of_folder, nodes_in
+from tests.unit.lab.audit.container_files import MASTER, SLAVE, cluster_of, written
 
-SAFE = "flushDiskType=SYNC_FLUSH\nnamesrvAddr=n1:9876;n2:9876\n"
-MASTER = f"--- conf/a.conf\nbrokerName=a\nbrokerRole=SYNC_MASTER\ninSyncReplicas=2\n{SAFE}"
-SLAVE = f"--- conf/s.conf\nbrokerName=a\nbrokerRole=SLAVE\nbrokerId=1\nslaveReadEnable=true\n{SAFE}"
 SERVICE = """\
   {name}:
     image: {image}
@@ -22,19 +20,6 @@ SERVICE = """\
     volumes: ["./conf/{name}.conf:/opt/broker.conf", "{volume}"]
 """
 SWARM = "    deploy: {{placement: {{constraints: [node.labels.mq == {name}]}}}}\n"
-
-
-def written(folder: Path, text: str) -> Path:
-    """Write the files, each behind a line `--- NAME`."""
-    for part in filter(None, text.split("--- ")):
-        name, _, content = part.partition("\n")
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_text(content, encoding="utf-8")
-    return folder
-
-
-def cluster_of(folder: Path, text: str) -> DeployedCluster:
-    return nodes_in(written(folder, text))
 
 
 def kinds(cluster: DeployedCluster) -> str:

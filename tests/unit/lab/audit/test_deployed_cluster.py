@@ -10,14 +10,22 @@ from lab.audit.sources import AuditOptions, audit_source
 from lab.commands.cli import main
 from lab.discovery.choice import NoSingleCluster
 from tests.unit.lab.audit.clusters import edited
-from tests.unit.lab.audit.test_containers import written
-from tests.unit.lab.audit.test_screen import POOL, entries_in, screen
-from tests.unit.lab.audit.test_setup_mistakes import audit_of_text, kafka_pods, mistakes_in, pods, services, valkey
+from tests.unit.lab.audit.container_files import written
+from tests.unit.lab.audit.screens import POOL, entries_in, screen
+from tests.unit.lab.audit.setup_mistakes import (
+    ROCKETMQ,
+    SERVERS,
+    audit_of_text,
+    kafka_pods,
+    mistakes_in,
+    on_two_hosts,
+    pods,
+    services,
+    valkey,
+)
 
 LONE_KAFKA = "services:\n  kafka: {image: 'apache/kafka:4.1.0'}\n"
 CHART = "--- chart/Chart.yaml\napiVersion: v2\nname: bus\ndependencies:\n- name: kafka\n  repository: oci://r/kafka\n"
-ROCKETMQ = "image: 'apache/rocketmq:5.3.2'"
-SERVERS = "namesrvAddr=192.0.2.1:9876;192.0.2.2:9876"
 TLS = "port 0\ntls-port 6379\n"
 POD_NAME = "{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}"
 LISTENERS = "{name: KAFKA_ADVERTISED_LISTENERS, value: 'PLAINTEXT://$(POD).mq:9092'}"
@@ -41,15 +49,6 @@ def kafka_with(*variables):
 
 def lone(image, store, mode):
     return services(f"{image}, volumes: ['data:{store}:{mode}']")
-
-
-def on_two_hosts(master="", network="ports: ['10911:10911']"):
-    service = f"{ROCKETMQ}, command: sh mqbroker -c /b.conf, {network}, volumes: ['./b.conf:/b.conf']"
-    return "".join(
-        f"--- host{number}/b.conf\nbrokerName=a\nbrokerIP1=192.0.2.{number}\n{SERVERS}\n{lines}\n"
-        f"--- host{number}/compose.yaml\nservices:\n  b{number}: {{{service}}}\n"
-        for number, lines in ((1, master), (2, "brokerId=1\nbrokerRole=SLAVE"))
-    )
 
 
 PAIRS = {

@@ -5,7 +5,7 @@ import pytest
 from lab.audit.report import audits_text
 from lab.audit.sources import AuditOptions, audit_source
 from tests.unit.lab.audit.clusters import audit_of_folder
-from tests.unit.lab.audit.test_false_passes import kinds_in, written
+from tests.unit.lab.audit.folders import kinds_in, written
 
 SHARED = "brokerName=a\nnamesrvAddr=192.0.2.1:9876;192.0.2.2:9876\nflushDiskType=SYNC_FLUSH\nslaveReadEnable=true\n"
 PAIR = {

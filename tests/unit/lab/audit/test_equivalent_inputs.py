@@ -3,8 +3,8 @@
 import pytest
 
 from tests.unit.lab.audit.clusters import EXAMPLES, audited, edited
-from tests.unit.lab.audit.test_changes import PAIR, written_after
-from tests.unit.lab.audit.test_containers import MASTER, SLAVE, written
+from tests.unit.lab.audit.container_files import MASTER, SLAVE, written
+from tests.unit.lab.audit.rocketmq_files import PAIR, written_after
 
 TEMPORARY = ("*.conf", "/var/lib", "/tmp")
 SYNC_FLUSH = ("*.conf", "ASYNC_FLUSH", "SYNC_FLUSH")

@@ -1,39 +1,20 @@
 """What dumps and definitions show about replicas, consumers and routes beats what their settings suggest."""
 
 import json
-from pathlib import Path
 
 import pytest
 
 from lab.assessment.patching import write_audit_patch
 from tests.unit.lab.audit.clusters import added_by, audit_of_folder, consumer, edited, forecast_in, stream
-from tests.unit.lab.audit.test_false_passes import kinds_in, written
+from tests.unit.lab.audit.folders import kinds_in, written
+from tests.unit.lab.audit.sample_dumps import DLX, DUMPS, definitions, dump, filtered, interest_dump, kafka
 
 E = "error"
 W = "warning"
 N = "note"
-DUMPS = Path(__file__).resolve().parents[3] / "inputs" / "dumps"
-
-
-def dump(folder, system, name="", old="", new=""):
-    files = {path.name: path.read_text() for path in (DUMPS / system).iterdir()}
-    assert not name or old in files[name]
-    return written(folder, files | ({name: files[name].replace(old, new, 1)} if name else {}))
 
 
 # --- Kafka
-
-
-def kafka(folder, *partitions, healthy_topics=0):
-    """Write six brokers in three racks, and a topic whose partitions are given as REPLICAS or REPLICAS/IN SYNC."""
-    common = "zookeeper.connect=a:1,b:1,c:1\nlog.dirs=/data\nmin.insync.replicas=2\n"
-    files = {f"{n}.properties": f"broker.id={n}\nbroker.rack={'abc'[(n - 1) // 2]}\n{common}" for n in range(1, 7)}
-    lines = []
-    for topic, lists in {**{f"t{n}": ["1,3,5"] for n in range(healthy_topics)}, "orders": partitions}.items():
-        lines.append(f"Topic: {topic}\tPartitionCount: {len(lists)}\tReplicationFactor: 3\tConfigs: ")
-        for number, (replicas, _, in_sync) in enumerate(text.partition("/") for text in lists):
-            lines.append(f"\tTopic: {topic}\tPartition: {number}\tReplicas: {replicas}\tIsr: {in_sync or replicas}")
-    return written(folder, files | {"topics.txt": "\n".join(lines)})
 
 
 @pytest.mark.slow_after_first
@@ -166,11 +147,6 @@ def test_the_zones_of_a_streams_servers_count(tmp_path):
     assert forecast_in(old, "lose-zone") == ("none", "continues")
 
 
-def interest_dump(folder, consumers=0):
-    folder = dump(folder, "nats", "jsz.json", '"messages": 0', f'"consumer_count": {consumers}')
-    return written(folder, {"jsz.json": (folder / "jsz.json").read_text().replace('"limits"', '"interest"')})
-
-
 @pytest.mark.slow
 def test_an_interest_stream_without_a_consumer_loses_everything(tmp_path):
     new = interest_dump(tmp_path / "new")
@@ -183,17 +159,6 @@ def test_removing_the_last_consumer_of_an_interest_stream_promises_less(tmp_path
     new, old = (edited(tmp_path / name, "nats", ("ord*", "limits", "interest")) for name in ("new", "old"))
     (new / "billing.json").unlink()
     assert added_by(new, old) == set()
-
-
-def filtered(folder, subjects, *filters, retention="interest", **state):
-    """Write a stream with these subjects, and a consumer for each filter. Both are words in a row."""
-    config = {"name": "ORDERS", "subjects": subjects.split(), "retention": retention, "num_replicas": 3}
-    consumers = [
-        {"stream_name": "ORDERS", "config": {"durable_name": f"c{number}", "filter_subjects": words.split()}}
-        for number, words in enumerate(filters)
-    ]
-    files = {"orders.json": json.dumps({"config": config, "state": state}), "billing.json": json.dumps(consumers)}
-    return written(edited(folder / "conf", "nats"), files)
 
 
 @pytest.mark.parametrize(
@@ -245,29 +210,6 @@ def test_acknowledging_all_is_safe_with_one_pending_message(tmp_path, pending, e
 # --- RabbitMQ
 
 
-def definitions(folder, members, exchanges=(), bindings=(), *, as_policy=False):
-    """Write the queue "work" with a TTL and these keys, beside the queue "dead". Routes are words in a row."""
-    members = {"message-ttl": 60000} | {f"dead-letter-{key}": value for key, value in members.items()}
-    members |= {"overflow": "reject-publish"}
-    arguments = {} if as_policy else {f"x-{key}": value for key, value in members.items()}
-    quorum = {"x-queue-type": "quorum"}
-    content = {
-        "rabbit_version": "4.2.5",
-        "queues": [{"name": "work", "arguments": quorum | arguments}, {"name": "dead", "arguments": quorum}],
-        "policies": [{"name": "p", "pattern": "work", "definition": members}] if as_policy else [],
-        "exchanges": [
-            {"name": name, "type": kind, "arguments": {"alternate-exchange": "".join(other)}}
-            for name, kind, *other in map(str.split, exchanges)
-        ],
-        "bindings": [
-            {"source": source, "routing_key": key, "destination_type": kind, "destination": destination}
-            for source, key, kind, destination in map(str.split, bindings)
-        ],
-    }
-    return written(edited(folder / "conf", "rabbitmq"), {"definitions.json": json.dumps(content, indent=1)})
-
-
-DLX = {"exchange": "dlx"}
 KEYED = {"exchange": "dlx", "routing-key": "a.b"}
 SOUND = (DLX, ["dlx fanout"], ["dlx - queue dead"])
 
@@ -353,11 +295,3 @@ def test_only_a_rule_for_one_change_bounds_the_time_until_a_snapshot(tmp_path):
     assert added_by(new, old) == set()
     assert forecast_in(new, "power-all")[0] == "unbounded"
     assert audit_of_folder(old).groups[0].judged.subject.claims.outlook.unsynced.seconds == 900
-
-
-TRIGGERS = {
-    "degraded": lambda folder: kafka(folder, "1,3,5/1"),
-    "no-consumer": interest_dump,
-    "filter-gap": lambda folder: filtered(folder, "a.>", "a.x"),
-    "dead-letters-dropped": lambda folder: definitions(folder, DLX),
-}

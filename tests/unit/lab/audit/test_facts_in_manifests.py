@@ -1,25 +1,18 @@
 """Manifests are judged by the volumes, zones and settings that their pods really get."""
 
-import json
-
 import pytest
-import yaml
 
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import added_by, audit_of_folder, edited, forecast_in
-from tests.unit.lab.audit.test_false_passes import kinds_in, written
-from tests.unit.lab.discovery.test_manifests import KRAFT, apart, container, operated, resource, strimzi, workload
+from tests.unit.lab.audit.folders import kinds_in
+from tests.unit.lab.audit.sample_manifests import ONE_CLAIM, budgeted, manifest
+from tests.unit.lab.discovery.manifests import KRAFT, apart, container, operated, resource, strimzi, workload
 
 E = "error"
 W = "warning"
 ZONE = "topology.kubernetes.io/zone"
 HOST = "kubernetes.io/hostname"
 HOST_PATH = {"hostPath": {"path": "/mnt/bus"}}
-ONE_CLAIM = {"persistentVolumeClaim": {"claimName": "one"}}
-
-
-def manifest(folder, *resources, name="all.yaml"):
-    return written(folder, {name: yaml.safe_dump_all(json.loads(json.dumps(resources)))})
 
 
 def levels_in(folder):
@@ -198,11 +191,6 @@ def test_pools_may_each_be_tied_to_a_zone(tmp_path):
 # --- disruption budgets
 
 
-def budgeted(folder, app="bus", **amount):
-    spec = {"selector": {"matchLabels": {"app": app}}, **amount}
-    return manifest(stateful_set(folder), resource("PodDisruptionBudget", api="policy/v1", spec=spec), name="pdb.yaml")
-
-
 @pytest.mark.slow_after_first
 @pytest.mark.parametrize(
     ("options", "findings"),
@@ -298,9 +286,3 @@ def test_kubernetes_leaves_an_escaped_reference_alone(tmp_path, reference, is_fi
     server = container("redis:7.2", "--dir", f"/data/{reference}", env={"DIR": "a"}, mounts={"/data": "data"})
     (store,) = audit_of_folder(manifest(tmp_path, workload(server, replicas=1))).configuration.inventory.stores
     assert store.value == ("/data/a" if is_filled_in else "/data/$(DIR)")
-
-
-TRIGGERS = {
-    "shared-volume": lambda folder: stateful_set(folder, "rabbitmq", volume=ONE_CLAIM),
-    "disruption-budget": lambda folder: budgeted(folder, maxUnavailable=3),
-}

@@ -10,6 +10,7 @@ from lab.audit.sources import AuditOptions, audit_source
 from lab.discovery.reading import read_configuration
 from lab.findings.finding import Finding, Severity
 from tests.unit.lab.audit.clusters import audited, edited, regressions
+from tests.unit.lab.audit.folders import kinds_in, written
 
 
 def test_rocketmq_does_not_hide_another_system(tmp_path):
@@ -24,17 +25,6 @@ def test_a_second_setting_that_is_left_out_is_a_regression():
     both = tuple(Finding("left-out", Severity.DOUBT, key, "file", "", "") for key in "ab")
     assert [one.problem for one in regressions(Audit(both), Audit(both[:1]))] == ["b"]
     assert not regressions(Audit(both[:1]), Audit(both))
-
-
-def written(folder, files):
-    for name, text in files.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_text(text)
-    return folder
-
-
-def kinds_in(folder):
-    return {one.kind for one in audit_source(folder, AuditOptions()).worst.findings}
 
 
 @pytest.mark.parametrize(("other_name", "clusters"), [("", 1), ("brokerClusterName=other", 2)])

@@ -6,8 +6,8 @@ from lab.discovery.applications import finder
 from lab.errors import ExitCode
 from lab.findings.omission import Omitted
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
-from tests.unit.lab.audit.test_libraries import DUPLICATES, EARLY, IGNORED, NONE, PROPERTIES, SKIPS, SPRING_KAFKA, WEAK
-from tests.unit.lab.audit.test_source_rules import AMQP_GO, FRAMES, KAFKA, KAFKA_GO, ROCKETMQ, SARAMA
+from tests.unit.lab.audit.source_snippets import AMQP_GO, FRAMES, KAFKA, KAFKA_GO, ROCKETMQ, SARAMA
+from tests.unit.lab.audit.spring_clients import DUPLICATES, EARLY, IGNORED, NONE, PROPERTIES, SKIPS, SPRING_KAFKA, WEAK
 
 CELERY = ("py", "celery")
 CASES = {  # the finding, the language with the import, code that makes a client, its safe option, and a use of it

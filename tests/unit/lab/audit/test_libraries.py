@@ -16,20 +16,13 @@ from lab.systems.config_parsing.libraries import Side
 from lab.systems.registry import libraries_of, readers
 from tests.unit.lab.audit.applications import audit_of, beside_cluster, of_clients, pom, written
 from tests.unit.lab.audit.clusters import audited, forecast_in
+from tests.unit.lab.audit.spring_clients import DUPLICATES, EARLY, IGNORED, NONE, PROPERTIES, SKIPS, SPRING_KAFKA, WEAK
 
-SPRING_KAFKA = "org.springframework.kafka:spring-kafka"
 STREAM = "org.springframework.cloud:spring-cloud-stream-binder-kafka"
 STARTER = "org.apache.rocketmq:rocketmq-spring-boot-starter:2.3.4"
 SARAMA = {"shop/go.mod": "module shop\nrequire github.com/IBM/sarama v1.62.0\n"}
-PROPERTIES = "shop/src/main/resources/application.properties"
 SERVERS = "spring.kafka.bootstrap-servers=a:9092\n"
-WEAK = "failover-loses"
-SKIPS = "new-group-skips"
-DUPLICATES = "duplicates"
 DROPS = "failed-message-dropped"
-NONE = "no-acknowledgement"
-EARLY = "early-acknowledgement"
-IGNORED = "ignored-send-result"
 BINDINGS = "spring.cloud.stream.bindings.place-out-0.destination=o\nspring.cloud.stream.bindings.bill-in-0.group=b\n"
 RETRYING = "spring.rabbitmq.publisher-confirm-type=simple\nspring.rabbitmq.listener.simple.retry.enabled=true\n"
 NEW_CLIENT = "<properties><kafka.version>3.2.0</kafka.version></properties>"

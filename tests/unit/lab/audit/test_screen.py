@@ -10,34 +10,8 @@ from lab.audit.screen.entries import Fold, cache_evidence, select_findings
 from lab.audit.screen.quoting import fit_quote, quote_line
 from lab.commands.cli import main
 from tests.unit.lab.audit.clusters import EXAMPLES, SYSTEMS, audit_of_folder, audited, edited
+from tests.unit.lab.audit.screens import EVICTS, NATS, OPERATED_RABBIT, POOL, REDIS, TOPIC, entries_in, flat, screen
 
-POOL = """\
-apiVersion: kafka.strimzi.io/v1beta2
-kind: KafkaNodePool
-metadata: {name: pool, labels: {strimzi.io/cluster: bus}}
-spec:
-  replicas: 3
-  roles: [controller, broker]
-  storage:
-    type: persistent-claim
----
-apiVersion: kafka.strimzi.io/v1beta2
-kind: Kafka
-metadata: {name: bus}
-spec:
-  kafka:
-    version: 4.1.0
-    config:
-      default.replication.factor: 3
-      min.insync.replicas: 2
-"""
-TOPIC = """\
----
-apiVersion: kafka.strimzi.io/v1beta2
-kind: KafkaTopic
-metadata: {name: orders, labels: {strimzi.io/cluster: bus}}
-spec: {partitions: 3, replicas: 3}
-"""
 ENSEMBLE = """\
 apiVersion: kafka.strimzi.io/v1beta2
 kind: Kafka
@@ -46,52 +20,6 @@ spec:
   kafka: {version: 3.8.0, replicas: 3, storage: {type: ephemeral}, config: {default.replication.factor: 3}}
   zookeeper: {replicas: 3, storage: {type: ephemeral}}
 """
-OPERATED_RABBIT = """\
-apiVersion: rabbitmq.com/v1beta1
-kind: RabbitmqCluster
-metadata: {name: mq}
-spec:
-  replicas: 3
-  override:
-    statefulSet:
-      spec:
-        template:
-          spec:
-            topologySpreadConstraints:
-            - topologyKey: topology.kubernetes.io/zone
-              labelSelector: {matchLabels: {app.kubernetes.io/name: mq}}
-"""
-NATS = """\
-apiVersion: v1
-kind: ConfigMap
-metadata: {name: conf}
-data:
-  nats.conf: |
-    jetstream { store_dir: /data }
-    cluster { name: bus, routes: [nats://bus-0.bus:6222, nats://bus-1.bus:6222, nats://bus-2.bus:6222] }
----
-apiVersion: apps/v1
-kind: StatefulSet
-metadata: {name: bus}
-spec:
-  replicas: 3
-  template:
-    spec:
-      containers:
-      - name: nats
-        image: nats:2.12.1
-        args: [-c, /etc/nats/nats.conf]
-        volumeMounts: [{name: conf, mountPath: /etc/nats}, {name: data, mountPath: /data}]
-      volumes: [{name: conf, configMap: {name: conf}}]
-  volumeClaimTemplates: [{metadata: {name: data}}]
----
-apiVersion: jetstream.nats.io/v1beta2
-kind: Stream
-metadata: {name: orders}
-spec: {name: orders, subjects: [orders], storage: file, replicas: 3}
-"""
-REDIS = "services:\n  NAME:\n    image: redis:7.2\n    command: redis-server OPTIONS\n    volumes: ['data:/data']\n"
-EVICTS = "--maxmemory 1gb --maxmemory-policy allkeys-lru"
 
 
 def written(folder, files):
@@ -101,23 +29,11 @@ def written(folder, files):
     return folder
 
 
-def screen(*arguments, piped=None):
-    return CliRunner().invoke(main, ["audit", *map(str, arguments)], input=piped, catch_exceptions=False).stdout
-
-
-def flat(text):
-    return " ".join(text.split())
-
-
 def marked_in(text):
     """Return the parts of the quoted lines that have carets below them."""
     lines = text.splitlines()
     pairs = ((line, below) for line, below in pairwise(lines) if below.endswith("^"))
     return [line[below.index("^") : len(below)] for line, below in pairs]
-
-
-def entries_in(folder):
-    return {entry.ids: entry for entry in select_findings(audit_of_folder(folder)).entries}
 
 
 @pytest.mark.parametrize("system", SYSTEMS)

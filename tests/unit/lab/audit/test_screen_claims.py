@@ -10,7 +10,7 @@ from lab.errors import ExitCode
 from lab.findings.omission import Omitted
 from tests.unit.lab.audit.applications import audit_of, written
 from tests.unit.lab.audit.clusters import EXAMPLES, audited, edited
-from tests.unit.lab.audit.test_screen import EVICTS, NATS, OPERATED_RABBIT, POOL, REDIS, TOPIC, entries_in, flat, screen
+from tests.unit.lab.audit.screens import EVICTS, NATS, OPERATED_RABBIT, POOL, REDIS, TOPIC, entries_in, flat, screen
 
 LONE_LEADERS = POOL.replace("min.insync.replicas: 2", "min.insync.replicas: 1").replace("4.1.0", "3.6.0")
 WITHOUT_STREAM = NATS.rpartition("---")[0]

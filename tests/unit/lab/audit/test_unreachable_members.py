@@ -5,7 +5,7 @@ import re
 import pytest
 
 from lab.findings.forecast import Service
-from tests.unit.lab.audit.test_setup_mistakes import audit_of_text, forecast_in, mistakes_in, services
+from tests.unit.lab.audit.setup_mistakes import audit_of_text, forecast_in, mistakes_in, services
 
 VOTERS = "1@s0:9093,2@s1:9093,3@s2:9093"
 LOCAL_VOTERS = "1@localhost:19093,2@localhost:29093,3@localhost:39093"

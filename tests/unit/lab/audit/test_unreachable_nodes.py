@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.unit.lab.audit.test_setup_mistakes import (
+from tests.unit.lab.audit.setup_mistakes import (
     audit_of_text,
     mistakes_in,
     nats,

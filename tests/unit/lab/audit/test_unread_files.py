@@ -10,7 +10,7 @@ from lab.commands.cli import main
 from lab.discovery.choice import NoSingleCluster
 from lab.systems.rocketmq.rules import findings
 from tests.unit.lab.audit.clusters import audit_of_folder, audited
-from tests.unit.lab.audit.test_containers import MASTER, SLAVE, cluster_of, written
+from tests.unit.lab.audit.container_files import MASTER, SLAVE, cluster_of, written
 
 README = """\
 # Our message cluster

@@ -17,6 +17,7 @@ from lab.commands.cli import main
 from lab.errors import ExitCode, PlanError
 from tests.input_files import public_histories
 from tests.unit.checkers.formats.samples import GOLDEN, RECORDINGS, history, recording
+from tests.unit.lab.commands.golden_vectors import GOLDEN_VECTORS
 
 REGISTERS = [name for name in RECORDINGS if name.startswith(("register-", "porcupine-etcd/"))]
 
@@ -92,22 +93,6 @@ def events(text: str) -> str:
             name = {"e": "enqueue", "d": "dequeue"}[f]
             rows.append((int(process), kind, name, value or (None if answer in ("", "∅") else answer)))
     return history(*rows)
-
-
-GOLDEN_VECTORS = [
-    (11, "fifo-queue", "0>e(a) 0<e(a) 0>e(b) 0<e(b) 1>d 1<d=b 1>d 1<d=a", 1, "order"),
-    (12, "fifo-queue", "0>e(a) 1>e(b) 0<e(a) 1<e(b) 2>d 2<d=b 2>d 2<d=a", 0, ""),
-    (13, "fifo-queue", "0>e(a) 0<e(a) 0>e(b) 0<e(b) 1>d 1<d=b", 1, "lost"),
-    (14, "fifo-queue", "0>e(a) 0<e(a) 0>e(b) 0<e(b) 1>d 2>d 2?d 1<d=b", 0, ""),
-    (15, "fifo-queue", "0>e(a) 0<e(a) 0>e(b) 0<e(b) 1>d 1<d=b 2>d 2?d", 1, "lost"),
-    (16, "fifo-queue", "0>e(a) 0<e(a) 1>d 1<d=∅", 1, "empty"),
-    (17, "fifo-queue", "0>e(a) 1>d 1<d=∅ 0<e(a)", 0, ""),
-    (18, "fifo-queue", "1>d 1<d=a 0>e(a) 0<e(a)", 1, ""),
-    (19, "fifo-queue", "0>e(a) 0?e(a) 1>d 1<d=a", 0, ""),
-    (20, "append-log", "0>e(a) 0<e(a)@1 1>e(b) 1<e(b)@0", 1, ""),
-    (21, "append-log", "0>e(a) 1>e(b) 0<e(a)@1 1<e(b)@0", 0, ""),
-    (22, "append-log", "0>e(a) 0<e(a)@0 1>end 1<end=0", 1, ""),
-]
 
 
 @pytest.mark.parametrize(("number", "model", "story", "code", "anomaly"), GOLDEN_VECTORS)

@@ -20,7 +20,7 @@ from lab.commands.cli import main
 from lab.systems.product import Review
 from lab.systems.rocketmq.apache.product import ApacheRocketMQ
 from lab.systems.rocketmq.apache.release import Release
-from tests.unit.lab.assessment.test_assess import SURVIVED, losing
+from tests.unit.lab.assessment.played_assessment import SURVIVED, losing
 
 EXAMPLES = Path(__file__).parents[4] / "examples"
 NATIVE = sorted(f"audit/{path.name}" for path in (EXAMPLES / "audit").iterdir() if path.is_dir())

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from lab.commands.cli import main
 from tests.input_files import INPUTS
-from tests.unit.checkers.formats.test_right_verdicts import assert_verdict
+from tests.unit.checkers.formats.verdicts import assert_verdict
 
 HISTORIES = INPUTS / "histories"
 LOGS = INPUTS / "logs"

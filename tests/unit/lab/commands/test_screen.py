@@ -23,8 +23,8 @@ from lab.systems.rocketmq.description import weakened
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
 from lab.systems.rocketmq.setting_values import values_of
 from tests.unit.checkers.files import write_lines
+from tests.unit.checkers.monitored_story import watched
 from tests.unit.checkers.story import Story
-from tests.unit.checkers.test_monitoring_notices import watched
 
 LONG = "read-as-written: 1 × order; for example: " + "what process 7 was given and what it had sent before " * 12
 

@@ -17,28 +17,9 @@ from lab.plans.planfile import build_plan
 from lab.settings.deployment import Spread, Storage
 from lab.systems.registry import product_of
 from tests.unit.lab.audit.clusters import regressions
+from tests.unit.lab.discovery.manifests import CLAIM, KRAFT, apart, container, operated, resource, strimzi, workload
 
-CLAIM = {"persistentVolumeClaim": {"claimName": "data"}}
 ROUTED = ["-js", "-sd", "/data", "--cluster", "nats://0.0.0.0:6222"]
-KRAFT = {"PROCESS_ROLES": "broker,controller", "CONTROLLER_QUORUM_VOTERS": "0@a:1,1@b:1,2@c:1"}
-
-
-def resource(kind, name="mq", api="v1", labels=None, **members):
-    return {"apiVersion": api, "kind": kind, "metadata": {"name": name, "labels": labels or {}}, **members}
-
-
-def container(image, *args, env=None, mounts=None, name="main", **more):
-    variables = [{"name": key, "value": value} for key, value in (env or {}).items()]
-    paths = [{"name": volume, "mountPath": path} for path, volume in (mounts or {}).items()]
-    return {"name": name, "image": image, "args": [*args], "env": variables, "volumeMounts": paths, **more}
-
-
-def workload(*containers, name="mq", replicas=3, data=CLAIM, **pod):
-    sources = {"data": data, "conf": {"configMap": {"name": "mq"}}, "secret": {"secret": {"secretName": "mq"}}}
-    pod |= {"containers": [*containers], "volumes": [{"name": key, **one} for key, one in sources.items()]}
-    template = {"metadata": {"labels": {"app": name}}, "spec": pod}
-    claims = {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]} if data is CLAIM else {}  # one for each pod
-    return resource("StatefulSet", name, "apps/v1", spec={"replicas": replicas, "template": template, **claims})
 
 
 def nats(**options):
@@ -144,11 +125,6 @@ def test_an_ephemeral_store_in_the_baseline_excuses_no_further_one(read):
     assert regressions(old, new) == regressions(new, new) == ()
 
 
-def apart(app, key):
-    term = {"topologyKey": key, "labelSelector": {"matchLabels": {"app": app}}}
-    return {"affinity": {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
-
-
 @pytest.mark.parametrize(
     ("pod", "hosts", "zones"),
     [
@@ -240,10 +216,6 @@ def test_an_image_that_edits_the_sample_file_has_one_copy_of_the_offsets(read, i
     server = container(image, env={"KAFKA_ZOOKEEPER_CONNECT": "a:2181,b:2181,c:2181"})
     kinds = {one.kind for one in audit_cluster(read(workload(server))).findings}
     assert ("fragile-offsets" in kinds) is (copies == 1)
-
-
-def strimzi(kind, name="mq", cluster="mq", **spec):
-    return resource(kind, name, "kafka.strimzi.io/v1", {"strimzi.io/cluster": cluster}, spec=spec)
 
 
 def test_too_many_topics_are_refused(read, monkeypatch):
@@ -387,13 +359,6 @@ def test_the_services_of_redis_cluster_are_not_offered_as_single_servers(read):
 
 
 # --- RocketMQ
-
-
-def operated(common, **spec):
-    spec |= {"size": 2, "replicaPerGroup": 1, "volumes": [{"configMap": {"name": "mq"}}]}
-    api = "rocketmq.apache.org/v1alpha1"
-    files = resource("ConfigMap", data={"broker-common.conf": common})
-    return files, resource("Broker", api=api, spec=spec), resource("NameService", api=api, spec={"size": 2})
 
 
 def test_rocketmqs_operator_makes_slaves_only_of_a_file_with_a_role(read):

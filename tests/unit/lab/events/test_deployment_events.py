@@ -7,36 +7,21 @@ import pytest
 from lab.assessment.result import Goal
 from lab.assessment.trials.candidate_runs import Gate
 from lab.assessment.trials.rows import untried_row
-from lab.audit.audit import audit_cluster
 from lab.discovery.reading import read_configuration
 from lab.errors import PlanError
-from lab.events import NotApplicableError, Target, events_of
+from lab.events import NotApplicableError
 from lab.events.claimed_advice import claimed_steps
 from lab.events.forecasts import forecast_of
 from lab.events.placement import HOST, ZONE, Placement
 from lab.findings.forecast import Loss, Service
-from lab.plans.topology import topology_of
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import EXAMPLES, edited
+from tests.unit.lab.events.fitted_events import Fitted
 
 pytestmark = pytest.mark.slow
 
 PORT = {"tcpSocket": {"port": 4222}}
 SCRIPT = {"exec": {"command": ["/ready.sh"]}}
-
-
-class Fitted:
-    def __init__(self, name, source, changed=(), **options):
-        judged = audit_cluster(read_configuration(source, with_server=False, **options)).groups[0].judged
-        self.subject = subject = judged.subject
-        self.target = Target(subject.claims, topology_of(subject.plan), 1.0, changed=frozenset(changed))
-        (self.event,) = (event for event in events_of(self.target, subject=subject) if event.name == name)
-        self.forecast = next((one for one in judged.forecasts if one.event == name), None)
-        self.findings = {finding.kind for finding in judged.findings}
-
-    @property
-    def faults(self):
-        return [step["kind"].replace("broker-a/", "") for step in self.event.steps(self.target)]
 
 
 @pytest.mark.parametrize(

@@ -16,9 +16,9 @@ from lab.findings.forecast import Loss
 from nemesis.targets import BUSY_CONSUMER, resolve
 from nemesis.world import Role, RoleReport
 from tests.assessments import SAFE
-from tests.unit.lab.assessment.test_rows import FAULT, SURVIVED
+from tests.unit.lab.assessment.sample_rows import FAULT, SURVIVED
 from tests.unit.lab.audit.clusters import EXAMPLES
-from tests.unit.lab.events.test_deployment_events import Fitted
+from tests.unit.lab.events.fitted_events import Fitted
 
 
 def fitted(system, *settings):

@@ -15,8 +15,8 @@ from lab.findings.forecast import Loss
 from lab.systems.product import Review
 from lab.systems.rocketmq.apache import product
 from lab.systems.rocketmq.apache.release import Release
-from tests.unit.lab.assessment.test_assess import SURVIVED, assess, losing, runs  # noqa: F401
-from tests.unit.lab.assessment.test_events import gap_of
+from tests.unit.lab.assessment.played_assessment import SURVIVED, assess, losing, runs  # noqa: F401
+from tests.unit.lab.assessment.sample_rows import gap_of
 
 NAME = OLD_MASTER_RETURNS.name
 UNPREPARED = WITHOUT_PROCEDURE.name

@@ -16,7 +16,7 @@ from lab.finished_runs.settings import differences
 from lab.finished_runs.text_tables import comparison_text
 from lab.recording.rundir import RunDir
 from tests.unit.checkers.files import write_lines
-from tests.unit.checkers.test_time_away import CUT_THEN_LOST, history_of
+from tests.unit.checkers.outage_stories import CUT_THEN_LOST, history_of
 
 RECORDINGS = Path(__file__).resolve().parents[3] / "released" / "recordings"
 

@@ -10,7 +10,7 @@ from checkers.facts.fault_effects import Effect
 from checkers.node_logs.reading import LogEntry, Start, node_entries
 from checkers.node_logs.traces import AFTER_CRASH, NEVER_HANDLED, TracedCrash, TracedRepair
 from checkers.summary import CrashReport
-from tests.unit.lab.finished_runs.test_known_defects import S, fault, logs, loss, named
+from tests.unit.lab.finished_runs.loss_traces import S, fault, logs, loss, named
 
 STREAM = "jetstream/$G/streams/lab"
 RESTORED = "[INF]   Restored {} messages for stream '$G > lab' in 1ms"

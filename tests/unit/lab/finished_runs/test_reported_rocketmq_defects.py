@@ -15,7 +15,7 @@ from checkers.node_logs.traces import (
     StoredCopy,
     TracedRoute,
 )
-from tests.unit.lab.finished_runs.test_known_defects import (
+from tests.unit.lab.finished_runs.loss_traces import (
     KILL,
     POWER,
     S,

@@ -23,7 +23,7 @@ from lab.recording.file_operations import OperationCount
 from lab.systems import envelope_of, product_of
 from nemesis import Action, Record, Verified, parse
 from nemesis.file_moments import FileCall, FileOperation
-from tests.unit.lab.batch.test_real_search import played, search  # noqa: F401 - fixtures
+from tests.unit.lab.batch.played_search import played, search  # noqa: F401 - fixtures
 
 BASE = build_plan({"cluster": {"mode": "dledger", "replicas": 3}}, "the test's plan")
 ENVELOPE = envelope_of(BASE)

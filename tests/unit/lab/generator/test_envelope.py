@@ -16,7 +16,7 @@ from lab.plans.planfile import build_plan
 from lab.systems import envelope_of
 from nemesis.catalogue import kind_of
 from nemesis.log_pattern import LogPattern
-from tests.unit.lab.systems.system_files import test_system_files
+from tests.unit.lab.systems.system_files.in_memory import checked as checked_system_file
 
 LETTERS = {Reach.ANY: "A", Reach.ONE: "1", Reach.FOLLOWER: "F", None: "-"}
 DLEDGER = {"cluster": {"mode": "dledger"}}
@@ -98,7 +98,7 @@ def test_rocketmq_promises_what_its_mode_and_its_settings_do(tables, expected):
 
 
 def test_a_system_file_is_not_asked_for_what_it_cannot_do(tmp_path):
-    envelope = envelope_of(test_system_files.checked(tmp_path).plan)
+    envelope = envelope_of(checked_system_file(tmp_path).plan)
     assert "transfer" not in envelope.kinds
     assert any("has no method hand_over()" in sentence for sentence in envelope.assumptions)
 

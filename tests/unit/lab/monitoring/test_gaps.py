@@ -19,8 +19,8 @@ from lab.monitoring.settings import Limits, Settings
 from lab.plans.duration import Duration
 from nodes.broker.admin import consume_stats
 from nodes.remoting.codes import RequestCode, ResponseCode
-from tests.unit.lab.monitoring.test_monitoring import watched
-from tests.unit.lab.monitoring.test_rules import A, B, broker, left, rules_of, server, snapshot
+from tests.unit.lab.monitoring.snapshots import A, B, broker, left, rules_of, server, snapshot
+from tests.unit.lab.monitoring.watched_cluster import watched
 from tests.unit.nodes.broker_support import pair, running, settings
 
 AT_ONCE = Settings(every=Duration.seconds(0.1), limits=Limits(unanswered=Duration(0)))

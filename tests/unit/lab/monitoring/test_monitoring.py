@@ -22,15 +22,15 @@ from lab.monitoring.polling import broker_settings
 from lab.monitoring.read_only_client import READ_ONLY_REQUESTS, ReadOnlyClient
 from lab.monitoring.rendering import alert_line
 from lab.monitoring.rules import Condition
-from lab.monitoring.settings import RULES, Limits, Settings, read_settings
+from lab.monitoring.settings import RULES, Settings, read_settings
 from lab.plans.duration import Duration
 from nodes.client.node_admin import NodeAdmin
 from nodes.remoting.codes import RequestCode
+from tests.unit.lab.monitoring.watched_cluster import QUICK, watched
 
 PACKAGE = Path(main.__module__.replace(".", "/")).parents[1] / "monitoring"
 SOURCES = Path(__file__).resolve().parents[4] / PACKAGE
 HOSTILE = 'x"} 1\n[red]{{7*7}}\x1b[2J<script>'
-QUICK = Settings(every=Duration.seconds(0.1), limits=Limits(no_master=Duration(0), broker_down=Duration(0)))
 
 
 def test_watching_only_asks() -> None:
@@ -53,21 +53,6 @@ def test_watching_only_asks() -> None:
         path.name for path in SOURCES.glob("*.py") if re.search(r"RemotingClient|AdminClient", path.read_text())
     ]
     assert speaking == ["read_only_client.py"]
-
-
-def watched(story, *, brokers=4, settings=QUICK):
-    """Run a story with a simulated cluster and its monitoring."""
-
-    async def run():
-        cluster = SimulatedCluster(brokers)
-        monitor = ClusterMonitor((await cluster.start(),), settings, ReadOnlyClient(1.0))
-        try:
-            return await story(cluster, monitor)
-        finally:
-            await monitor.client.close()
-            await cluster.stop()
-
-    return asyncio.run(run())
 
 
 def test_a_master_that_dies_is_one_alert_from_begin_to_end() -> None:

@@ -26,7 +26,7 @@ from lab.systems.valkey.modes import MODES
 from lab.systems.valkey.settings import DECLARED
 from tests.assessments import LOSING, candidate
 from tests.unit.lab.audit.clusters import edited
-from tests.unit.lab.patches.test_patches import (
+from tests.unit.lab.patches.patched_files import (
     RABBITMQ,
     REDIS,
     SECRET,
@@ -38,7 +38,7 @@ from tests.unit.lab.patches.test_patches import (
     of_kind,
     step,
 )
-from tests.unit.lab.patches.test_patches import in_own_folder as in_own_folder
+from tests.unit.lab.patches.patched_files import in_own_folder as in_own_folder
 
 KAFKA = """process.roles=broker,controller
 node.id=1

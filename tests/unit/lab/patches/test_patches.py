@@ -9,10 +9,8 @@ from pathlib import Path
 import pytest
 
 from checkers.remedy import ChangeKind
-from lab.assessment.patching import write_advice_patches, write_audit_patch
-from lab.assessment.result import AdviceStep, Candidate, Change, Goal
-from lab.audit.sources import AuditOptions, audit_source
-from lab.discovery.reading import read_configuration
+from lab.assessment.patching import write_audit_patch
+from lab.assessment.result import Change, Goal
 from lab.errors import PlanError
 from lab.patches.diffs import text_diff
 from lab.patches.documents import Document, Revision
@@ -21,27 +19,22 @@ from lab.systems.config_parsing.configuration import Named
 from lab.systems.config_parsing.editing import StepKind
 from tests.stateful_sets import stateful_set
 from tests.unit.lab.audit.clusters import audited, edited
+from tests.unit.lab.patches.patched_files import (
+    RABBITMQ,
+    REDIS,
+    SECRET,
+    STRIMZI,
+    advised,
+    apply,
+    audit,
+    both_forms,
+    of_kind,
+    step,
+)
+from tests.unit.lab.patches.patched_files import in_own_folder as in_own_folder
 
 pytestmark = pytest.mark.slow
 
-SECRET = "hunter2"
-STRIMZI = """apiVersion: kafka.strimzi.io/v1beta2
-kind: KafkaNodePool
-metadata: {name: all, labels: {strimzi.io/cluster: k}}
-spec: {replicas: 3, roles: [broker, controller], storage: {type: persistent-claim}}
----
-apiVersion: kafka.strimzi.io/v1beta2
-kind: KafkaTopic
-metadata: {name: größe, labels: {strimzi.io/cluster: k}}
-spec: {partitions: 1, replicas: «1→3»}
----
-apiVersion: kafka.strimzi.io/v1beta2
-kind: Kafka
-metadata: {name: k}
-spec:
-  kafka:
-    version: 4.1.0
-"""
 POD = """apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: s}
@@ -62,9 +55,7 @@ metadata: {{name: c}}
 data:
   redis.conf: """
 KAFKA_POD = f"{POD}        image: apache/kafka:4.1.0\n        env:\n"
-REDIS = "services:\n  r:\n    image: redis:7.2\n"
 KAFKA = "services:\n  k:\n    image: bitnami/kafka:3.9\n    environment:\n"
-RABBITMQ = "apiVersion: rabbitmq.com/v1beta1\nmetadata: {name: q}\nkind: "
 IN_SYNC = "topic.replicas=3 min.insync.replicas=2"
 FLUSH = "log.flush.interval.messages=1"
 AOF = "appendonly=yes"
@@ -144,49 +135,8 @@ EDITS = [  # «old→new» marks what changes
 ]
 
 
-def both_forms(marked):
-    first, *rest = marked.split("«")
-    pieces = [piece.replace("»", "→").split("→") for piece in rest]
-    return tuple(first + "".join(piece[side] + piece[2] for piece in pieces) for side in (0, 1))
-
-
 def contents(folder):
     return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file() and path.suffix != ".patch"}
-
-
-def apply(patch):
-    subprocess.run(shlex.split(patch.command), check=True)
-
-
-def audit(source):
-    return audit_source(source, AuditOptions()).worst
-
-
-def advised(source, *steps, **options):
-    candidate = Candidate(
-        configuration=read_configuration(source, with_server=False, **options),
-        name="",
-        system="",
-        title="",
-        version="",
-        shape="",
-        rows=(),
-        steps=steps,
-    )
-    return write_advice_patches(candidate, Path("runs")).patches
-
-
-def step(settings, *topology, goal=Goal.ONE_NODE):
-    return AdviceStep(goal, (*topology, *(Change(*one.split("=")) for one in settings.split())))
-
-
-def of_kind(patch, kind):
-    return [one for one in patch.steps if one.kind is kind]
-
-
-@pytest.fixture(autouse=True)
-def in_own_folder(tmp_path, monkeypatch):
-    monkeypatch.chdir(tmp_path)
 
 
 @pytest.mark.parametrize(("name", "settings", "marked"), EDITS, ids=range(len(EDITS)))

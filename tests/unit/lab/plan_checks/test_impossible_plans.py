@@ -13,7 +13,7 @@ from lab.plan_checks.checked_plan import check_plan, refuse_mistakes
 from lab.plan_checks.demands import CHECK_OF_BOUND
 from lab.plans.planfile import build_plan, tables_text
 from lab.reference.plan_keys import BOUNDS
-from tests.unit.lab.systems.system_files.test_system_files import IN_MEMORY
+from tests.unit.lab.systems.system_files.in_memory import IN_MEMORY
 
 RAFT = {"mode": "dledger"}
 SITES = {"hosts": {"site-a": ["broker-a-0", "client-1"], "site-b": ["broker-a-1"], "site-c": ["client-2"]}}

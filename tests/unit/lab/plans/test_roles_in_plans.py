@@ -18,7 +18,7 @@ from lab.run.preview import preview
 from lab.systems.system_files.system_file import system_file_of
 from lab.systems.system_files.templates import first_plan, first_system_file
 from tests.unit.lab.file_clusters import checked
-from tests.unit.lab.systems.system_files import test_system_files
+from tests.unit.lab.systems.system_files.in_memory import checked as checked_system_file
 
 ROLES = 'roles = [Role("server", after=["keeper"]), Role("keeper", 2, restarts=True)]'
 
@@ -34,14 +34,14 @@ def test_nodes_have_the_names_of_their_roles_and_each_partition_is_a_group(tmp_p
 
 def test_a_file_without_roles_keeps_the_names_and_the_stored_plans_of_the_releases(tmp_path):
     plan = 'mode = "dledger"\nreplicas = 3\n[load]\nqueues = 1\nconsumers = 0\n[versions]\nsystem-file = "0123456789ab"'
-    topology = test_system_files.checked(tmp_path, plan=plan, nemesis=("kill:broker-a/leader",)).topology
+    topology = checked_system_file(tmp_path, plan=plan, nemesis=("kill:broker-a/leader",)).topology
     assert topology.roles == {"broker": ("broker-a-0", "broker-a-1", "broker-a-2")}
     assert [str(queue) for queue in topology.queues] == ["lab/broker-a/0"]
 
 
 @pytest.mark.parametrize("attribute", ["leaders = {}", "partitioned = set()", "roles = {'a': 1}", "words = ['a']"])
 def test_a_file_for_a_release_may_use_later_names_for_its_own_data(attribute, tmp_path):
-    plan = test_system_files.checked(tmp_path, "election_s = 5", f"election_s = 5; {attribute}").plan
+    plan = checked_system_file(tmp_path, "election_s = 5", f"election_s = 5; {attribute}").plan
     file = system_file_of(plan)
     assert (file.has_leaders, file.is_partitioned, [role.name for role in file.roles]) == (True, False, ["broker"])
 
@@ -106,7 +106,7 @@ def test_what_the_roles_and_partitions_do_not_allow_is_refused(changes, plan, wo
 
 def test_several_partitions_need_a_file_that_has_them(tmp_path):
     with pytest.raises(PlanError, match=r"a topic of mine\.py has one partition"):
-        test_system_files.checked(tmp_path, plan="[load]\nqueues = 2")
+        checked_system_file(tmp_path, plan="[load]\nqueues = 2")
 
 
 @pytest.mark.parametrize("tables", [{"topic": {"a": 1}}, {"cluster": {"roles": {"a": 1}}}])

@@ -9,7 +9,7 @@ from lab.commands.defect_runs.defects import defects_by_system, selected_defects
 from lab.reference.defects import totals
 from lab.reference.pages import render_page
 from lab.systems.interface.known_losses import UNREPORTED, Category
-from tests.unit.lab.reference.test_documents import ROOT
+from tests.unit.lab.reference.documents import ROOT
 
 DEFECTS = selected_defects(())
 

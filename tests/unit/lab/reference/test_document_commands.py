@@ -17,7 +17,7 @@ from lab.commands.cli import main
 from lab.plans.system_names import ENTRIES
 from lab.systems.registry import product_named
 from tests.transcripts import BLOCK, save_files
-from tests.unit.lab.reference.test_documents import PAGES, ROOT, TRANSLATIONS, typed
+from tests.unit.lab.reference.documents import PAGES, ROOT, TRANSLATIONS, typed
 
 USERS_FILES = {
     "kafka/server.properties": "process.roles=broker,controller\nnode.id=1\ndefault.replication.factor=3\n"

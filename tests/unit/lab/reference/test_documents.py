@@ -13,23 +13,12 @@ from lab.commands.cli import main
 from lab.commands.run_and_judge import plan_of
 from lab.plan_checks.options import RunOptions
 from tests.transcripts import BLOCK
+from tests.unit.lab.reference.documents import PAGES, ROOT, TRANSLATIONS, typed
 
-ROOT = Path(__file__).resolve().parents[4]
-PAGES = [*ROOT.glob("README*.md"), *(ROOT / "docs").glob("*.md")]
 OTHER_FOLDERS = ("docs/*", "checkers", "nodes", "tests", "examples")
 ALL_PAGES = sorted(
     {*PAGES, *ROOT.glob("*.md"), *(path for name in OTHER_FOLDERS for path in ROOT.glob(f"{name}/**/*.md"))}
 )
-TRANSLATIONS = {ROOT / f"{name}.zh-CN.md": ROOT / f"{name}.md" for name in ("README", "docs/tutorial", "docs/drills")}
-"""The English original of each Chinese page."""
-TYPED = re.compile(r"(?:^|;) *(?:\$ )?(lab (?:'[^'\n]*'|[^;|\n])+)", re.MULTILINE)
-
-
-def typed(text: str) -> Iterator[str]:
-    """The command lines of a page; what stands behind two blanks explains them."""
-    for block in BLOCK.findall(text):
-        for line in TYPED.findall(block):
-            yield line.strip().split("  ")[0].split(" #")[0]
 
 
 def refusal(line: str) -> str:

@@ -12,7 +12,7 @@ from lab.systems.rocketmq.store_copies import copy_store
 from nemesis.world import LeverError, NodeState
 from nodes.replication.master_slave.epoch_history import EpochHistory
 from nodes.store.disk import RealDisk
-from tests.unit.lab.run.test_returning import operator_of
+from tests.unit.lab.run.operators import operator_of
 
 OLD = "broker-a-0"
 NEW = "broker-a-1"

@@ -17,7 +17,7 @@ from lab.systems.system_files.system_file import loaded
 from tests.marked_secrets import MARK, SECRET, SERVER_SECRETS, cluster_table, marked_files, marked_lines
 from tests.released.programs import typed
 from tests.simulated import SMALL
-from tests.unit.lab.assessment.test_assess import runs as runs
+from tests.unit.lab.assessment.played_assessment import runs as runs
 
 WITH_SPACES = f"{SECRET} and/{MARK}"
 FILES = {

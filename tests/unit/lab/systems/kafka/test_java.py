@@ -12,7 +12,7 @@ from lab.systems.kafka.java.process import JavaClientError, JavaProcess, shared_
 from lab.systems.kafka.product import PRODUCT
 from lab.systems.system_files import clients
 from lab.systems.system_files.system_file import CallFailedError
-from tests.unit.lab.systems.kafka.test_system_file import plan_with, promise, server  # noqa: F401 - a fixture
+from tests.unit.lab.systems.kafka.samples import plan_with, promise, server  # noqa: F401 - a fixture
 
 JAVA = {"client": "java"}
 CONSUMING = JAVA | {"consumers": 1, "handling": "1ms"}

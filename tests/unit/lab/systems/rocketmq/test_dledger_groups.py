@@ -29,7 +29,7 @@ from lab.systems.rocketmq.setting_values import settings_of, values_of, with_def
 from lab.systems.rocketmq.views import raft_status
 from nodes.remoting.command import Command, request
 from tests.unit.lab.slow_reading import WAIT_S, SlowReading
-from tests.unit.lab.systems.rocketmq.test_dledger_files import DLedgerLog
+from tests.unit.lab.systems.rocketmq.dledger_log import DLedgerLog
 
 NODE = "broker-a-1"
 

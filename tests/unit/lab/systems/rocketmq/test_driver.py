@@ -18,9 +18,8 @@ from lab.systems.rocketmq.compose.guarantee import promise_of, weakest_settings,
 from lab.systems.system_files.api import Node, NoSuchTopic, NotStored, Settings
 from nodes.config import FlushDiskType
 from nodes.remoting.codes import RequestCode
-from tests.unit.nodes.broker_support import SLAVE, SYNC, name_server, running, settings, until, until_true
-from tests.unit.nodes.test_acl import home
-from tests.unit.nodes.test_broker_vip_channel import eight_ports
+from tests.unit.nodes.acl_files import home
+from tests.unit.nodes.broker_support import SLAVE, SYNC, eight_ports, name_server, running, settings, until, until_true
 
 LOOPBACK = "127.0.0.1"
 BROKER_COMMAND = ("sh", "mqbroker", "-c", "/etc/broker.conf")

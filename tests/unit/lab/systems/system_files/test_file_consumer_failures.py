@@ -13,7 +13,7 @@ from lab.systems.system_files.api import Delivery
 from lab.systems.system_files.clients import FileProcess
 from lab.systems.system_files.system_file import SystemFile
 from lab.workloads.load_clock import LoadClock
-from tests.unit.lab.systems.system_files.test_system_files import IN_MEMORY
+from tests.unit.lab.systems.system_files.in_memory import IN_MEMORY
 from tests.unit.lab.worker_contexts import worker_context
 
 A = Delivery(b"a")

@@ -9,7 +9,7 @@ from lab.plans.topology import topology_of
 from lab.systems.system_files.claims import claims_of
 from lab.systems.system_files.description import description
 from lab.systems.system_files.system_file import SystemFile
-from tests.unit.lab.systems.system_files.test_system_files import IN_MEMORY
+from tests.unit.lab.systems.system_files.in_memory import IN_MEMORY
 from tests.unit.lab.worker_contexts import worker_context
 
 PROMISE = 'Promise(2, settings["sync"] == "true", to_sync={"sync": "true"})'

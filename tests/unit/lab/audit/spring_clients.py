@@ -1,0 +1,10 @@
+"""The files of a Spring application, and the findings about clients."""
+
+SPRING_KAFKA = "org.springframework.kafka:spring-kafka"
+PROPERTIES = "shop/src/main/resources/application.properties"
+WEAK = "failover-loses"
+SKIPS = "new-group-skips"
+DUPLICATES = "duplicates"
+NONE = "no-acknowledgement"
+EARLY = "early-acknowledgement"
+IGNORED = "ignored-send-result"

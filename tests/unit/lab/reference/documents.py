@@ -1,0 +1,20 @@
+"""The pages of the manual, and the commands in them."""
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from tests.transcripts import BLOCK
+
+ROOT = Path(__file__).resolve().parents[4]
+PAGES = [*ROOT.glob("README*.md"), *(ROOT / "docs").glob("*.md")]
+TRANSLATIONS = {ROOT / f"{name}.zh-CN.md": ROOT / f"{name}.md" for name in ("README", "docs/tutorial", "docs/drills")}
+"""The English original of each Chinese page."""
+TYPED = re.compile(r"(?:^|;) *(?:\$ )?(lab (?:'[^'\n]*'|[^;|\n])+)", re.MULTILINE)
+
+
+def typed(text: str) -> Iterator[str]:
+    """The command lines of a page; what stands behind two blanks explains them."""
+    for block in BLOCK.findall(text):
+        for line in TYPED.findall(block):
+            yield line.strip().split("  ")[0].split(" #")[0]
