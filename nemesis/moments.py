@@ -130,14 +130,23 @@ class AtMoment:
         return sighting.node, {"moment": {"word": word, "node": sighting.node, "saw": sighting.saw}}
 
     async def _watched_nodes(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> tuple[str, ...]:
-        """Return the nodes that ``of`` means when the wait begins; none stands for all."""
+        """Return the nodes that ``of`` means when the wait begins. An empty result means all nodes."""
         words = [word.strip() for word in self._trigger.of.split("+") if word]
         if set(words) <= set(world.processes.nodes()):
             return tuple(words)
         reports = await roles
-        groups = {name for report in reports.values() for name in (report.group, *(p.group for p in report.parts))}
-        groups -= {report.kind for report in reports.values()}
-        return resolve("+".join(f"{word}/all" if word in groups else word for word in words), reports, world.rng)
+        groups = _group_names(reports)
+        targets = [f"{word}/all" if word in groups else word for word in words]
+        return resolve("+".join(targets), reports, world.rng)
+
+
+def _group_names(reports: Mapping[str, RoleReport]) -> set[str]:
+    """Return the names of all groups and partitions, except those that are also the name of a role."""
+    names = set()
+    for report in reports.values():
+        names.add(report.group)
+        names.update(part.group for part in report.parts)
+    return names - {report.kind for report in reports.values()}
 
 
 def _missed_text(moment: FileMoment) -> str:

@@ -33,10 +33,20 @@ class NodeSamples:
         sums = self.figures.get(name)
         if sums is None or len(self.time) < 2:
             return 0.0
-        first = min(max(int(np.searchsorted(self.time, begin, "right")) - 1, 0), len(self.time) - 2)
-        last = max(min(int(np.searchsorted(self.time, end)), len(self.time) - 1), first + 1)
-        grown = float(sums[last] - sums[first]) / max(float(self.time[last] - self.time[first]), 1.0)
-        return grown if np.isfinite(grown) else 0.0
+        first, last = self._samples_around(begin, end)
+        growth = float(sums[last] - sums[first])
+        elapsed_ns = max(float(self.time[last] - self.time[first]), 1.0)
+        rate = growth / elapsed_ns
+        return rate if np.isfinite(rate) else 0.0
+
+    def _samples_around(self, begin: int, end: int) -> tuple[int, int]:
+        """Return the positions of two different samples that enclose a span, or come nearest to that."""
+        final = len(self.time) - 1
+        before_begin = int(np.searchsorted(self.time, begin, "right")) - 1
+        after_end = int(np.searchsorted(self.time, end))
+        first = min(max(before_begin, 0), final - 1)
+        last = max(min(after_end, final), first + 1)
+        return first, last
 
     def wait_ms(self, begin: int, end: int) -> float:
         """Return how many milliseconds the process waited for a CPU, on average, each time that it was ready to run."""

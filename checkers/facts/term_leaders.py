@@ -3,8 +3,9 @@ replica logs."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Final
 
 import numpy as np
@@ -147,47 +148,54 @@ def _ack_claim(facts: Facts, acks: Acks, rows: Int) -> Claim:
 
 
 def claims(facts: Facts, acks: Acks) -> list[Claim]:
-    """Return all claims of leadership, by group, term and node."""
+    """Return all claims of leadership: one for each group, term, node and kind of evidence, in that order."""
     merged: dict[tuple[str, int, str, str], Claim] = {}
-
-    def add(claim: Claim) -> None:
+    sources = (_status_claims(facts, acks), _election_claims(facts), _log_claims(facts), _ack_claims(facts, acks))
+    for claim in chain(*sources):
         key = (claim.group, claim.term, claim.node, claim.kind)
-        old = merged.get(key)
-        if old is None:
-            merged[key] = claim
-            return
-        first = min(
-            (interval for interval in (old.first, claim.first) if interval is not None),
-            key=lambda interval: interval[1],
-            default=None,
-        )
-        last = max(
-            (interval for interval in (old.last, claim.last) if interval is not None),
-            key=lambda interval: interval[0],
-            default=None,
-        )
-        merged[key] = replace(old, first=first, last=last, count=old.count + claim.count)
+        merged[key] = _combined(merged[key], claim) if key in merged else claim
+    return [merged[key] for key in sorted(merged)]
 
+
+def _combined(old: Claim, new: Claim) -> Claim:
+    """Merge two claims of one kind. `first` is the interval that ends first, and `last` the one that begins last."""
+    firsts = [claim.first for claim in (old, new) if claim.first is not None]
+    lasts = [claim.last for claim in (old, new) if claim.last is not None]
+    first = min(firsts, key=lambda interval: interval[1], default=None)
+    last = max(lasts, key=lambda interval: interval[0], default=None)
+    return replace(old, first=first, last=last, count=old.count + new.count)
+
+
+def _status_claims(facts: Facts, acks: Acks) -> Iterator[Claim]:
+    """Yield a claim for each status answer in which a node says that it leads."""
     # Between masters and slaves, the answers to sends are the evidence if they carry an epoch, and the status answers
     # if they do not (RocketMQ releases). Where a controller appoints masters, both are.
     answers_have_terms = bool((acks.term >= 0).any()) and facts.history.meta.abilities.acknowledgements_name_term
     appointed = () if answers_have_terms else facts.observed.appointed
     for status in (*facts.observed.statuses, *appointed):
         if status.leads and status.term is not None:
-            interval_asked = (status.asked, status.time)
+            interval = (status.asked, status.time)
             kind = SERVING if status.serving else STATUS
-            add(Claim(status.group, status.term, status.node, kind, interval_asked, interval_asked, 1, (status.index,)))
+            yield Claim(status.group, status.term, status.node, kind, interval, interval, 1, (status.index,))
+
+
+def _election_claims(facts: Facts) -> Iterator[Claim]:
+    """Yield a claim for each election that a node has logged as won."""
     for ballot in facts.observed.ballots:
         if ballot.event == "elected":
             instant = None if ballot.time is None else (ballot.time, ballot.time)
-            add(Claim(ballot.group, ballot.term, ballot.node, ELECTION, instant, instant, 1, (ballot.index,)))
-    if facts.history.meta.abilities.commits_by_majority:
-        for dump in facts.replicas.dumps:
-            for epoch in dump.epochs:
-                if facts.history.meta.group_of_node(epoch.id) == dump.group:
-                    add(Claim(dump.group, epoch.number, epoch.id, LOG, None, None, 1, (dump.index,)))
-    all_claims = [*merged.values(), *_ack_claims(facts, acks)]
-    return sorted(all_claims, key=lambda claim: (claim.group, claim.term, claim.node, claim.kind))
+            yield Claim(ballot.group, ballot.term, ballot.node, ELECTION, instant, instant, 1, (ballot.index,))
+
+
+def _log_claims(facts: Facts) -> Iterator[Claim]:
+    """Yield a claim for each term in the dumps of Raft replicas. There, the id of a term names its leader."""
+    meta = facts.history.meta
+    if not meta.abilities.commits_by_majority:
+        return
+    for dump in facts.replicas.dumps:
+        for epoch in dump.epochs:
+            if meta.group_of_node(epoch.id) == dump.group:
+                yield Claim(dump.group, epoch.number, epoch.id, LOG, None, None, 1, (dump.index,))
 
 
 @dataclass(frozen=True, slots=True)

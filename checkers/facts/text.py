@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from itertools import chain
 from typing import Any
 
 from checkers.history.columns import NEVER, TYPES, History
@@ -89,38 +90,55 @@ def describe_event(history: History, index: int) -> dict[str, Any]:
 
 
 def _event_text(history: History, index: int, f: str) -> str:
-    sends = history.sends
-    reads = history.reads
-    entries = history.entries
-    partner = int(history.events.partner[index])
+    """Return what the event number `index` has sent, read or reported. `f` is the name of its operation."""
     if f in {"send", "append"}:
-        hits = ((sends.invoked == index) | (sends.returned == index)).nonzero()[0]
-        if not len(hits):
-            return ""
-        row = int(hits[0])
-        return _request_text(history, row) if int(sends.invoked[row]) == index else _answer_text(history, row)
-    rows = ((reads.returned == index) | (reads.invoked == index)).nonzero()[0]
-    parts: list[str] = []
-    for row in rows[:4]:
-        start = int(reads.start[row])
-        stop = int(reads.stop[row])
-        queue = history.queues[int(reads.queue[row])]
-        node = int(reads.node[row])
-        by = f" from {history.nodes[node]}" if node >= 0 else ""
-        if stop == start:
-            parts.append(f"{queue}: nothing{by}")
-            continue
-        first = f"{int(entries.offset[start])}: {value_text(history, int(entries.value[start]))}"
-        last = f"{int(entries.offset[stop - 1])}: {value_text(history, int(entries.value[stop - 1]))}"
-        parts.append(f"{queue}: {first}" + (f" … {last} ({stop - start} messages)" if stop - start > 1 else "") + by)
-    if parts:
-        return "; ".join(parts)
+        return _send_event_text(history, index)
+    reads = history.reads
+    read_rows = ((reads.returned == index) | (reads.invoked == index)).nonzero()[0]
+    if len(read_rows):
+        return "; ".join(_read_text(history, int(row)) for row in read_rows[:4])
+    partner = int(history.events.partner[index])
     if partner >= 0:
         return f"with event {partner}"
-    for event in (*history.nemesis, *(event for events in history.other_events.values() for event in events)):
+    for event in chain(history.nemesis, *history.other_events.values()):
         if event.index == index:
             return _observation_text(event.f, event.value) or str(event.value)[:400]
     return ""
+
+
+def _send_event_text(history: History, index: int) -> str:
+    """Return the request or the answer of the send to which an event belongs; empty if there is none."""
+    sends = history.sends
+    rows = ((sends.invoked == index) | (sends.returned == index)).nonzero()[0]
+    if not len(rows):
+        return ""
+    row = int(rows[0])
+    if sends.invoked[row] == index:
+        return _request_text(history, row)
+    return _answer_text(history, row)
+
+
+def _read_text(history: History, row: int) -> str:
+    """Return the queue of a read, its first and last message, and the node that answered."""
+    reads = history.reads
+    start = int(reads.start[row])
+    stop = int(reads.stop[row])
+    count = stop - start
+    if count == 0:
+        messages = "nothing"
+    elif count == 1:
+        messages = _offset_and_value(history, start)
+    else:
+        messages = f"{_offset_and_value(history, start)} … {_offset_and_value(history, stop - 1)} ({count} messages)"
+    queue = history.queues[int(reads.queue[row])]
+    node = int(reads.node[row])
+    source = f" from {history.nodes[node]}" if node >= 0 else ""
+    return f"{queue}: {messages}{source}"
+
+
+def _offset_and_value(history: History, entry: int) -> str:
+    entries = history.entries
+    return f"{int(entries.offset[entry])}: {value_text(history, int(entries.value[entry]))}"
 
 
 def _observation_text(f: str, value: Any) -> str:

@@ -57,25 +57,37 @@ def message_in(body: bytes) -> str:
 
 
 def _alert(alert: dict[str, Any]) -> tuple[str, bool, str, str] | None:
-    fields = dict(alert)
-    for key in ("annotations", "labels"):
-        fields |= alert[key] if isinstance(alert.get(key), dict) else {}
-    name = next((str(fields[key]) for key in NAMES if fields.get(key)), "")
+    """Return the title of a posted alert, whether it fires, its text and its identity; None if it is no alert."""
+    labels = _object_at(alert, "labels")
+    fields = alert | _object_at(alert, "annotations") | labels
+    name = _first_text(fields, NAMES)
     state = alert.get("state") or alert.get("status")
-    if titled := STATE_IN_TITLE.match(str(fields.get("title", ""))):
-        name = name.removeprefix(titled[0])
-        state = state or titled[1]
-    if not name or not (isinstance(state, str) or "startsAt" in alert or "alertname" in fields):
+    if state_prefix := STATE_IN_TITLE.match(str(fields.get("title", ""))):
+        name = name.removeprefix(state_prefix[0])
+        state = state or state_prefix[1]
+    looks_like_alert = isinstance(state, str) or "startsAt" in alert or "alertname" in fields
+    if not name or not looks_like_alert:
         return None
-    subject = fields.get("subject") or fields.get("instance")
-    text = next((str(fields[key]) for key in TEXTS if fields.get(key)), "")
     if isinstance(state, str):
         firing = state.lower() not in NOT_FIRING
     else:
         firing = not _has_ended(alert.get("endsAt"))
+    subject = _first_text(fields, ("subject", "instance"))
     title = f"{name} {subject}" if subject else name
-    labels = alert["labels"].items() if isinstance(alert.get("labels"), dict) else ()
-    return title, firing, text, " ".join((title, *sorted(f"{key}={value}" for key, value in labels)))
+    label_texts = sorted(f"{key}={value}" for key, value in labels.items())
+    identity = " ".join([title, *label_texts])
+    return title, firing, _first_text(fields, TEXTS), identity
+
+
+def _object_at(alert: dict[str, Any], key: str) -> dict[str, Any]:
+    """Return the JSON object under a key, or an empty one if something else is there."""
+    value = alert.get(key)
+    return value if isinstance(value, dict) else {}
+
+
+def _first_text(fields: dict[str, Any], keys: tuple[str, ...]) -> str:
+    """Return the first value under one of the keys that is not empty, as text."""
+    return next((str(fields[key]) for key in keys if fields.get(key)), "")
 
 
 def _has_ended(ends_at: object) -> bool:

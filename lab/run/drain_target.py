@@ -181,8 +181,7 @@ class DrainTarget:
         """
         cluster = self._cluster
         node = view.node
-        parts = (node, "" if group is cluster.topology.group_of(node) else group.name, "" if turn == 1 else str(turn))
-        name = f"{'.'.join(filter(None, parts))}.jsonl.zst"
+        name = self._dump_file_name(group, node, turn)
         if view.lacks_topic:
             dump = write_messages((), "", 0, cluster.folder.replicas / name)
         elif (replicas := cluster.system.abilities.replicas) is not None:
@@ -209,6 +208,15 @@ class DrainTarget:
             return True, f"{node} answers that the topic does not exist"
         summary = f"{node}: {dump.records} records from {dump.begin} to {dump.end}"
         return not dump.problem, f"{summary}, then {dump.problem}" if dump.problem else summary
+
+    def _dump_file_name(self, group: Group, node: str, turn: int) -> str:
+        """Return NODE.GROUP.TURN.jsonl.zst. The node's first group and the first turn are left out of the name."""
+        stem = node
+        if group is not self._cluster.topology.group_of(node):
+            stem += f".{group.name}"
+        if turn != 1:
+            stem += f".{turn}"
+        return f"{stem}.jsonl.zst"
 
     async def settle(self, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
         """Rule D9 for messages that consumers sent back."""

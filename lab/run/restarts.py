@@ -193,7 +193,10 @@ class NodeRestarts:
         return list(dict.fromkeys(reasons))
 
     async def hand_over(self, node: str, successors: Sequence[str]) -> str:
-        """See `Restarts`."""
+        """Move a node's leadership to another node, preferably one of the `successors`, and return what was done.
+
+        Return "" if no handover is needed or possible. Raises LeverError if no other node takes over in time.
+        """
         cluster = self._cluster
         group = self._cluster.topology.group_of(node)
         if cluster.system.declaration.hands_over_at_exit:
@@ -201,15 +204,18 @@ class NodeRestarts:
         is_refused = any(kind in cluster.system.declaration.refused_faults for kind in kinds_with(Need.HAND_OVER))
         members = None if is_refused else self._members
         step_down = cluster.system.abilities.step_down
-        if group is None or (members is None and step_down is None) or not await self._leads(node):
+        can_hand_over = members is not None or step_down is not None
+        if group is None or not can_hand_over or not await self._leads(node):
             return ""
         others = [other for other in self._roles.members(group) if other != node]
-        if not (running := [other for other in others if cluster.supervisor.state(other) is NodeState.RUNNING]):
+        running = [other for other in others if cluster.supervisor.state(other) is NodeState.RUNNING]
+        if not running:
             return ""
         if step_down is not None:
             asked = await step_down(node)
         elif members is not None:
-            asked = await members.transfer(min(running, key=lambda other: other not in successors))
+            successor = next((other for other in running if other in successors), running[0])
+            asked = await members.transfer(successor)
         deadline = cluster.clock.monotonic() + HANDOVER_S
         while not await self._is_replaced(node, running):
             if cluster.clock.monotonic() >= deadline:
@@ -228,9 +234,15 @@ class NodeRestarts:
         return await supervisor.terminate(node, grace_s, fault_id, by=spec.drain_signal)
 
     async def _is_replaced(self, node: str, others: Sequence[str]) -> bool:
-        """Return whether other nodes lead. With several partitions they did so before, so this one must lead none."""
-        is_led = any([await self._leads(other) for other in others])
-        return is_led and not (len(await self._roles.ask(node) or ()) > 1 and await self._leads(node))
+        """Return whether one of the `others` has taken over the leadership from `node`."""
+        others_lead = [await self._leads(other) for other in others]
+        if not any(others_lead):
+            return False
+        views = await self._roles.ask(node)
+        if views is None or len(views) <= 1:
+            return True
+        # With several partitions the others have led some before, so this node must lead none.
+        return not await self._leads(node)
 
     async def _leads(self, node: str) -> bool:
         return any(view.leads for view in (await self._roles.ask(node) or {}).values())
@@ -352,7 +364,7 @@ class NodeRestarts:
         return set(filter(self.has_failed, self._crashed))
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
-        """See `Restarts`."""
+        """Record that a node has not started, once for each incarnation. Return a description that quotes its log."""
         cluster = self._cluster
         supervisor = self._cluster.supervisor
         if node not in cluster.topology.nodes:
