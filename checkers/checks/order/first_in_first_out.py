@@ -216,7 +216,8 @@ def _jumps(facts: Facts, reads: Int) -> bool:
     answered = np.flatnonzero(low < NEVER)
     if not len(answered):
         return False
-    was_moved = np.add.reduceat(repositioned.astype(np.int64), np.concatenate([[0], answered[:-1] + 1])) > 0
+    moves_so_far = np.cumsum(repositioned)[answered]
+    was_moved = np.diff(moves_so_far, prepend=0) > 0
     before = np.concatenate([[-1], np.maximum.accumulate(high[answered])[:-1]])
     return bool((was_moved & (low[answered] > before + 1)).any())
 

@@ -97,6 +97,12 @@ def test_reading_again_is_a_redelivery_and_is_counted() -> None:
     assert record.coverage["streams"] == 1.0
 
 
+def test_a_later_seek_does_not_excuse_a_skipped_message() -> None:
+    skips_b = f"{SENT} 0>s(c) 0<s(c)@2 1>poll 1<poll=[0:a] 1>poll 1<poll=[2:c]"
+    story = reading(f"{skips_b} 1>seek@3 1<poll=[]").drain("[a,b,c]")
+    assert c4(story).valid is Validity.INVALID
+
+
 PASSED_OVER: list[tuple[Story, str]] = [
     (reading(f"{SENT} 1>poll 1<poll=[1:b]", None), "beyond messages"),
     (reading(f"{SENT} 0>s(c) 0<s(c)@2 1>poll 1<poll=[0:a] 1>seek@2 1<poll=[2:c]").drain("[a,b,c]"), "beyond messages"),
