@@ -88,7 +88,7 @@ def _parse_samples(index: int, value: Any) -> NodeSamples | None:
         return None
     node = value.get("node")
     times = value.get("t")
-    if not isinstance(node, str) or not _is_number_list(times):
+    if not isinstance(node, str) or not _is_number_list(times) or None in times:
         return None
     incarnation = value.get("incarnation")
     if not isinstance(incarnation, int):

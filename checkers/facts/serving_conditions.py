@@ -154,7 +154,7 @@ def _started_once(facts: Facts, window: Window, node: str, until: int) -> bool:
         return False
     if not after:
         return True
-    next_incarnation = min(after).incarnation
+    next_incarnation = min(after, key=lambda seen: (seen.asked, seen.answered)).incarnation
     starts_by_healing = 1 if window.has(Effect.ENDS_PROCESS) else 0
     return next_incarnation is not None and next_incarnation <= hit_incarnation + starts_by_healing
 

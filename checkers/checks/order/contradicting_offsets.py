@@ -59,7 +59,8 @@ def _count_at_same_offset(facts: Facts, marked: Mask) -> Int:
     begins_offset[1:] = ~(equals_next(logs.queue) & equals_next(logs.offset))
     offset_number = np.cumsum(begins_offset) - 1
     counts = np.bincount(offset_number[marked & (logs.value >= 0)], minlength=len(offset_number))
-    return counts[offset_number]
+    count_of_row: Int = counts[offset_number]
+    return count_of_row
 
 
 def find_copies(facts: Facts) -> Copies:

@@ -26,6 +26,10 @@ def test_a_damaged_range_of_one_queue_leaves_the_others():
     assert facts.observed.statuses[0].queues == {"e": (1, 2)}
 
 
+def test_samples_without_a_time_are_unreadable():
+    assert all_samples(facts_of("lab node-samples node=n t=[1,null]").history) == ([], 1)
+
+
 def test_a_figure_needs_one_number_or_null_for_each_sample():
     facts = facts_of(
         f'lab node-samples node=n t=[1,2] a=[1] b=[1,"x"] c=[1,{2**62}] clients=[0,1] d=[1,null] e=[1,{2**62 - 1}]'
