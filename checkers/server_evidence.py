@@ -16,6 +16,7 @@ from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import loss_traces, trace_of_crash
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
+from checkers.explanation.term_traces import term_traces
 from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import Facts
 from checkers.node_logs.kinds import LINE_CHARS
@@ -48,6 +49,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         traces = [*loss_traces(facts, verdict, read_logs), *of_crashes]
         traces += stall_traces(facts, verdict, read_logs)
         traces += redelivery_traces(facts, verdict, read_logs)
+        traces += term_traces(facts, read_logs)
         matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *damage_traces(facts))]
         defects = [defect for _, matched in matches for defect in matched]
         lines = _quoted_lines(facts, folder, traces, defects)

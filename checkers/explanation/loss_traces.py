@@ -10,6 +10,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.service.progress_with_quorum import NEVER_RECOVERED
+from checkers.drain_rules import DrainRule
 from checkers.explanation.consumer_explanations import causes_of_unhandled
 from checkers.explanation.loss_evidence import node_of
 from checkers.explanation.loss_faults import explained_losses
@@ -118,7 +119,15 @@ def _trace_of_outage(facts: Facts, group: str, read_logs: Callable[[str], Sequen
         nodes=tuple(node for node in members if last.touches([node])),
         begin=last.inject_begin - BEFORE_NS,
         end=min(last.heal_end + AFTER_NS, facts.span.end),
+        not_ready_at=_not_ready_at(facts, group),
     )
+
+
+def _not_ready_at(facts: Facts, group: str) -> int | None:
+    """Return when the lab gave up waiting for a healed group to be ready; None if the group became ready."""
+    scopes = ("*", "", group)
+    drain = (facts.before_restart or facts).drain
+    return drain.time(DrainRule.READY, scopes) if drain.detail(DrainRule.READY, scopes) else None
 
 
 def members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Window]]:

@@ -12,6 +12,7 @@ from checkers.checks.consumers.redeliveries import EXCEEDED
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.loss_consequences import LostMessages
+from checkers.explanation.term_traces import TERM_FINDINGS
 from checkers.facts.facts import Facts
 from checkers.node_logs import traces
 from checkers.node_logs.traces import LossTrace, Recognized
@@ -76,6 +77,7 @@ class _Consequences:
         is_damaged = bool(self._crashed) or any(trace.is_topic_gone for trace in recognized)
         self._explains_outages = is_damaged or (bool(outcomes & _OUTAGES) and not open_outcomes & _OUTAGES)
         self._groups = _groups_that_differ_only_there(facts, recognized)
+        self._groups_with_other_terms = {trace.group for trace in recognized if trace.outcome == traces.TERMS_DIFFER}
 
     def include(self, record: Record) -> bool:
         """Return whether all violations of a failed check are among them."""
@@ -90,6 +92,8 @@ class _Consequences:
         if violation.type in self._findings or self._lost.covers(violation):
             return True
         if violation.values and self._damaged.issuperset(violation.values):
+            return True
+        if violation.type in TERM_FINDINGS and violation.scope in self._groups_with_other_terms:
             return True
         if check == CheckCode.PROCESSES_HEALTHY:
             return violation.scope in self._crashed

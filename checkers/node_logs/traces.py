@@ -32,7 +32,9 @@ DAMAGED: Final = "damaged"
 counts no `messages`: those that were acknowledged are in a trace of lost ones as well."""
 DIVERGED: Final = "diverged"
 """One replica lacks messages that all others have. Such a trace is otherwise like one of damaged messages."""
-DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED)
+TERMS_DIFFER: Final = "terms differ"
+"""The replicas have the same records, but different tables of terms. Such a trace has the time of their dumps."""
+DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED, TERMS_DIFFER)
 TORN_WRITE: Final = "torn-write"
 """The cause of damage to a message that was not acknowledged yet when the power was cut."""
 FLIPPED_BIT: Final = "corrupted"
@@ -133,6 +135,9 @@ class LossTrace:
     routes: Sequence[TracedRoute] = field(default=(), repr=False)  # only with `STALLED`
     rollbacks: Sequence[OffsetRollback] = ()  # only with `REDELIVERED`
     is_between_filters: bool = False  # all were sent before their label moved from one consumer group to another
+    not_ready_at: int | None = None  # only with `UNREACHABLE`: when the lab gave up waiting for the group to be ready
+    group: str = ""  # only with `TERMS_DIFFER`
+    term_starts: Mapping[str, Mapping[int, int]] = field(default_factory=dict)  # likewise: log offsets by node and term
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""

@@ -37,7 +37,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         frequency=Frequency(2, 2),
     ),
     KnownLoss(
-        "With controllers, a paused master may retake the route when it wakes, or keep a slave.",
+        "With controllers, a paused master may retake the route when it wakes.",
         "rocketmq/controller-woken-master",
         seen_in=("5.5.0", "5.5.1"),
         affects=Versions(first="5.0"),

@@ -10,6 +10,7 @@ from lab.systems.rocketmq.apache import controller_defects, slave_defects, store
 from lab.systems.rocketmq.apache.defects_without_loss import DEFECTS_WITHOUT_LOSS
 from lab.systems.rocketmq.apache.progress_defect import PROGRESS_DEFECTS
 from lab.systems.rocketmq.apache.reported_defects import REPORTED_DEFECTS
+from lab.systems.rocketmq.apache.role_change_defects import ROLE_CHANGE_DEFECTS
 from lab.systems.rocketmq.apache.unsynced_files import UNSYNCED_FILE_DEFECTS
 
 _AFTER_FULL_DISK: Final = (
@@ -274,5 +275,6 @@ KNOWN_LOSSES: Final = (
     *PROGRESS_DEFECTS,
     *UNSYNCED_FILE_DEFECTS,
     *DEFECTS_WITHOUT_LOSS,
+    *ROLE_CHANGE_DEFECTS,
     *REPORTED_DEFECTS,
 )

@@ -1,0 +1,53 @@
+"""A defect in the tables of terms explains a difference between replicas only if their records are the same."""
+
+from dataclasses import replace
+from types import SimpleNamespace
+
+import numpy as np
+import pytest
+
+from checkers.check_names import CheckCode
+from checkers.explanation.term_traces import term_traces
+from checkers.explanation.unexplained_checks import unexplained_checks
+from checkers.facts.facts import gather
+from checkers.facts.replica_dumps import Epoch, Replicas
+from checkers.node_logs.traces import Recognized
+from checkers.verdict import Anomaly, Record, Severity, Validity
+from tests.unit.checkers.partitioned import failover
+
+
+def dump(node, start, digests=(7, 8, 9), problem=None):
+    epochs = (Epoch(1, "", 0), Epoch(2, "", start))
+    offsets = np.arange(len(digests))
+    return SimpleNamespace(node=node, time=0, epochs=epochs, offset=offsets, digest=np.array(digests), problem=problem)
+
+
+@pytest.mark.parametrize(
+    ("third", "finding", "group", "is_explained"),
+    [
+        (dump("c", 2), "prefix-violation", "g", True),
+        (dump("c", 2), "prefix-violation", "other", False),
+        (dump("c", 2), "index-mismatch", "g", False),
+        (dump("c", 1), "prefix-violation", "g", False),
+        (dump("c", 2, digests=(7, 0, 9)), "prefix-violation", "g", False),
+        (dump("c", 2, digests=(7, 8)), "unreconciled-tail", "g", False),
+        (dump("c", 2, problem="cut off"), "prefix-violation", "g", False),
+    ],
+)
+def test_only_a_difference_of_terms_is_explained(third, finding, group, is_explained):
+    dumps = (dump("a", 1), dump("b", 1), third)
+    facts = replace(gather(failover().end().history()), replicas=Replicas(dumps, {"g": dumps}, ()))
+    violation = Anomaly(finding, Severity.VIOLATION, "", group)
+    record = Record(CheckCode.REPLICAS_AGREE, "", Validity.INVALID, anomalies=(violation,))
+    matches = [(trace, [Recognized("moved", ())]) for trace in term_traces(facts, lambda node: ())]
+    unexplained = unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)
+    assert unexplained == (() if is_explained else ("replicas-agree",))
+
+
+def test_records_that_differed_before_a_restart_of_all_nodes_leave_no_trace():
+    facts = gather(failover().end().history())
+    earlier = (dump("a", 1), dump("b", 1, digests=(7, 0, 9)))
+    before = replace(facts, replicas=Replicas(earlier, {"g": earlier}, ()))
+    dumps = (dump("a", 1), dump("b", 2))
+    after = replace(facts, replicas=Replicas(dumps, {"g": dumps}, ()), before_restart=before)
+    assert list(term_traces(after, lambda node: ())) == []

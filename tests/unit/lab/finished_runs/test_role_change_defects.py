@@ -1,0 +1,68 @@
+"""The defects after a change of roles in RocketMQ are named for their evidence, and not for a near miss."""
+
+import pytest
+
+from checkers.node_logs.traces import TERMS_DIFFER, UNREACHABLE, LossTrace
+from tests.unit.lab.finished_runs.loss_traces import S, logs, named
+
+
+def master(second, epoch=2, start=100):
+    return f"{second} INFO Change ha to master success, newMasterEpoch:{epoch}, startOffset:{start}"
+
+
+def connected(second, host):
+    return f"{second} INFO AutoSwitchHAClient connect to master {host}:10912"
+
+
+SLAVE = "10 INFO Change ha to slave success, newMasterAddress:a:10911, newMasterEpoch:2"
+IN_SYNC = "15 INFO SyncStateSet changed from [1] to [1, 2]"
+CLOSED = "INFO AutoSwitchHAClient close connection with master a:10912"
+STUCK = {
+    "a": [master(10), IN_SYNC],
+    "b": [master(1, 1, 0), SLAVE, connected(11, "a")],
+    "c": [SLAVE, connected(10, "b")],
+}
+
+
+def outage(not_ready_at=80 * S, **other_logs):
+    lines = logs(**STUCK | other_logs)
+    return LossTrace(outcome=UNREACHABLE, cause="", first_sent=0, last_ack=0, logs=lines, not_ready_at=not_ready_at)
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (outage(), True),
+        (outage(c=[*STUCK["c"], f"80 {CLOSED}", connected(99, "a")]), True),  # the lab has restarted all nodes
+        (outage(c=[*STUCK["c"], f"20 {CLOSED}"]), False),
+        (outage(c=[SLAVE, connected(10, "a")]), False),
+        (outage(c=[SLAVE, connected(10, "b") + " failed"]), False),
+        (outage(c=[connected(2, "b"), SLAVE]), False),
+        (outage(a=[master(10), IN_SYNC.replace("1, 2", "1")]), False),  # b is out of sync for another reason
+        (outage(b=[master(1, 1, 0)]), False),
+        (outage(a=[IN_SYNC]), False),
+        (outage(not_ready_at=None), False),
+    ],
+)
+def test_a_slave_that_replicates_from_the_former_master(trace, is_named):
+    assert named(trace) == ["controller-stale-master-address"] * is_named
+
+
+RESTARTED = [master(10), master(30, start=500)]
+
+
+@pytest.mark.parametrize(
+    ("lines", "third_table", "is_named"),
+    [
+        (logs(a=RESTARTED), {1: 0, 2: 100}, True),
+        (logs(a=RESTARTED), {1: 0, 2: 300}, False),
+        (logs(a=RESTARTED), {1: 50, 2: 100}, False),
+        (logs(a=RESTARTED), {1: 0}, False),
+        (logs(a=[master(10), master(30, 3, 500)]), {1: 0, 2: 100}, False),
+        (logs(a=RESTARTED[1:], b=RESTARTED[:1]), {1: 0, 2: 100}, False),  # two masters in one epoch
+    ],
+)
+def test_a_master_that_begins_its_epoch_again(lines, third_table, is_named):
+    tables = {"a": {1: 0, 2: 500}, "b": {1: 0, 2: 100}, "c": third_table}
+    trace = LossTrace(outcome=TERMS_DIFFER, cause="", first_sent=0, last_ack=0, logs=lines, term_starts=tables)
+    assert named(trace) == ["controller-moved-epoch"] * is_named
