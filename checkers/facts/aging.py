@@ -22,7 +22,7 @@ class AgedStores(msgspec.Struct, frozen=True):
 
 
 def aged_stores(history: History) -> AgedStores | None:
-    """Return the result of the aging; None if the run had none."""
+    """Return what the run recorded about filling its stores before the first fault (aging); None if it did not."""
     for event in history.lab(AGING):
         try:
             return msgspec.convert(event.value, AgedStores)
@@ -32,5 +32,5 @@ def aged_stores(history: History) -> AgedStores | None:
 
 
 def aging_end(history: History) -> int:
-    """Return the time from which the faults and the time limit of an aged run count; 0 for other runs."""
+    """Return when the run had finished filling its stores (aging), or 0. Its faults and time limit count from then."""
     return max((event.time for event in history.lab(AGING)), default=0)

@@ -97,9 +97,9 @@ def _first_alert(window: Window, windows: Sequence[Window], all_alerts: Sequence
     """Return the first alert that began during a fault, or soon after its healing and before the next fault."""
     later_injections = [later.inject_begin for later in windows if later.inject_begin > window.heal_end]
     next_injection = min(later_injections, default=math.inf)
-    settled = window.heal_end + SETTLING_NS
+    latest_begin = window.heal_end + SETTLING_NS
     for alert in all_alerts:
-        if window.inject_begin <= alert.begin <= settled and alert.begin < next_injection:
+        if window.inject_begin <= alert.begin <= latest_begin and alert.begin < next_injection:
             return alert
     return None
 
@@ -114,8 +114,8 @@ def _under_load(alert: Alert, span: Phases) -> bool:
     begun."""
     if alert.begin >= span.load_begin:
         return alert.begin <= span.load_end
-    settled = span.load_begin + SETTLING_NS
-    return settled <= span.load_end and (alert.end is None or alert.end > settled)
+    startup_end = span.load_begin + SETTLING_NS
+    return startup_end <= span.load_end and (alert.end is None or alert.end > startup_end)
 
 
 def _doubt(window: Window, first: Alert | None, windows: Sequence[Window], all_alerts: Sequence[Alert]) -> str:

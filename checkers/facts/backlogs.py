@@ -25,12 +25,11 @@ def backlogs_at(facts: Facts, instants: Sequence[int]) -> Int:
     """Return for each instant how many acknowledged messages no consumer had received."""
     history = facts.history
     time = facts.history.events.time
-    sent, read = receipts(history)
-    received = np.full(len(history.sends), NEVER, dtype=np.int64)
-    np.minimum.at(received, sent, time[history.reads.returned[read]])
-    due = time[history.sends.returned[facts.promised]] + UNDER_WAY_NS
-    entered, left = (
-        np.searchsorted(np.sort(times), instants, side="right")
-        for times in (due, np.maximum(due, received[facts.promised]))
-    )
-    return entered - left
+    send_rows, read_rows = receipts(history)
+    first_received = np.full(len(history.sends), NEVER, dtype=np.int64)
+    np.minimum.at(first_received, send_rows, time[history.reads.returned[read_rows]])
+    wait_begins = time[history.sends.returned[facts.promised]] + UNDER_WAY_NS
+    wait_ends = np.maximum(wait_begins, first_received[facts.promised])
+    begun_count = np.searchsorted(np.sort(wait_begins), instants, side="right")
+    ended_count = np.searchsorted(np.sort(wait_ends), instants, side="right")
+    return begun_count - ended_count

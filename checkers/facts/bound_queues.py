@@ -20,7 +20,7 @@ def _bindings(history: History) -> list[Subscription]:
 
 
 def is_bound(history: History, queue: Int) -> Mask:
-    """Mark those of these numbers of queues that are behind the exchange."""
+    """Tell for each queue number in the array `queue` whether that queue is bound to the exchange, as in RabbitMQ."""
     numbers = []
     for binding in _bindings(history):
         numbers += queues_of_topic(history, binding.topic)
@@ -28,7 +28,10 @@ def is_bound(history: History, queue: Int) -> Mask:
 
 
 def delivering_queues(history: History, queue: Int, group: str) -> Int:
-    """Return for each send the queue from which a consumer group would get it. `queue` has the sends' own."""
+    """Return for each send the number of the queue from which a consumer group would get its message.
+
+    That is the queue that the send names (in the array `queue`), unless an exchange copies it to the group's own queue.
+    """
     for binding in _bindings(history):
         if binding.group == group and (own := queues_of_topic(history, binding.topic)):
             return np.where(is_bound(history, queue), own[0], queue)
@@ -36,7 +39,11 @@ def delivering_queues(history: History, queue: Int, group: str) -> Int:
 
 
 def storing_queues(history: History, named: Int) -> Int:
-    """Return for each send a queue that must store its message: the `named` one, unless that has given up the label."""
+    """Return for each send the number of a queue that must store its message.
+
+    That is the queue that the send has `named`. If that one is no longer bound to the message's label (routing key), it
+    is the first queue that is.
+    """
     queue = named
     is_named_bound = np.zeros(len(named), dtype=bool)
     for binding in reversed(_bindings(history)):
@@ -48,8 +55,8 @@ def storing_queues(history: History, named: Int) -> Int:
 
 
 def groups_sharing_sends(history: History, replica_group: str) -> list[str]:
-    """Return the other replica groups whose queues were ever bound to a label of this one's. A send with that label is
-    acknowledged only if all of them serve."""
+    """Return the other replica groups that get copies of this group's messages, because their queues were at some time
+    bound to the same label (routing key). Such a send is acknowledged only if all of them serve."""
     labels: dict[str, set[str]] = {}
     for binding in _bindings(history):
         periods = filter_periods(history, binding.group, binding.labels)

@@ -68,7 +68,8 @@ def has_only_uncopied_beginnings(statuses: Iterable[Status]) -> bool:
         begin, _ = status.log_bounds
         former_begin, former_end = last.get(status.node, (0, None))
         if begin > former_begin:
-            if former_end != former_begin:
+            was_empty = former_end == former_begin
+            if not was_empty:
                 return False
             begins_late = True
         last[status.node] = status.log_bounds

@@ -14,7 +14,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.machine_pauses import machine_pauses, subtract_spans
 from checkers.facts.serving_conditions import Span
-from checkers.history.columns import OK, Int
+from checkers.history.columns import INVOKE, OK, Int
 
 SECOND: Final = 1_000_000_000
 
@@ -30,6 +30,7 @@ class ClientWaits:
     """
 
     def __init__(self, facts: Facts) -> None:
+        """Collect when each send of the load began and ended, and work out the end and the normal rate of the load."""
         history = facts.history
         span = facts.span
         meta = history.meta
@@ -47,12 +48,17 @@ class ClientWaits:
         last_send = int(self._begun.max(initial=span.load_begin))
         limit_end = max(span.load_begin, aging_end(history)) + meta.time_limit_ns
         self.load_end = min(span.load_end, limit_end) if meta.time_limit_ns else last_send
-        calm_end = min([self.load_end, *(window.inject_begin for window in facts.windows)])
-        if calm_end <= facts.idle.first_load:  # the first fault came before the first send
-            calm_end = self.load_end
-        calm_ns = facts.idle.loaded_ns(span.load_begin, calm_end)
-        managed = np.count_nonzero(self._begun < calm_end) * SECOND / max(calm_ns, SECOND)
-        self.rate = float(min(managed, meta.rate or managed))
+        self.rate = self._rate_before_faults()
+
+    def _rate_before_faults(self) -> float:
+        """Return the sends a second that the clients achieved before the first fault, at most the planned rate."""
+        facts = self._facts
+        until = min([self.load_end, *(window.inject_begin for window in facts.windows)])
+        if until <= facts.idle.first_load:  # the first fault came before the first send
+            until = self.load_end
+        duration_ns = facts.idle.loaded_ns(facts.span.load_begin, until)
+        achieved = np.count_nonzero(self._begun < until) * SECOND / max(duration_ns, SECOND)
+        return float(min(achieved, facts.history.meta.rate or achieved))
 
     def loaded_span(self, window: Window) -> Span:
         """Return the part of the load in which a fault was in effect; it may be empty."""
@@ -61,10 +67,11 @@ class ClientWaits:
     def under_way(self, window: Window) -> int:
         """Count the sends that began while a fault was in effect, and those that were under way at its injection and
         were not acknowledged before its healing. The acknowledgement of others may have been on its way already."""
-        is_open = (self._ended > window.inject_end) & ~(self._is_ok & (self._ended < window.heal_begin))
-        return int(
-            np.count_nonzero(((self._begun >= window.inject_end) | is_open) & (self._begun <= window.heal_begin))
-        )
+        is_acknowledged_early = self._is_ok & (self._ended < window.heal_begin)
+        is_open = (self._ended > window.inject_end) & ~is_acknowledged_early
+        began_after_injection = self._begun >= window.inject_end
+        began_before_healing = self._begun <= window.heal_begin
+        return int(np.count_nonzero((began_after_injection | is_open) & began_before_healing))
 
     def held_back(self, window: Window) -> int:
         """Return how many sends the clients would have made, at `rate`, in the time that they waited in sends while a
@@ -91,10 +98,13 @@ class ClientWaits:
 
     @cached_property
     def _sending(self) -> tuple[Int, Int]:
+        """The begin and end times of all sending operations, each cut off when its client should have given up."""
         begun, ended = self._waits(SENDING)
         return begun, np.minimum(ended, begun + self._longest_ns)
 
     def _client_of(self, processes: Int) -> Int:
+        """Return the client thread of each process number. As in Jepsen, a thread takes a new process number after an
+        unknown outcome, by adding the number of threads."""
         threads = self._facts.history.meta.threads
         return processes % threads if threads else processes
 
@@ -104,7 +114,7 @@ class ClientWaits:
         events = history.events
         numbers = [number for number, name in enumerate(history.functions) if name in operations]
         rows = np.flatnonzero(
-            (events.type == 0) & (events.process >= 0) & (events.partner >= 0) & np.isin(events.f, numbers)
+            (events.type == INVOKE) & (events.process >= 0) & (events.partner >= 0) & np.isin(events.f, numbers)
         )
         rows = rows[np.isin(self._client_of(events.process[rows].astype(np.int64)), self._clients)]
         return events.time[rows], events.time[events.partner[rows]]

@@ -34,9 +34,9 @@ class CommandEffect:
 
 
 def command_effects(facts: Facts) -> list[CommandEffect]:
-    """Return the changes during or soon after a command, without those that a fault may have caused.
+    """Return the changes of leader, exits of nodes and deletions of the topic that only an operator's command explains.
 
-    A command such as a shell may run for a long time. It counts for one grace period before each change at most.
+    A command such as a shell may run for a long time, so its times are narrowed to one grace period before the change.
     """
     commands = [window for window in facts.windows if window.is_command]
     if not commands:
@@ -56,7 +56,7 @@ def command_effects(facts: Facts) -> list[CommandEffect]:
 
 
 def disturbing_steps(facts: Facts) -> list[Window]:
-    """Return the faults that disturb a node of the cluster, and the commands around their effects."""
+    """Return the faults that disturb a node of the cluster, and the operators' commands that visibly changed it."""
     steps = [window for window in facts.cluster_windows if not window.is_command]
     faults = [step for step in steps if not step.has_only(Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS, *TOLERATED)]
     return [*faults, *(effect.command for effect in command_effects(facts))]

@@ -19,6 +19,7 @@ from checkers.claims import Repair
 from checkers.facts.commands import removing_commands
 from checkers.facts.crashes import (
     Crash,
+    GroupCreation,
     Missing,
     Vanished,
     group_creations,
@@ -154,13 +155,15 @@ def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: Failed
     node_crashes = [crash for crash in crashes if crash.node == failure.node and crash.time <= failure.time]
     if not node_crashes or failure.fault not in ("", node_crashes[-1].fault):
         return []
-    last = node_crashes[-1]
-    ready = [status.asked for status in facts.answers.statuses(failure.node, -1, failure.time) if status.ready]
-    has_failed = any((start.node, start.fault) == (last.node, last.fault) for start in failed_starts(facts.history))
-    if not has_failed and any(asked > last.time for asked in ready):
+    last_crash = node_crashes[-1]
+    ready_times = [status.asked for status in facts.answers.statuses(failure.node, -1, failure.time) if status.ready]
+    has_failed = any(
+        (start.node, start.fault) == (last_crash.node, last_crash.fault) for start in failed_starts(facts.history)
+    )
+    if not has_failed and any(asked > last_crash.time for asked in ready_times):
         return []
-    served = max((asked for asked in ready if asked < last.time), default=-1)
-    return [crash for crash in node_crashes if crash.time > served]
+    last_ready = max((asked for asked in ready_times if asked < last_crash.time), default=-1)
+    return [crash for crash in node_crashes if crash.time > last_ready]
 
 
 def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
@@ -174,11 +177,11 @@ def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanishe
     if not node_crashes:
         return None
     lacking_since = _lacking_since(facts, vanished)
-    possible = [crash for crash in node_crashes if crash.time <= lacking_since] or node_crashes
-    earlier = [crash for crash in crashes if crash.time <= possible[-1].time]  # a node follows what others have lost
+    suspects = [crash for crash in node_crashes if crash.time <= lacking_since] or node_crashes
+    earlier = [crash for crash in crashes if crash.time <= suspects[-1].time]  # a node follows what others have lost
     return CrashOutcome(
         finding=vanished.missing,
-        crash=possible[-1],
+        crash=suspects[-1],
         index=vanished.index,
         time=vanished.time,
         name=vanished.name,
@@ -214,18 +217,11 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
     The group had existed before the crash, so the cluster has lost it. No crash is blamed twice.
     """
     history = facts.history
-    reads = facts.history.reads
-    served = (reads.kind == POLL) & (reads.type == OK) & (reads.group >= 0)
-    asked, answered = (history.events.time[column[served]] for column in (reads.invoked, reads.returned))
     broker_crashes = [crash for crash in crashes if history.meta.group_of_node(crash.node)]
     blamed: set[Crash] = set()
     creations = group_creations(history)
     for creation in creations:
-        earlier = [
-            other.t_asked for other in creations if other.time < creation.t_asked and other.group == creation.group
-        ]
-        was_served = (answered < creation.t_asked) & reads_of(history, creation.group)[served]
-        last_existed = int(asked[was_served].max(initial=max(earlier, default=-1)))
+        last_existed = _last_known_to_exist(facts, creation, creations)
         # The first creation of a group shows no loss.
         if last_existed < 0:
             continue
@@ -244,6 +240,18 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
             is_cluster_wide=True,
             excuse=_absence_excuse(facts, Missing.GROUP, suspects, creation.time),
         )
+
+
+def _last_known_to_exist(facts: Facts, creation: GroupCreation, creations: Sequence[GroupCreation]) -> int:
+    """Return the last time before a `creation` at which its consumer group existed, as a successful poll or an earlier
+    creation shows; -1 if it never had."""
+    reads = facts.history.reads
+    time = facts.history.events.time
+    earlier = [other.t_asked for other in creations if other.time < creation.t_asked and other.group == creation.group]
+    polls = (reads.kind == POLL) & (reads.type == OK) & (reads.group >= 0) & reads_of(facts.history, creation.group)
+    asked = time[reads.invoked[polls]]
+    answered = time[reads.returned[polls]]
+    return int(asked[answered < creation.t_asked].max(initial=max(earlier, default=-1)))
 
 
 def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], time: int) -> Excuse | None:

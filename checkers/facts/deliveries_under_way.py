@@ -31,9 +31,10 @@ def hits_consumer(history: History, fault: Window) -> bool:
     if not history.lab(EVENT):
         return not set(fault.targets).isdisjoint(history.meta.clients)
     reads = history.reads
-    threads = max(history.meta.threads, 1)
-    busy = np.concatenate([history.sends.process, reads.process]) % threads
-    members = np.concatenate([reads.process[reads.group >= 0], np.setdiff1d(np.arange(threads), busy)])
+    thread_count = max(history.meta.threads, 1)
+    active_threads = np.concatenate([history.sends.process, reads.process]) % thread_count
+    silent_threads = np.setdiff1d(np.arange(thread_count), active_threads)
+    members = np.concatenate([reads.process[reads.group >= 0], silent_threads])
     return bool(hit_processes(history, fault, members).any())
 
 
@@ -48,30 +49,33 @@ def under_way(
     """
     time = history.events.time
     reads = history.reads
-    passed = passed_by_consumers(history, queue, rows, group)
+    overtaken_at = passed_by_consumers(history, queue, rows, group)
     sent, read = receipts(history, group)
-    received = time[reads.returned[read]]
+    received_at = time[reads.returned[read]]
     process = reads.process[read]
-    patience = UNDER_WAY_NS + (history.meta.handling_ns or 0)
+    handling_ns = UNDER_WAY_NS + (history.meta.handling_ns or 0)
     masks = []
     for fault in faults:
         begin = fault.inject_begin
-        is_hit = hit_processes(history, fault, process) | (not set(fault.targets) & set(history.meta.clients))
-        caught = passed >= begin
-        for member in np.unique(process[is_hit & (received <= begin)]).tolist():
-            own = (process == member) & (received <= begin)
-            is_behind = first_of_later(history, queue, rows, sent[own], received[own]) >= begin
-            is_working = np.isin(queue[rows], queue[sent[own & (received >= begin - patience)]])
-            is_sharing = np.isin(queue[rows], queue[sent[own]])
-            caught |= is_behind & (is_working | (is_sharing & (passed >= begin - UNDER_WAY_NS)))
+        hits_cluster = set(fault.targets).isdisjoint(history.meta.clients)
+        is_hit = hit_processes(history, fault, process) | hits_cluster
+        caught = overtaken_at >= begin
+        for member in np.unique(process[is_hit & (received_at <= begin)]).tolist():
+            own_receipts = (process == member) & (received_at <= begin)
+            is_behind = first_of_later(history, queue, rows, sent[own_receipts], received_at[own_receipts]) >= begin
+            is_working = np.isin(queue[rows], queue[sent[own_receipts & (received_at >= begin - handling_ns)]])
+            is_sharing = np.isin(queue[rows], queue[sent[own_receipts]])
+            caught |= is_behind & (is_working | (is_sharing & (overtaken_at >= begin - UNDER_WAY_NS)))
         caught &= time[history.sends.invoked[rows]] <= _catches_until(history, fault)
         masks.append(caught & fault.injected.holds)
     return masks
 
 
 def _catches_until(history: History, fault: Window) -> int:
-    """Return until when a fault can catch messages. A clean stop costs only what a server has sent ahead to a member
-    that leaves."""
+    """Return the latest time of a send whose delivery a fault can have interrupted; -1 if it can have interrupted none.
+
+    A clean stop of consumers affects only messages that the server has sent ahead (prefetch) to a member that leaves.
+    """
     if not fault.has(Effect.CHANGES_CONSUMERS):
         return fault.heal_end
     leaves = (change.time for change in member_changes(history) if not change.consumes and fault.covers(change.time))
@@ -79,17 +83,20 @@ def _catches_until(history: History, fault: Window) -> int:
 
 
 def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queue: Int, rows: Int) -> Mask:
-    """Mark the sends in `rows` whose messages a fault of a consumer's host may have caught on their way, and which no
-    fault of the cluster can have taken. A command, or a step that disturbs no node, counts only for the messages that
-    the group had not gone past, since the others had left the queue."""
-    passed = passed_by_consumers(history, queue, rows, None)
+    """Mark the sends in `rows` whose delivery a fault of a consumer's host may have interrupted, and no other fault.
+
+    A step that breaks no connection, such as a command, can affect only the messages that the consumers had not yet
+    gone past, since the others had left the queue. `queue` has the queue of each send.
+    """
+    overtaken_at = passed_by_consumers(history, queue, rows, None)
     clients = set(history.meta.clients)
-    caught = np.zeros(len(rows), dtype=bool)
-    exposed = np.zeros(len(rows), dtype=bool)
-    for fault, mask in zip(faults, under_way(history, faults, queue, rows), strict=True):
-        if not set(fault.targets or ["*"]) <= clients:
+    by_consumer_fault = np.zeros(len(rows), dtype=bool)
+    by_cluster_fault = np.zeros(len(rows), dtype=bool)
+    for fault, is_under_way in zip(faults, under_way(history, faults, queue, rows), strict=True):
+        hits_cluster = not fault.targets or not clients.issuperset(fault.targets)
+        if hits_cluster:
             breaks_connections = not fault.has_only(Effect.RUNS_COMMAND, Effect.ADDS_PARTITIONS, *TOLERATED)
-            exposed |= mask & (breaks_connections | (passed >= fault.inject_begin))
+            by_cluster_fault |= is_under_way & (breaks_connections | (overtaken_at >= fault.inject_begin))
         elif hits_consumer(history, fault):
-            caught |= mask
-    return caught & ~exposed
+            by_consumer_fault |= is_under_way
+    return by_consumer_fault & ~by_cluster_fault

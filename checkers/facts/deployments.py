@@ -57,7 +57,8 @@ def vacancies(history: History, group: str) -> Iterator[Vacancy]:
 
 
 def filter_periods(history: History, group: str, first_labels: Sequence[str]) -> list[FilterPeriod]:
-    """Return a group's filters for the load's first topic, in their order. A stopped member still counts."""
+    """Return the successive sets of labels (tags) to which any member of a consumer group subscribed in the load's
+    first topic, each with the time until which it held. A stopped member still counts."""
     labels = frozenset(first_labels)
     by_thread = _first_filters(history, group)
     periods = []
@@ -93,6 +94,7 @@ def disputed_labels(history: History, group: str) -> dict[str, int]:
 
 
 def _first_filters(history: History, group: str) -> dict[int, tuple[str, ...]]:
+    """Return the labels to which each member of a consumer group subscribed at the start, by its thread."""
     routes = history.meta.traits.routes
     return {} if routes is None else routes.filters_of_members(group)
 
@@ -113,12 +115,14 @@ def work_of_absent_member(history: History, step: Window) -> int | None:
     """Return the first invocation by a member that had left its group during a step; None if there is none."""
     events = history.events
     changes = member_changes(history)
-    threads = np.where((events.process >= 0) & (events.type == INVOKE), events.process % history.meta.threads, -1)
+    invoking_thread = np.where(
+        (events.process >= 0) & (events.type == INVOKE), events.process % history.meta.threads, -1
+    )
     for leave in changes:
         if leave.consumes or not step.inject_begin <= leave.time <= step.inject_end:
             continue
         starts = (one.index for one in changes if one.thread == leave.thread and one.consumes)
-        end = next((index for index in starts if index > leave.index), len(threads))
-        if len(rows := np.flatnonzero(threads[leave.index : end] == leave.thread)):
+        rejoin_index = next((index for index in starts if index > leave.index), len(invoking_thread))
+        if len(rows := np.flatnonzero(invoking_thread[leave.index : rejoin_index] == leave.thread)):
             return leave.index + int(rows[0])
     return None

@@ -43,7 +43,7 @@ class Downtime(msgspec.Struct, frozen=True):
         return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, Any])
 
     def label(self, words: Words) -> str:
-        """Return the words that accompany the length of the outage; none for a topic with a single group."""
+        """Return what was down, such as "whole topic" or "only broker-a"; empty if that was the topic's only group."""
         if self.affected is Affected.SOME_SENDS:
             return "some sends"
         if self.affected is Affected.SOME_WRITES:

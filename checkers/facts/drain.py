@@ -28,6 +28,9 @@ RULES: Final = (
     DrainRule.RETAINED,
 )
 
+_WHOLE_RUN: Final = ("*", "")
+"""The two spellings of the scope of a step that concerns all queues."""
+
 
 def split_queue(name: str) -> tuple[str, str, str]:
     """Split `topic/group/number`; a name without that shape is all topic."""
@@ -95,7 +98,7 @@ class Drain:
 
     @property
     def why(self) -> Mapping[int, tuple[str, ...]]:
-        """Return the doubts as texts."""
+        """Return by queue number why the final read cannot prove that a missing message is lost, as texts."""
         return {queue: tuple(map(str, doubts)) for queue, doubts in self.doubts.items()}
 
     def broken_rules(self, queue: int) -> set[str | None]:
@@ -126,10 +129,16 @@ def _failures_text(steps: Sequence[Step]) -> str:
     return "; ".join(step.detail or f"{step.rule} failed for {step.scope}" for step in steps if not step.ok)
 
 
+def group_scopes(group: str) -> tuple[str, ...]:
+    """Return the scopes under which the lab reports drain steps that concern a group: the whole run, and the group."""
+    return (*_WHOLE_RUN, group)
+
+
 def queue_scopes(name: str) -> tuple[str, ...]:
-    """Return the scopes of the drain steps that apply to a queue."""
+    """Return the scopes under which the lab reports drain steps that concern a queue such as `lab/broker-a/0`: the
+    whole run, its group, its topic, and the queue itself."""
     topic, group, _ = split_queue(name)
-    return ("*", "", group, topic, name) if group else ("*", "", name)
+    return (*_WHOLE_RUN, group, topic, name) if group else (*_WHOLE_RUN, name)
 
 
 def read_steps(history: History) -> dict[tuple[str, str], Step]:
@@ -160,8 +169,11 @@ def unhealed(windows: Sequence[Window], excluded: frozenset[str]) -> list[Window
 
 
 def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, gone_from: Int | None = None) -> Drain:
-    """Work out for which queues a missing message is lost, and what their drains read. `load_end` is when the load
-    ended. `gone_from` has for each value the time from which a limit of the topic explains that a read lacks it."""
+    """Evaluate the drain, in which the lab sends an end marker (sentinel) to each queue and reads the queue twice.
+
+    The result has for each queue what was read, and either that a missing message is proven lost (`decided`) or the
+    reasons why not (`doubts`). `gone_from` has for each value the time from which retention may have removed it.
+    """
     reads = history.reads
     sends = history.sends
     count = len(history.queues)
@@ -225,7 +237,7 @@ def _last_change(windows: Sequence[Window], load_end: int) -> tuple[int, str]:
 def _final_reads(reads: Reads) -> tuple[Mask, tuple[int, int]]:
     """Mark the reads of the last drain, and return the numbers of its two rounds: 1 and 2, or later ones if everything
     was restarted and drained again."""
-    drain_pass = (reads.round.astype(np.int64) + 1) // 2
+    drain_pass = (reads.round.astype(np.int64) + 1) // 2  # rounds 1 and 2 are pass 1, rounds 3 and 4 are pass 2
     is_drain = reads.kind == DRAIN
     last_pass = int(drain_pass[is_drain].max()) if bool(is_drain.any()) else 1
     return is_drain & (drain_pass == last_pass), (2 * last_pass - 1, 2 * last_pass)
@@ -275,7 +287,11 @@ class _Round:
 
 
 def _drain_round(history: History, rows: Int, number: int, sentinel: int | None) -> _Round:
-    """Return the round with this number among the final reads of a queue. `sentinel` is a row of `Sends`."""
+    """Evaluate one of the two final readings of a queue: return where it found the end marker, or why it proves
+    nothing.
+
+    `rows` are the queue's final reads, `number` selects the reading, and `sentinel` is the end marker's row in `Sends`.
+    """
     reads = history.reads
     entries = history.entries
     sends = history.sends
@@ -283,8 +299,8 @@ def _drain_round(history: History, rows: Int, number: int, sentinel: int | None)
     complete = attempts[(reads.complete[attempts] == 1) & (reads.type[attempts] == OK)]
     if not len(complete):
         return _Round(attempts, complete, Doubt(DrainRule.READ_BACK, f"drain {number} did not run to its end"))
-    read = _entry_rows(reads, complete)
-    if sentinel is None or not len(hits := read[entries.value[read] == sends.value[sentinel]]):
+    entry_rows = _entry_rows(reads, complete)
+    if sentinel is None or not len(markers := entry_rows[entries.value[entry_rows] == sends.value[sentinel]]):
         return _Round(attempts, complete, Doubt(DrainRule.READ_BACK, f"drain {number} never saw the end marker"))
     if reads.begin[complete].max() < sends.end[sentinel]:
         return _Round(
@@ -292,34 +308,39 @@ def _drain_round(history: History, rows: Int, number: int, sentinel: int | None)
             complete,
             Doubt(DrainRule.READ_BACK, f"drain {number} had begun before the end marker was answered"),
         )
-    return _Round(attempts, complete, sentinel_offset=int(entries.offset[hits].max()))
+    return _Round(attempts, complete, sentinel_offset=int(entries.offset[markers].max()))
 
 
 def _difference(history: History, queue: int, first: _Round, second: _Round, gone_from: Int | None) -> Unstable | None:
-    """Return where the reads of two rounds differ up to the sentinel, also those that did not run to their end. None if
-    they agree, or if a round proves nothing."""
+    """Return where the two final readings of a queue differ, up to its end marker. None if they agree, or if one of
+    them proves nothing. `gone_from` has for each value the time from which retention may have removed it."""
     if first.doubt or second.doubt:
         return None
-    expected, *others = (
-        _content_keys(history, _entry_rows(history.reads, rows))
-        for rows in (first.complete, first.attempts, second.complete, second.attempts)
-    )
-    differences = [
-        np.setxor1d(expected, content, assume_unique=True)
-        for content in others
-        if not np.array_equal(expected, content)
-    ]
-    offsets, values = np.divmod(distinct(np.concatenate([expected[:0], *differences])), len(history.values) + 1)
-    counts = offsets <= max(-1, first.sentinel_offset, second.sentinel_offset)
+    offsets, values = _differing_entries(history, first, second)
+    is_relevant = offsets <= max(-1, first.sentinel_offset, second.sentinel_offset)
     if gone_from is not None:
-        ended = history.events.time[history.reads.returned[second.complete]].max()
-        counts &= (values == 0) | (gone_from[values - 1] > ended)
-    differing = np.flatnonzero(counts)
+        reading_end = history.events.time[history.reads.returned[second.complete]].max()
+        is_relevant &= (values < 0) | (gone_from[values] > reading_end)
+    differing = np.flatnonzero(is_relevant)
     if not len(differing):
         return None
-    examples = tuple(int(value) - 1 for value in values[differing][:8])
+    examples = tuple(int(value) for value in values[differing][:8])
     read_by = tuple(int(history.reads.returned[row]) for row in (*first.attempts, *second.attempts))
     return Unstable(queue, int(offsets[differing[0]]), examples, read_by)
+
+
+def _differing_entries(history: History, first: _Round, second: _Round) -> tuple[Int, Int]:
+    """Return the offsets and values of the entries in which two readings of a queue differ, ordered by offset. Attempts
+    that did not run to their end are compared as well."""
+    expected = _content_keys(history, _entry_rows(history.reads, first.complete))
+    differences = [np.zeros(0, dtype=expected.dtype)]
+    for rows in (first.attempts, second.complete, second.attempts):
+        content = _content_keys(history, _entry_rows(history.reads, rows))
+        if not np.array_equal(expected, content):
+            differences.append(np.setxor1d(expected, content, assume_unique=True))
+    keys = distinct(np.concatenate(differences))
+    offsets, shifted_values = np.divmod(keys, len(history.values) + 1)  # the reverse of `_content_keys`
+    return offsets, shifted_values - 1
 
 
 def _entry_rows(reads: Reads, rows: Int) -> Int:
@@ -331,15 +352,17 @@ def _entry_rows(reads: Reads, rows: Int) -> Int:
 def _content_keys(history: History, rows: Int) -> Int:
     """Return one integer for each distinct (offset, value) in some rows of `Entries`, in ascending order."""
     entries = history.entries
-    return distinct(entries.offset[rows] * (len(history.values) + 1) + entries.value[rows] + 1)
+    shifted_values = entries.value[rows] + 1  # an entry without a value has -1
+    return distinct(entries.offset[rows] * (len(history.values) + 1) + shifted_values)
 
 
 def promises(history: History) -> Mask:
-    """Mark the sends that were answered with a promise: SEND_OK, or ok where the system knows no statuses."""
+    """Mark the sends whose answer promises that the message is kept: SEND_OK, or a success without any status whose
+    level of acknowledgement is not "weak"."""
     sends = history.sends
-    names = list(history.statuses)
-    strong = names.index("SEND_OK") if "SEND_OK" in names else -2
-    weak = list(history.acks).index("weak") if "weak" in history.acks else -2
-    none = (sends.status < 0) & (sends.ack != weak)
-    result: Mask = (sends.type == OK) & ((sends.status == strong) | none)
+    no_match = -2  # the columns have indices of names, or -1 for none
+    send_ok = list(history.statuses).index("SEND_OK") if "SEND_OK" in history.statuses else no_match
+    weak_level = list(history.acks).index("weak") if "weak" in history.acks else no_match
+    is_plain_success = (sends.status < 0) & (sends.ack != weak_level)
+    result: Mask = (sends.type == OK) & ((sends.status == send_ok) | is_plain_success)
     return result

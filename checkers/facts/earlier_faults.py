@@ -62,6 +62,7 @@ def effects_by_name(kind: str, asked: str) -> frozenset[Effect]:
 
 
 def _families(*effects: Effect) -> frozenset[str]:
+    """Return the names of the fault families, such as `kill`, that have any of these effects."""
     return frozenset(name for name, own in _EFFECTS.items() if not set(own).isdisjoint(effects))
 
 

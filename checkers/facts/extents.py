@@ -38,7 +38,8 @@ def extents_by_queue(history: History) -> dict[str, list[RecordedExtent]]:
 
 
 def without_overlaps(extents: Iterable[RecordedExtent]) -> list[RecordedExtent]:
-    """Return extents of one queue of which each shows a later state than the one before."""
+    """Return the readings of a queue's size, without those that were requested before the previous one was answered.
+    Each of the remaining ones certainly shows a later state than the one before."""
     consecutive: list[RecordedExtent] = []
     for extent in extents:
         if not consecutive or consecutive[-1].time <= extent.t_asked:

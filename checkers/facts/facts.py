@@ -31,12 +31,12 @@ from checkers.history.columns import OK, History, Int, Mask, Sends
 
 
 def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -> dict[int, Mask]:
-    """Return which values the replicas hold, for queues whose drain decides nothing (rule D7).
+    """For queues whose final read is inconclusive, return by queue number a mask of the values in the replicas' logs.
 
-    A queue is listed only if that proves a loss: all faults had healed, nothing was trimmed, and every surviving
-    replica was read whole.
+    A queue is listed only if absence from those logs proves a loss: all faults had healed, nothing was trimmed, and
+    every surviving replica was read whole.
     """
-    decided: dict[int, Mask] = {}
+    held_by_queue: dict[int, Mask] = {}
     held_by_group: dict[str, Mask | None] = {}
     for queue in drain.doubts:
         name = history.queues[queue]
@@ -49,11 +49,11 @@ def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -
             held_by_group[group] = values_on_replicas(history, replicas, drain.excluded, group)
         held = held_by_group[group]
         if held is not None:
-            decided[queue] = held
-    return decided
+            held_by_queue[queue] = held
+    return held_by_queue
 
 
-def _handed_over(history: History, faults: Sequence[Window], queue: Int, answered: Mask) -> Mask:
+def _handed_over(history: History, faults: Sequence[Window], queue_of_send: Int, answered: Mask) -> Mask:
     """Mark the sends that may be missing from their queue because consuming removes messages in this system.
 
     Those are the messages that a consumer received. If a delivery counts as the acknowledgement, they are also those
@@ -67,60 +67,71 @@ def _handed_over(history: History, faults: Sequence[Window], queue: Int, answere
     handed: Mask = np.isin(sends.value, entries.value[history.reads.group[entries.read] >= 0])
     rows = np.flatnonzero(answered & ~handed & (sends.sentinel == 0))
     if claims.to_acknowledge_late and len(rows):
-        handed[rows] = caught_by_fault_of_consumer(history, faults, queue, rows)
+        handed[rows] = caught_by_fault_of_consumer(history, faults, queue_of_send, rows)
     return handed
 
 
-def _beyond_cleanup(history: History, drain: Drain, queue: Int) -> Mask:
-    """In queues whose only doubt is a deleted beginning (rule D10), mark the sends that are newer than a message which
-    the drain has read. Nodes delete the oldest messages first."""
+def _beyond_cleanup(history: History, drain: Drain, queue_of_send: Int) -> Mask:
+    """Mark the sends that retention cannot have deleted, since the final read found a message that is at least as old.
+
+    Only queues are examined in which possible retention is the sole obstacle to proving a loss.
+    """
     is_newer = np.zeros(len(history.sends), dtype=bool)
-    for number in drain.doubts:
-        offsets = history.entries.offset[drain.entries[number]]
-        if drain.broken_rules(number) == {DrainRule.RETAINED} and len(offsets) and offsets.min() >= 0:
-            is_newer |= (queue == number) & (history.sends.offset >= offsets.min())
+    for queue_number in drain.doubts:
+        offsets = history.entries.offset[drain.entries[queue_number]]
+        if drain.broken_rules(queue_number) == {DrainRule.RETAINED} and len(offsets) and offsets.min() >= 0:
+            is_newer |= (queue_of_send == queue_number) & (history.sends.offset >= offsets.min())
     return is_newer
 
 
-def _overwritten(history: History, drain: Drain, queue: Int) -> Mask:
-    """In queues whose only doubt is that the replicas differ (rule D4), mark the sends at whose positions the drain has
-    read other messages. The leader has gone on without them, whatever another replica still holds."""
+def _overwritten(history: History, drain: Drain, queue_of_send: Int) -> Mask:
+    """Mark the sends at whose offsets the final read found other messages, so that the leader has gone on without them.
+
+    Only queues are examined in which unequal replicas are the sole obstacle to proving a loss.
+    """
     sends = history.sends
     is_overwritten = np.zeros(len(sends), dtype=bool)
-    for number in drain.doubts:
-        if drain.broken_rules(number) != {DrainRule.READY}:
+    for queue_number in drain.doubts:
+        if drain.broken_rules(queue_number) != {DrainRule.READY}:
             continue
-        read = drain.entries[number]
-        is_taken = (queue == number) & (sends.offset >= 0) & np.isin(sends.offset, history.entries.offset[read])
-        is_overwritten |= is_taken & ~np.isin(sends.value, history.entries.value[read])
+        read_entries = drain.entries[queue_number]
+        is_taken = (
+            (queue_of_send == queue_number)
+            & (sends.offset >= 0)
+            & np.isin(sends.offset, history.entries.offset[read_entries])
+        )
+        is_overwritten |= is_taken & ~np.isin(sends.value, history.entries.value[read_entries])
     return is_overwritten
 
 
-def _decided_by_drain(history: History, drain: Drain, queue: Int) -> Mask:
-    """Mark the sends that are gone if the drain has not read them. `queue` has the queue of each send, or -1."""
+def _decided_by_drain(history: History, drain: Drain, queue_of_send: Int) -> Mask:
+    """Mark the sends whose messages are proven to be gone if the final read (drain) has not found them."""
     sends = history.sends
-    has_queue = queue >= 0
+    has_queue = queue_of_send >= 0
     is_queue_decided = np.full(len(sends), drain.decided.all())  # a send without a known queue may be in any
-    is_queue_decided[has_queue] = drain.decided[queue[has_queue]]
+    is_queue_decided[has_queue] = drain.decided[queue_of_send[has_queue]]
     sentinel_sent = np.full(len(sends), -1)
-    sentinel_sent[has_queue] = drain.asked[queue[has_queue]]
-    decided = is_queue_decided | _beyond_cleanup(history, drain, queue) | _overwritten(history, drain, queue)
+    sentinel_sent[has_queue] = drain.asked[queue_of_send[has_queue]]
+    decided = (
+        is_queue_decided | _beyond_cleanup(history, drain, queue_of_send) | _overwritten(history, drain, queue_of_send)
+    )
     # A send that was answered after the sentinel was sent may lie behind it, where the drain stops reading.
     is_late = (sends.sentinel == 0) & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
     in_time: Mask = decided & ~is_late
     return in_time
 
 
-def _decided_by_dumps(history: History, drain: Drain, replicas: Replicas, queue: Int) -> tuple[Mask, Mask]:
-    """Return two masks of sends: those that the dumps of the replicas decide, and those of them that no dump holds."""
+def _decided_by_dumps(history: History, drain: Drain, replicas: Replicas, queue_of_send: Int) -> tuple[Mask, Mask]:
+    """Return two masks of sends: those for which the replicas' log dumps show whether the message survived, and those
+    of them that are in no dump."""
     sends = history.sends
     decided = np.zeros(len(sends), dtype=bool)
     absent = np.zeros(len(sends), dtype=bool)
-    for number, held_values in _decidable_by_replicas(history, drain, replicas).items():
-        group = split_queue(history.queues[number])[1]
+    for queue_number, held_values in _decidable_by_replicas(history, drain, replicas).items():
+        group = split_queue(history.queues[queue_number])[1]
         first_dump = min(dump.index for dump in replicas.final[group])
         is_after_dump = (sends.sentinel == 0) & (sends.returned > first_dump)
-        is_covered = (queue == number) & ~is_after_dump
+        is_covered = (queue_of_send == queue_number) & ~is_after_dump
         decided |= is_covered
         absent |= is_covered & ~held_values[sends.value]
     if history.meta.brokers_store_copies:  # a record in an internal topic may never be released, so it decides nothing
@@ -169,27 +180,37 @@ def _losses(
     )
 
 
-def _with_explained_trimming(drain: Drain, queue: Int, removed: Mask, unexplained: Mask) -> Drain:
-    """Return the drain without the doubt that the nodes reported trimming (rule D10), for the queues from which only a
-    declared limit has taken messages. The masks and `queue` have a row for each send."""
+def _with_explained_trimming(drain: Drain, queue_of_send: Int, removed: Mask, unexplained: Mask) -> Drain:
+    """Return the result of the final read, with trimmed queues made conclusive if a declared limit explains all that
+    they lack.
+
+    `removed` marks the sends that such a limit has deleted, and `unexplained` those that are missing otherwise.
+    """
     decided = drain.decided.copy()
     doubts = dict(drain.doubts)
-    for number in drain.doubts if removed.any() else ():
-        if drain.broken_rules(number) == {DrainRule.RETAINED} and not unexplained[queue == number].any():
-            decided[number] = True
-            del doubts[number]
+    for queue_number in drain.doubts if removed.any() else ():
+        if (
+            drain.broken_rules(queue_number) == {DrainRule.RETAINED}
+            and not unexplained[queue_of_send == queue_number].any()
+        ):
+            decided[queue_number] = True
+            del doubts[queue_number]
     return replace(drain, decided=decided, doubts=doubts)
 
 
 def _without_impossible_cleanup(history: History, faults: Sequence[Window], drain: Drain, observed: Observed) -> Drain:
-    """Return the drain without the doubt that the lab has reported about retention (rule D10), for the queues of groups
-    in which no cleanup can have deleted anything. The topic's limits are compared with each message instead."""
+    """Return the result of the final read, without the objection "retention may have deleted messages" for groups whose
+    brokers cannot have deleted any. A queue with no other objection (`doubts`) becomes conclusive."""
     decided = drain.decided.copy()
     doubts = dict(drain.doubts)
-    doubted = [n for n in doubts if drain.step(DrainRule.RETAINED, queue_scopes(history.queues[n])) is False]
-    groups = {number: split_queue(history.queues[number])[1] for number in doubted}
-    whole = {group for group in set(groups.values()) if not possible_cleanup(history, faults, observed.of_group(group))}
-    for number in (number for number in doubted if groups[number] in whole):
+    seemingly_trimmed = [n for n in doubts if drain.step(DrainRule.RETAINED, queue_scopes(history.queues[n])) is False]
+    group_of_queue = {number: split_queue(history.queues[number])[1] for number in seemingly_trimmed}
+    intact_groups = {
+        group
+        for group in set(group_of_queue.values())
+        if not possible_cleanup(history, faults, observed.of_group(group))
+    }
+    for number in (number for number in seemingly_trimmed if group_of_queue[number] in intact_groups):
         doubts[number] = tuple(doubt for doubt in doubts[number] if doubt.rule != DrainRule.RETAINED)
         if not doubts[number]:
             decided[number] = True
@@ -197,19 +218,22 @@ def _without_impossible_cleanup(history: History, faults: Sequence[Window], drai
     return replace(drain, decided=decided, doubts=doubts)
 
 
-def _with_doubts_of_limits(history: History, drain: Drain, retention: Retention, queue: Int, lost: Lost) -> Drain:
-    """Return the drain with rule D10 broken for each queue in which a limit leaves some sends undecided, or has
-    removed messages that no consumer group was there to get."""
+def _with_doubts_of_limits(
+    history: History, drain: Drain, retention: Retention, queue_of_send: Int, lost: Lost
+) -> Drain:
+    """Return the result of the final read, with a queue made inconclusive if a retention limit may explain its missing
+    messages, or has removed messages in a run without a consumer group."""
     decided = drain.decided.copy()
     doubts = dict(drain.doubts)
     values = history.sends.value
-    rows = lost.undecided[(retention.doubtful & ~retention.contested)[values[lost.undecided]]]
+    may_be_removed = retention.doubtful & ~retention.contested
+    rows = lost.undecided[may_be_removed[values[lost.undecided]]]
     if not history.meta.consumer_groups:
         rows = np.union1d(rows, lost.removed)
-    for number in np.unique(queue[rows]).tolist():
-        settings = ", ".join(retention.settings(history, values[rows[queue[rows] == number]]))
-        decided[number] = False
-        doubts.setdefault(number, (Doubt(DrainRule.RETAINED, f"{settings} removes old messages"),))
+    for queue_number in np.unique(queue_of_send[rows]).tolist():
+        settings = ", ".join(retention.settings(history, values[rows[queue_of_send[rows] == queue_number]]))
+        decided[queue_number] = False
+        doubts.setdefault(queue_number, (Doubt(DrainRule.RETAINED, f"{settings} removes old messages"),))
     return replace(drain, decided=decided, doubts=doubts)
 
 
@@ -292,10 +316,14 @@ def gather(history: History, dumps: Path | None = None, model: Any = None) -> Fa
     facts = _gathered(history, dumps, model)
     if not (hangs := tuple(recorded_hangs(history))):
         return facts
-    return facts_with_restart(_gathered(history_before(history, hangs[0].index), dumps, model), facts, hangs)
+    # The cluster hung, and the lab has restarted it. The run up to that point is evaluated as well.
+    before_restart = _gathered(history_before(history, hangs[0].index), dumps, model)
+    return facts_with_restart(before_restart, facts, hangs)
 
 
 def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
+    """Derive what all checks need from a history: its faults, the final read of the queues (drain), the replicas' logs,
+    what retention has removed, and from those the lost messages."""
     span = phases(history)
     faults = windows(history, span)
     load_end = span.load_end if "load-end" in span.seen else 0
@@ -322,7 +350,7 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
         logs=logs,
         replicas=replicas,
         promised=promised,
-        weak=(sends.type == 1) & ~promised,
+        weak=(sends.type == OK) & ~promised,
         send_queue=queue,
         send_term=_send_terms(history, replicas),
         lost=lost,

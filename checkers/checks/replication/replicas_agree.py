@@ -9,6 +9,7 @@ only list their messages are compared by `compare_messages`.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Sequence
 from itertools import combinations, pairwise
 from typing import Any, Final
@@ -29,6 +30,7 @@ from checkers.checks.replication.replicas_match_clients import (
 )
 from checkers.checks.replication.single_log import judge_dump, record_text, report_in_dumps
 from checkers.drain_rules import DrainRule
+from checkers.facts.drain import group_scopes
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_STORE
 from checkers.facts.fault_windows import Window
@@ -48,25 +50,12 @@ def check_replicas_agree(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     groups = sorted(set(facts.history.meta.groups) | set(facts.replicas.final))
     read_whole = 0
-    dumps_logs = facts.history.meta.abilities.dumps_logs
     for group in groups:
         if _was_read_whole(facts, group, findings):
             read_whole += 1
-        dumps = facts.replicas.final.get(group, ())
-        for dump in dumps:
-            judge_dump(facts, dump, findings)
-        table: list[dict[str, Any]] = []
-        for left, right in combinations(dumps, 2):
-            table.append((compare_logs if dumps_logs else compare_messages)(facts, left, right, findings))
-        if table:
-            findings.details.setdefault("agreement", {})[group] = table
-    for node in sorted({(dump.group, dump.node) for dump in facts.replicas.dumps if dumps_logs}):
-        own = [dump for dump in facts.replicas.dumps if (dump.group, dump.node) == node]
-        for before, after in pairwise(own):
-            _report_truncated(facts, before, after, findings)
-        for dump in own:
-            _report_lost_commit(facts, dump, findings)
-            _report_replaced_commit(facts, dump, findings)
+        _compare_final_dumps(facts, group, findings)
+    if facts.history.meta.abilities.dumps_logs:
+        _report_undone_commits(facts, findings)
     _report_missing_copies(facts, findings)
     _report_stranded(facts, findings)
     report_misplaced(facts, findings)
@@ -81,17 +70,46 @@ def check_replicas_agree(facts: Facts) -> Record:
     return findings.record()
 
 
-def _was_read_whole(facts: Facts, group: str, findings: Findings) -> bool:
-    """Tell whether every surviving replica of a group was read whole, and add a doubt if not."""
+def _compare_final_dumps(facts: Facts, group: str, findings: Findings) -> None:
+    """Check the last log dump of each replica of a group by itself, then in pairs, and record how far they agree."""
     dumps = facts.replicas.final.get(group, ())
+    for dump in dumps:
+        judge_dump(facts, dump, findings)
+    compare = compare_logs if facts.history.meta.abilities.dumps_logs else compare_messages
+    table = [compare(facts, left, right, findings) for left, right in combinations(dumps, 2)]
+    if table:
+        findings.details.setdefault("agreement", {})[group] = table
+
+
+def _report_undone_commits(facts: Facts, findings: Findings) -> None:
+    """Report records that were once committed, and that a later dump of a replica's log lacks or has replaced."""
+    for replica in sorted({(dump.group, dump.node) for dump in facts.replicas.dumps}):
+        dumps = [dump for dump in facts.replicas.dumps if (dump.group, dump.node) == replica]
+        for before, after in pairwise(dumps):
+            _report_truncated(facts, before, after, findings)
+        for dump in dumps:
+            _report_lost_commit(facts, dump, findings)
+            _report_replaced_commit(facts, dump, findings)
+
+
+def _surviving_replicas(facts: Facts, group: str) -> set[str]:
+    """Return a group's configured nodes and its latest voters, without the nodes that the plan has destroyed."""
     meta = facts.history.meta.groups.get(group)
-    joined = [change for change in facts.observed.memberships if change.group == group][-1:]
-    wanted = {*(meta.nodes if meta else ()), *(node for change in joined for node in change.voters)}
-    wanted -= facts.drain.excluded
-    missing = sorted(wanted - {dump.node for dump in dumps})
+    nodes = set(meta.nodes if meta else ())
+    changes = [change for change in facts.observed.memberships if change.group == group]
+    if changes:
+        nodes.update(changes[-1].voters)
+    return nodes - facts.drain.excluded
+
+
+def _was_read_whole(facts: Facts, group: str, findings: Findings) -> bool:
+    """Tell whether every surviving replica of a group has a usable dump of its log. Whatever is missing in the dumps is
+    added to `findings` as a reason why the check cannot decide."""
+    dumps = facts.replicas.final.get(group, ())
+    missing = sorted(_surviving_replicas(facts, group) - {dump.node for dump in dumps})
     if missing or not dumps:
         findings.doubt(f"{group}: there is no log dump of {names_text(missing) or 'any replica'}")
-    scopes = ("*", "", group)
+    scopes = group_scopes(group)
     if facts.drain.step(DrainRule.REPLICAS_READ, scopes) is False:  # an older dump may hide the one that failed
         detail = facts.drain.detail(DrainRule.REPLICAS_READ, scopes)
         findings.doubt(f"{group}: not all of its replicas could be read in the end (D7): {detail}")
@@ -146,15 +164,17 @@ def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
     until = min(dump.time, facts.span.load_end)  # after the load, the log may grow while it is being dumped
     of_node = [status for status in facts.observed.statuses if status.node == dump.node]
     statuses = [status for status in of_node if status.commit is not None and status.time <= until]
-    top = max(statuses, key=lambda status: status.commit or 0, default=None)
-    if top is None or top.commit is None or top.commit <= dump.end:
+    furthest = max(statuses, key=lambda status: status.commit or 0, default=None)
+    if furthest is None or furthest.commit is None or furthest.commit <= dump.end:
         return
-    if any(fault.inject_end >= top.asked for fault in _store_losses(facts, dump.node)):
+    if any(fault.inject_end >= furthest.asked for fault in _store_losses(facts, dump.node)):
         return
-    text = f"{dump.node} of {dump.group} had called {top.commit} committed, and its log ends at {dump.end}"
-    ops = (top.index, dump.index)
-    offsets = (top.commit, dump.end)
-    findings.found(Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, (), offsets, ops, ops))
+    text = f"{dump.node} of {dump.group} had called {furthest.commit} committed, and its log ends at {dump.end}"
+    ops = (furthest.index, dump.index)
+    offsets = (furthest.commit, dump.end)
+    findings.found(
+        Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, offsets=offsets, ops=ops, core=ops)
+    )
 
 
 def _furthest_commits(facts: Facts, dump: Dump) -> dict[int, Status]:
@@ -181,15 +201,13 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
     if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
         return
     furthest = _furthest_commits(facts, dump)
-    terms = sorted(furthest)
-    top = None
-    place = 0
+    pending_terms = deque(sorted(furthest))
+    top = None  # the status with the highest commit position in the terms before `epoch`
     for epoch in sorted(dump.epochs, key=lambda entry: entry.number):
-        while place < len(terms) and terms[place] < epoch.number:
-            status = furthest[terms[place]]
+        while pending_terms and pending_terms[0] < epoch.number:
+            status = furthest[pending_terms.popleft()]
             if top is None or (status.commit or 0) > (top.commit or 0):
                 top = status
-            place += 1
         if top is None or top.commit is None or not dump.begin <= epoch.start < top.commit:
             continue
         text = (
@@ -198,7 +216,9 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
         )
         ops = (top.index, dump.index)
         offsets = (epoch.start, top.commit)
-        findings.found(Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, (), offsets, ops, ops))
+        findings.found(
+            Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, offsets=offsets, ops=ops, core=ops)
+        )
 
 
 def _nodes(facts: Facts, group: str) -> tuple[str, ...]:
@@ -217,19 +237,19 @@ def _report_missing_copies(facts: Facts, findings: Findings) -> None:
         if meta is None:
             continue
         required = np.minimum(_required_copies(facts, meta), len(dumps))  # a destroyed node took its copy with it
-        held = facts.replicas.holders(group, len(history.values))[sends.value]
-        short = np.flatnonzero(_must_be_stored(facts, group, dumps) & (held < required))
+        copies = facts.replicas.holders(group, len(history.values))[sends.value]
+        under_replicated = np.flatnonzero(_must_be_stored(facts, group, dumps) & (copies < required))
         is_proven = _show_all_records(dumps) and had_become_equal(facts, group)
         severity = Severity.VIOLATION if is_proven else Severity.UNDECIDED
-        for row in short[:KEPT_PER_TYPE].tolist():
+        for row in under_replicated[:KEPT_PER_TYPE].tolist():
             value = value_text(history, int(sends.value[row]))
             text = (
                 f"{value} was acknowledged as on {int(required[row])} replica(s) of {group} and "
-                f"is on {int(held[row])} replica(s)"
+                f"is on {int(copies[row])} replica(s)"
             )
             ops = sends.events_of(row)
             findings.found(Anomaly("under-replicated", severity, text, group, (value,), ops=ops, core=ops))
-        findings.more("under-replicated", severity, len(short) - KEPT_PER_TYPE)
+        findings.more("under-replicated", severity, len(under_replicated) - KEPT_PER_TYPE)
 
 
 def _required_copies(facts: Facts, group: GroupMeta) -> Int:

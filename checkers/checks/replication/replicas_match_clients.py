@@ -16,7 +16,7 @@ from typing import Any, Final
 import numpy as np
 
 from checkers.drain_rules import DrainRule
-from checkers.facts.drain import split_queue
+from checkers.facts.drain import group_scopes, split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.queue_logs import rerouted
 from checkers.facts.replica_dumps import Dump
@@ -25,7 +25,7 @@ from checkers.history.columns import NEVER, Int, Mask
 from checkers.history.event import DAMAGED
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
-_PLACES: Final = 2**40  # of one queue
+_KEYS_PER_QUEUE: Final = 2**40
 
 
 def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
@@ -52,13 +52,25 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
         text = f"after {agreed} equal messages of {left.group}, {' and '.join(held)}"
         findings.found(Anomaly("different-content", severity, text, left.group, ops=ops, core=ops))
     elif len(left) != len(right):
-        less, more = sorted((left, right), key=len)
-        text = f"{less.node} has only the first {common} of the {len(more)} messages of {left.group} on {more.node}"
-        group = history.meta.groups.get(left.group)
-        lacked = more.value[common:]
-        must_catch_up = group is not None and group.copies > 1 and group.elects != "leaderless" and not less.problem
+        shorter, longer = sorted((left, right), key=len)
+        text = (
+            f"{shorter.node} has only the first {common} of the {len(longer)} messages of {left.group} on {longer.node}"
+        )
+        lacked = longer.value[common:]
+        must_catch_up = _waits_for_followers(facts, left.group) and not shorter.problem
         severity = severity if must_catch_up and facts.logs.promised[lacked[lacked >= 0]].any() else Severity.NOTE
         findings.found(Anomaly("unreconciled-tail", severity, text, left.group, ops=ops, core=ops))
+    return _agreement_row(left, right, agreed)
+
+
+def _waits_for_followers(facts: Facts, group: str) -> bool:
+    """Tell whether a group has a leader whose acknowledgements promise more than one copy."""
+    meta = facts.history.meta.groups.get(group)
+    return meta is not None and meta.copies > 1 and meta.elects != "leaderless"
+
+
+def _agreement_row(left: Dump, right: Dump, agreed: int) -> dict[str, Any]:
+    """Return the row of the report for two replicas that have `agreed` messages in common."""
     nodes = [left.node, right.node]
     ends = [left.end, right.end]
     return {"nodes": nodes, "agreed records": agreed, "agreed to": agreed, "ends": ends, "committed": None}
@@ -68,34 +80,39 @@ def _without_trimmed(facts: Facts, dump: Dump, other: Dump) -> Dump:
     """Return a dump without its first messages that a limit of the topic may have removed from the other replica."""
     is_trimmed = (dump.queue_offset < other.queue_offset.min(initial=NEVER)) & (dump.value >= 0)
     is_trimmed[is_trimmed] = facts.retention.due[dump.value[is_trimmed]] <= other.time
-    count = int(np.append(is_trimmed, False).argmin())
-    rest = {name: column[count:] for name in Dump.__slots__ if isinstance(column := getattr(dump, name), np.ndarray)}
-    return replace(dump, **rest)  # type: ignore[arg-type]
+    first_kept = len(is_trimmed) if is_trimmed.all() else int(is_trimmed.argmin())
+    fields = {name: getattr(dump, name) for name in Dump.__slots__}
+    kept_columns = {name: column[first_kept:] for name, column in fields.items() if isinstance(column, np.ndarray)}
+    return replace(dump, **kept_columns)  # type: ignore[arg-type]
 
 
 def _compare_unordered(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
-    """Compare two replicas of a queue without positions, whose messages may come in any order. Only acknowledged ones
-    count, since another one may have arrived between the two readings."""
-    held = [np.unique(dump.value[dump.value >= 0]) for dump in (left, right)]
-    group = facts.history.meta.groups.get(left.group)
+    """Compare the messages of two replicas as sets, report what each lacks, and return a row for the report."""
+    left_values = np.unique(left.value[left.value >= 0])
+    right_values = np.unique(right.value[right.value >= 0])
     ops = (left.index, right.index)
-    must_catch_up = group is not None and group.copies > 1 and group.elects != "leaderless"
-    severity = Severity.VIOLATION if had_become_equal(facts, left.group) else Severity.UNDECIDED
-    only_left = np.setdiff1d(held[0], held[1])
-    only_right = np.setdiff1d(held[1], held[0])
-    for less, more, lacked in ((left, right, only_right), (right, left, only_left)):
-        is_owed = facts.logs.promised[lacked] & (facts.retention.due[lacked] > less.time)
-        if len(promised := lacked[is_owed]) and not less.problem:
-            text = (
-                f"{less.node} lacks {len(promised)} acknowledged message(s) of {left.group} that {more.node} has, such "
-                f"as {value_text(facts.history, int(promised[0]))}"
-            )
-            weight = severity if must_catch_up else Severity.NOTE
-            findings.found(Anomaly("different-content", weight, text, left.group, ops=ops, core=ops))
-    agreed = len(np.intersect1d(held[0], held[1]))
-    nodes = [left.node, right.node]
-    ends = [left.end, right.end]
-    return {"nodes": nodes, "agreed records": agreed, "agreed to": agreed, "ends": ends, "committed": None}
+    _report_lacked(facts, left, right, np.setdiff1d(right_values, left_values), ops, findings)
+    _report_lacked(facts, right, left, np.setdiff1d(left_values, right_values), ops, findings)
+    return _agreement_row(left, right, len(np.intersect1d(left_values, right_values)))
+
+
+def _report_lacked(
+    facts: Facts, dump: Dump, other: Dump, lacked: Int, ops: tuple[int, int], findings: Findings
+) -> None:
+    """Report the messages `lacked`, which the replica `other` has and `dump` does not. Only acknowledged ones count,
+    since another one may have arrived between the two readings."""
+    is_retained = facts.retention.due[lacked] > dump.time
+    acknowledged = lacked[facts.logs.promised[lacked] & is_retained]
+    if not len(acknowledged) or dump.problem:
+        return
+    text = (
+        f"{dump.node} lacks {len(acknowledged)} acknowledged message(s) of {dump.group} that {other.node} has, such "
+        f"as {value_text(facts.history, int(acknowledged[0]))}"
+    )
+    severity = Severity.NOTE
+    if _waits_for_followers(facts, dump.group):
+        severity = Severity.VIOLATION if had_become_equal(facts, dump.group) else Severity.UNDECIDED
+    findings.found(Anomaly("different-content", severity, text, dump.group, ops=ops, core=ops))
 
 
 def _has_positions(facts: Facts) -> bool:
@@ -108,25 +125,33 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
         return
     logs = facts.logs
     read = _drained(facts)
-    place = np.full(len(facts.history.values), -1, dtype=np.int64)
-    place[logs.value[read]] = _place(logs.queue[read], logs.offset[read])
-    several = np.bincount(logs.value[read], minlength=len(place)) > 1  # copies, which C1 and C6 report
-    is_rerouted = np.zeros(len(place), dtype=bool)
+    # These three arrays have an element for each message.
+    read_position = np.full(len(facts.history.values), -1, dtype=np.int64)
+    read_position[logs.value[read]] = _queue_key(logs.queue[read], logs.offset[read])
+    is_duplicate = np.bincount(logs.value[read], minlength=len(read_position)) > 1  # other checks report those
+    is_rerouted = np.zeros(len(read_position), dtype=bool)
     is_rerouted[facts.history.sends.value] = rerouted(facts.history)
-    judged = _client_queues(facts)
+    client_queues = _client_queues(facts)
     for group, dumps in facts.replicas.final.items():
         severity = Severity.VIOLATION if had_become_equal(facts, group) else Severity.UNDECIDED
         for dump in dumps:
-            known = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0) & (dump.queue_offset >= 0))
-            known = known[judged[dump.queue[known]] & (place[dump.value[known]] >= 0) & ~several[dump.value[known]]]
-            # The drain did not read what was written after the last sentinel, such as a late copy.
-            known = known[~_after_sentinel(facts, dump, known)]
-            is_elsewhere = place[dump.value[known]] // _PLACES != dump.queue[known]
-            known = known[~(is_rerouted[dump.value[known]] & is_elsewhere)]
-            bad = known[place[dump.value[known]] != _place(dump.queue[known], dump.queue_offset[known])]
-            for row in bad[:KEPT_PER_TYPE].tolist():
-                findings.found(_misplaced(facts, dump, row, read, severity))
-            findings.more("index-mismatch", severity, len(bad) - KEPT_PER_TYPE)
+            rows = _readable_records(facts, dump, client_queues)
+            values = dump.value[rows]
+            was_read_once = (read_position[values] >= 0) & ~is_duplicate[values]
+            is_other_attempt = is_rerouted[values] & (read_position[values] // _KEYS_PER_QUEUE != dump.queue[rows])
+            differs = read_position[values] != _queue_key(dump.queue[rows], dump.queue_offset[rows])
+            misplaced = rows[was_read_once & differs & ~is_other_attempt]
+            for row in misplaced[:KEPT_PER_TYPE].tolist():
+                findings.found(_misplaced_anomaly(facts, dump, row, read, severity))
+            findings.more("index-mismatch", severity, len(misplaced) - KEPT_PER_TYPE)
+
+
+def _readable_records(facts: Facts, dump: Dump, queues: Mask) -> Int:
+    """Return the rows of a dump that hold a message of the marked queues, up to the end marker at which the final read
+    stops."""
+    rows = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0) & (dump.queue_offset >= 0))
+    rows = rows[queues[dump.queue[rows]]]
+    return rows[~_after_sentinel(facts, dump, rows)]
 
 
 def report_unheld(facts: Facts, findings: Findings) -> None:
@@ -162,11 +187,11 @@ def _are_dumps_conclusive(facts: Facts, group: str, dumps: Sequence[Dump]) -> bo
 
 def _without_record(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
     """Return those rows of the log table for which no dump has a record with the same queue and value."""
-    wanted = _place(facts.logs.queue[rows], facts.logs.value[rows])
+    wanted = _queue_key(facts.logs.queue[rows], facts.logs.value[rows])
     is_held = np.zeros(len(rows), dtype=bool)
     for dump in dumps:
         has_value = dump.value >= 0
-        is_held |= np.isin(wanted, _place(dump.queue[has_value], dump.value[has_value]))
+        is_held |= np.isin(wanted, _queue_key(dump.queue[has_value], dump.value[has_value]))
     return rows[~is_held]
 
 
@@ -192,7 +217,7 @@ def _unheld_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -
         f"readers found {value} at {offset} of {queue} in the end, and no replica of {group} holds a record of it there"
     )
     dump_events = {dump.index for dump in dumps}
-    ops = tuple(sorted(dump_events.union(_drain_of(facts, row))))
+    ops = tuple(sorted(dump_events.union(_final_read_events(facts, row))))
     return Anomaly("index-mismatch", Severity.VIOLATION, text, group, (value,), (offset,), ops=ops, core=ops)
 
 
@@ -201,8 +226,8 @@ def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
     without a value. A dump names no value for such a body."""
     logs = facts.logs
     is_damaged = np.array([facts.history.values[value].endswith(DAMAGED) for value in logs.value[rows]], dtype=bool)
-    unnamed = np.concatenate([_place(dump.queue, dump.queue_offset)[dump.value < 0] for dump in dumps])
-    is_stored: Mask = is_damaged & np.isin(_place(logs.queue[rows], logs.offset[rows]), unnamed)
+    unnamed = np.concatenate([_queue_key(dump.queue, dump.queue_offset)[dump.value < 0] for dump in dumps])
+    is_stored: Mask = is_damaged & np.isin(_queue_key(logs.queue[rows], logs.offset[rows]), unnamed)
     return is_stored
 
 
@@ -212,59 +237,74 @@ def report_early_answers(facts: Facts, findings: Findings) -> None:
         return
     sends = facts.history.sends
     with_term = facts.promised & (sends.epoch >= 0) & (sends.attempts <= 1)
-    term = np.full(len(facts.history.values), np.iinfo(np.int64).max, dtype=np.int64)
-    term[sends.value[with_term]] = sends.epoch[with_term]
-    home = np.full(len(facts.history.values), -1, dtype=np.int64)
-    home[sends.value] = facts.send_queue
+    ack_term_of_value = np.full(len(facts.history.values), np.iinfo(np.int64).max, dtype=np.int64)
+    ack_term_of_value[sends.value[with_term]] = sends.epoch[with_term]
+    queue_of_value = np.full(len(facts.history.values), -1, dtype=np.int64)
+    queue_of_value[sends.value] = facts.send_queue
     for group, dumps in facts.replicas.final.items():
         for dump in dumps:
-            known = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0))
-            if facts.history.meta.brokers_store_copies:  # the answer is about the record in the internal topic
-                known = known[np.unique(dump.value[known], return_index=True)[1]] if dump.begin == 0 else known[:0]
-            else:
-                known = known[home[dump.value[known]] == dump.queue[known]]  # copies that were sent back come later
-            bad = known[dump.epoch[known] > term[dump.value[known]]]
-            for row in bad[:KEPT_PER_TYPE].tolist():
-                value = int(dump.value[row])
-                send = int(facts.logs.sender[value])
-                text = (
-                    f"{value_text(facts.history, value)} was acknowledged in term {int(term[value])} of {group}, but "
-                    f"its record at {int(dump.offset[row])} on {dump.node} is of term {int(dump.epoch[row])}"
-                )
-                ops = (int(sends.invoked[send]), int(sends.returned[send]), dump.index)
-                findings.found(
-                    Anomaly(
-                        "ack-before-record", Severity.VIOLATION, text, group, (), (int(dump.offset[row]),), ops, ops
-                    )
-                )
-            findings.more("ack-before-record", Severity.VIOLATION, len(bad) - KEPT_PER_TYPE)
+            rows = _original_records(facts, dump, queue_of_value)
+            too_new = rows[dump.epoch[rows] > ack_term_of_value[dump.value[rows]]]
+            for row in too_new[:KEPT_PER_TYPE].tolist():
+                ack_term = int(ack_term_of_value[dump.value[row]])
+                findings.found(_early_answer_anomaly(facts, group, dump, row, ack_term))
+            findings.more("ack-before-record", Severity.VIOLATION, len(too_new) - KEPT_PER_TYPE)
+
+
+def _original_records(facts: Facts, dump: Dump, queue_of_value: Int) -> Int:
+    """Return the rows of a dump that sends have written, without the copies that a broker makes later, for example for
+    a retry. `queue_of_value` has the queue to which each message was sent."""
+    rows = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0))
+    if not facts.history.meta.brokers_store_copies:
+        is_in_own_queue: Mask = queue_of_value[dump.value[rows]] == dump.queue[rows]
+        return rows[is_in_own_queue]
+    # The original is a message's first record, in an internal topic. A trimmed log does not show which one that is.
+    if dump.begin != 0:
+        return np.zeros(0, dtype=np.int64)
+    _, first_of_each_value = np.unique(dump.value[rows], return_index=True)
+    return rows[first_of_each_value]
+
+
+def _early_answer_anomaly(facts: Facts, group: str, dump: Dump, row: int, ack_term: int) -> Anomaly:
+    """Return the violation for a record whose message was acknowledged in `ack_term`, before the record's own term."""
+    sends = facts.history.sends
+    value = int(dump.value[row])
+    offset = int(dump.offset[row])
+    send = int(facts.logs.sender[value])
+    text = (
+        f"{value_text(facts.history, value)} was acknowledged in term {ack_term} of {group}, but "
+        f"its record at {offset} on {dump.node} is of term {int(dump.epoch[row])}"
+    )
+    ops = (int(sends.invoked[send]), int(sends.returned[send]), dump.index)
+    return Anomaly("ack-before-record", Severity.VIOLATION, text, group, offsets=(offset,), ops=ops, core=ops)
 
 
 def had_become_equal(facts: Facts, group: str) -> bool:
-    """Tell whether the replicas of a group had become equal in the drain (D4)."""
-    return facts.drain.step(DrainRule.READY, ("*", "", group)) is True
+    """Tell whether the lab saw the replicas of a group become equal at the end of the run, before it read them."""
+    return facts.drain.step(DrainRule.READY, group_scopes(group)) is True
 
 
-def _drain_of(facts: Facts, row: int) -> tuple[int, int]:
-    """Return the events of a final drain that showed a row of the log table."""
+def _final_read_events(facts: Facts, row: int) -> tuple[int, int]:
+    """Return the indices of the invocation and the completion of the final read that found a row of `facts.logs`."""
     entries = facts.history.entries
     reads = facts.history.reads
     entry = int(np.flatnonzero((facts.logs.entry_row == row) & facts.drain.final[entries.read])[0])
-    at = int(entries.read[entry])
-    return int(reads.invoked[at]), int(reads.returned[at])
+    read = int(entries.read[entry])
+    return int(reads.invoked[read]), int(reads.returned[read])
 
 
 def _drained(facts: Facts) -> Int:
-    """Return the rows of the log table that the final drains of decidable queues showed."""
+    """Return the rows of `facts.logs` whose messages the final read found, in the queues where it is conclusive."""
     history = facts.history
     logs = facts.logs
     drain = facts.drain
     entries = history.entries
     if not len(entries):
         return np.zeros(0, dtype=np.int64)
-    final = drain.final[entries.read] & (logs.entry_row >= 0) & drain.decided[history.reads.queue[entries.read]]
+    is_conclusive = drain.decided[history.reads.queue[entries.read]]
+    is_final_entry = drain.final[entries.read] & (logs.entry_row >= 0) & is_conclusive
     shown = np.zeros(len(logs.queue), dtype=bool)
-    shown[logs.entry_row[final]] = True
+    shown[logs.entry_row[is_final_entry]] = True
     return np.flatnonzero(shown & (logs.value >= 0))
 
 
@@ -272,23 +312,25 @@ def _client_queues(facts: Facts) -> Mask:
     """Mark the queues whose topics clients use themselves. Queues that occur only in dumps may be among them."""
     history = facts.history
     topics = {split_queue(name)[0] for name, alias in zip(history.queues, facts.logs.alias, strict=True) if not alias}
-    return np.array([split_queue(name)[0] in topics for name in facts.replicas.queue_names] or [False], dtype=bool)
+    is_used = [split_queue(name)[0] in topics for name in facts.replicas.queue_names]
+    return np.array(is_used or [False], dtype=bool)  # never empty, so that it can be indexed
 
 
 def _after_sentinel(facts: Facts, dump: Dump, rows: Int) -> Mask:
-    """Mark the records of a dump that were written after the last sentinel of their queue."""
-    top = np.full(len(facts.replicas.queue_names) + 1, -1, dtype=np.int64)
-    top[: len(facts.drain.sentinel)] = facts.drain.sentinel
-    reached: Mask = (top[dump.queue[rows]] >= 0) & (dump.queue_offset[rows] > top[dump.queue[rows]])
-    return reached
+    """Mark those `rows` of a dump that lie behind the end marker (sentinel) of their queue, if it has one."""
+    marker_of_queue = np.full(len(facts.replicas.queue_names) + 1, -1, dtype=np.int64)  # -1: no end marker
+    marker_of_queue[: len(facts.drain.sentinel)] = facts.drain.sentinel
+    marker_offset = marker_of_queue[dump.queue[rows]]
+    is_behind: Mask = (marker_offset >= 0) & (dump.queue_offset[rows] > marker_offset)
+    return is_behind
 
 
-def _place(queue: Int, offset: Int) -> Int:
-    """Return one number for a queue and an offset or value in it."""
-    return queue.astype(np.int64) * _PLACES + offset
+def _queue_key(queue: Int, offset: Int) -> Int:
+    """Pack each pair of a queue and an offset (or value) into one integer, so that arrays of pairs can be compared."""
+    return queue.astype(np.int64) * _KEYS_PER_QUEUE + offset
 
 
-def _misplaced(facts: Facts, dump: Dump, row: int, read: Int, severity: Severity) -> Anomaly:
+def _misplaced_anomaly(facts: Facts, dump: Dump, row: int, read: Int, severity: Severity) -> Anomaly:
     """Return the finding for a record whose message the final drain found elsewhere, in one of the log rows `read`."""
     logs = facts.logs
     value = int(dump.value[row])
@@ -298,5 +340,5 @@ def _misplaced(facts: Facts, dump: Dump, row: int, read: Int, severity: Severity
         f"{int(dump.queue_offset[row])} of {facts.queue_name(int(dump.queue[row]))}, but readers found it at "
         f"{int(logs.offset[read_row])} of {facts.queue_name(int(logs.queue[read_row]))}"
     )
-    ops = tuple(sorted({dump.index, *_drain_of(facts, read_row)}))
-    return Anomaly("index-mismatch", severity, text, dump.group, (), (int(dump.offset[row]),), ops, ops)
+    ops = tuple(sorted({dump.index, *_final_read_events(facts, read_row)}))
+    return Anomaly("index-mismatch", severity, text, dump.group, offsets=(int(dump.offset[row]),), ops=ops, core=ops)

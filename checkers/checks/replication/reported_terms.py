@@ -24,24 +24,27 @@ def has_reported_terms(facts: Facts) -> bool:
 
 
 def confirmed_leaders(facts: Facts) -> list[Claim]:
-    """Return for each group, term and node the evidence that the node led, in the order in which it began."""
+    """Return one `Claim` for each term that a node is proven to have led, ordered by group, term and time.
+
+    The proof is two successive statuses as the leader of that term, between which its log grew (if it reports that).
+    """
     answers: dict[tuple[str, str], list[Status]] = {}
     for status in facts.observed.statuses:
         answers.setdefault((status.group, status.node), []).append(status)
     evidence: dict[tuple[str, int, str], Claim] = {}
     for (group, node), statuses in answers.items():
-        tells_ends = any(status.end for status in statuses)
-        for one, following in pairwise(statuses):
-            if not (one.leads and following.leads and one.term and one.term == following.term):
+        reports_log_end = any(status.end for status in statuses)
+        for earlier, later in pairwise(statuses):
+            if not (earlier.leads and later.leads and earlier.term and earlier.term == later.term):
                 continue
-            if tells_ends and (following.end or 0) <= (one.end or 0):
+            if reports_log_end and (later.end or 0) <= (earlier.end or 0):
                 continue
-            first = (one.asked, one.time)
-            last = (following.asked, following.time)
-            claim = Claim(group, one.term, node, STATUS, first, last, 1, (one.index, following.index))
-            if (known := evidence.get((group, one.term, node))) is not None:
+            first = (earlier.asked, earlier.time)
+            last = (later.asked, later.time)
+            claim = Claim(group, earlier.term, node, STATUS, first, last, count=1, ops=(earlier.index, later.index))
+            if (known := evidence.get((group, earlier.term, node))) is not None:
                 claim = replace(known, last=last, count=known.count + 1)
-            evidence[group, one.term, node] = claim
+            evidence[group, earlier.term, node] = claim
     return sorted(evidence.values(), key=lambda claim: (claim.group, claim.term, claim.first))
 
 
@@ -53,6 +56,7 @@ def without_forgotten_terms(facts: Facts, evidence: Sequence[Claim]) -> list[Cla
 
 
 def _may_lose_terms(facts: Facts, window: Window) -> bool:
+    """Tell whether a fault may make a node forget its term and vote, given the durability that the system claims."""
     claims = facts.history.meta.claims
     return (
         window.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE)

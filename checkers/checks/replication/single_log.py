@@ -21,7 +21,7 @@ def report_in_dumps(
 ) -> None:
     """Add a finding whose evidence is these dumps."""
     ops = tuple(dump.index for dump in dumps)
-    findings.found(Anomaly(kind, severity, text, scope, (), offsets, ops, ops))
+    findings.found(Anomaly(kind, severity, text, scope, offsets=offsets, ops=ops, core=ops))
 
 
 def record_text(facts: Facts, dump: Dump, row: int) -> str:
@@ -38,51 +38,67 @@ def judge_dump(facts: Facts, dump: Dump, findings: Findings) -> None:
         text = f"{replica} calls {dump.commit} confirmed, but its log ends at {dump.end}"
         report_in_dumps(findings, "commit-beyond-end", Severity.VIOLATION, text, replica, (dump.commit, dump.end), dump)
     if dump.problem is None:
-        edges = np.concatenate([dump.offset, [dump.end]])
-        expected = np.concatenate([[dump.begin], dump.offset + dump.size])
-        for place in np.flatnonzero(edges != expected)[:KEPT_PER_TYPE].tolist():
-            text = f"{replica}: after offset {int(expected[place])} the next record stands at {int(edges[place])}"
-            report_in_dumps(
-                findings, "hole", Severity.VIOLATION, text, replica, (int(expected[place]), int(edges[place])), dump
-            )
-        findings.more("hole", Severity.VIOLATION, int(np.count_nonzero(edges != expected)) - KEPT_PER_TYPE)
-    for place in np.flatnonzero(dump.checksum == 0)[:KEPT_PER_TYPE].tolist():
-        text = f"{replica}: the checksum of the record at {int(dump.offset[place])} does not hold"
-        report_in_dumps(findings, "bad-checksum", Severity.VIOLATION, text, replica, (int(dump.offset[place]),), dump)
-    findings.more("bad-checksum", Severity.VIOLATION, int(np.count_nonzero(dump.checksum == 0)) - KEPT_PER_TYPE)
+        _report_holes(dump, replica, findings)
+    _report_bad_checksums(dump, replica, findings)
+    _report_unordered_epochs(facts, dump, replica, findings)
     _report_wrong_epochs(facts, dump, replica, findings)
     must_be_indexed = _must_be_indexed(facts, dump)
     _report_unindexed(facts, dump, must_be_indexed, replica, findings)
     _report_shared_entries(facts, dump, must_be_indexed, replica, findings)
 
 
-def _report_wrong_epochs(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
-    """Report a table of epochs that is out of order, and records whose epoch differs from what the table says."""
+def _report_holes(dump: Dump, replica: str, findings: Findings) -> None:
+    """Report each place in a log where a record, or the end of the log, does not directly follow the record before."""
+    actual = np.concatenate([dump.offset, [dump.end]])
+    expected = np.concatenate([[dump.begin], dump.offset + dump.size])
+    holes = np.flatnonzero(actual != expected)
+    for row in holes[:KEPT_PER_TYPE].tolist():
+        offsets = (int(expected[row]), int(actual[row]))
+        text = f"{replica}: after offset {offsets[0]} the next record stands at {offsets[1]}"
+        report_in_dumps(findings, "hole", Severity.VIOLATION, text, replica, offsets, dump)
+    findings.more("hole", Severity.VIOLATION, len(holes) - KEPT_PER_TYPE)
+
+
+def _report_bad_checksums(dump: Dump, replica: str, findings: Findings) -> None:
+    """Report the first records that do not match their checksums, and count the others."""
+    damaged = np.flatnonzero(dump.checksum == 0)  # the column has the result of the comparison
+    for offset in dump.offset[damaged[:KEPT_PER_TYPE]].tolist():
+        text = f"{replica}: the checksum of the record at {offset} does not hold"
+        report_in_dumps(findings, "bad-checksum", Severity.VIOLATION, text, replica, (offset,), dump)
+    findings.more("bad-checksum", Severity.VIOLATION, len(damaged) - KEPT_PER_TYPE)
+
+
+def _report_unordered_epochs(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
+    """Report entries in a replica's table of epochs whose numbers or start offsets are out of order."""
     # In a Raft group no term is empty, since each begins with a record of its leader.
-    least = 1 if facts.history.meta.abilities.commits_by_majority else 0
+    least_length = 1 if facts.history.meta.abilities.commits_by_majority else 0
     for before, after in pairwise(dump.epochs):
-        if after.number <= before.number or after.start < before.start + least:
+        if after.number <= before.number or after.start < before.start + least_length:
             text = f"{replica}: epoch {term_text(after.number)} from {after.start} follows epoch "
             text += f"{term_text(before.number)} from {before.start}"
             report_in_dumps(
                 findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (before.start, after.start), dump
             )
+
+
+def _report_wrong_epochs(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
+    """Report records that carry another epoch than the replica's table of epochs gives for their offset."""
     if not dump.epochs or not len(dump):
         return
     starts = np.array([epoch.start for epoch in dump.epochs], dtype=np.int64)
     numbers = np.array([epoch.number for epoch in dump.epochs], dtype=np.int64)
-    place = np.searchsorted(starts, dump.offset, side="right") - 1
-    owner = np.where(place >= 0, numbers[np.maximum(place, 0)], -1)
+    table_row = np.searchsorted(starts, dump.offset, side="right") - 1
+    table_epoch = np.where(table_row >= 0, numbers[np.maximum(table_row, 0)], -1)
     # A trimmed log may begin in a term whose start is not known; a whole one begins with its first term.
-    known = (place >= 0) | (least == 1 and dump.begin == 0)
-    bad = np.flatnonzero(known & (owner != dump.epoch))
-    for row in bad[:KEPT_PER_TYPE].tolist():
+    is_covered = (table_row >= 0) | (facts.history.meta.abilities.commits_by_majority and dump.begin == 0)
+    mismatches = np.flatnonzero(is_covered & (table_epoch != dump.epoch))
+    for row in mismatches[:KEPT_PER_TYPE].tolist():
         text = f"{replica}: the record at {int(dump.offset[row])} carries epoch {term_text(int(dump.epoch[row]))}, "
-        text += f"its table says {term_text(int(owner[row]))}"
+        text += f"its table says {term_text(int(table_epoch[row]))}"
         report_in_dumps(
             findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (int(dump.offset[row]),), dump
         )
-    findings.more("term-table-mismatch", Severity.VIOLATION, len(bad) - KEPT_PER_TYPE)
+    findings.more("term-table-mismatch", Severity.VIOLATION, len(mismatches) - KEPT_PER_TYPE)
 
 
 def _must_be_indexed(facts: Facts, dump: Dump) -> Mask:

@@ -16,28 +16,29 @@ from checkers.facts.serving_conditions import Span
 def classify_downtime(
     outage: Recovery, rows: Sequence[Recovery], all_sends: Scope, by_group: Mapping[str, Scope]
 ) -> Downtime | None:
-    """Return what was down in the longest `outage` of a fault; None if it was too short to tell.
+    """Tell whether a fault's `outage` hit some broker groups, the whole topic, or only some sends; None if it was too
+    short to tell.
 
-    `rows` has the outages of sends to single groups and queues, after any fault, since another fault may have stopped
-    the other groups at the same time. `by_group` has the sends to each group.
+    `rows` has the outages of single groups and queues after any fault, since another fault may have stopped other
+    groups at the same time. `by_group` has the sends to each group.
     """
     begin, end = outage.certain
     length_ns = all_sends.idle.loaded_ns(begin, end)
     if not outage.has_outage or length_ns < WAIT_NS:
         return None
-    silence = all_sends.longest_gap(begin, end, end, is_cut=True)
-    failing = {row.group for row in rows if _overlap_ns(row.certain, outage.certain) >= WAIT_NS}
-    others = [sends for group, sends in by_group.items() if group not in failing]
-    has_serving_group = any(_serves_during(sends, outage.certain) for sends in others)
+    longest_silence = all_sends.longest_gap(begin, end, end, is_cut=True)
+    failing_groups = {row.group for row in rows if _overlap_ns(row.certain, outage.certain) >= WAIT_NS}
+    sends_to_others = [sends for group, sends in by_group.items() if group not in failing_groups]
+    has_serving_group = any(_serves_during(sends, outage.certain) for sends in sends_to_others)
     groups: tuple[str, ...] = ()
-    if failing and has_serving_group:
+    if failing_groups and has_serving_group:
         affected = Affected.GROUPS
-        groups = tuple(sorted(failing))
-    elif all_sends.idle.loaded_ns(*silence) >= CLUSTER_SHARE * length_ns:
+        groups = tuple(sorted(failing_groups))
+    elif all_sends.idle.loaded_ns(*longest_silence) >= CLUSTER_SHARE * length_ns:
         affected = Affected.TOPIC
     else:
         affected = Affected.SOME_SENDS
-    return Downtime(affected, _seconds(outage.certain), _seconds(silence), groups, max(1, len(by_group)))
+    return Downtime(affected, _seconds(outage.certain), _seconds(longest_silence), groups, max(1, len(by_group)))
 
 
 def _overlap_ns(first: Span, second: Span) -> int:

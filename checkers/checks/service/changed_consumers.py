@@ -14,7 +14,7 @@ from checkers.facts.serving_conditions import Span, merge_spans
 def vacancy_excuse(facts: Facts, group: str, consumer_group: str, stall: Span) -> Excuse | None:
     """Return an excuse if a replica group delivered nothing because steps had stopped all members that read a queue."""
     vacant = _vacancies_during(facts, group, consumer_group, stall)
-    if not _explain(facts, [(vacancy.begin, vacancy.end) for vacancy in vacant], stall):
+    if not _spans_explain_stall(facts, [(vacancy.begin, vacancy.end) for vacancy in vacant], stall):
         return None
     steps = [step for step in deployments(facts.windows) if any(step.covers(vacancy.begin) for vacancy in vacant)]
     return Excuse(
@@ -28,20 +28,23 @@ def vacancy_excuse(facts: Facts, group: str, consumer_group: str, stall: Span) -
 
 
 def rebalance_text(facts: Facts, group: str, consumer_group: str, stall: Span) -> str:
-    """Return a clause that leaves a stall undecided, since the group's partitions or members had changed; empty if that
-    does not explain it. A rebalance may take a grace period, but no event shows that there was one."""
+    """Return a clause to append to the finding about a stall if a rebalance of the consumers may explain it; else "".
+
+    No event shows a rebalance, so one is assumed for a grace period after partitions were added or members changed.
+    """
     grace = round(facts.history.meta.progress.grace_s * 1e9)
     additions = [step for step in facts.windows if step.has(Effect.ADDS_PARTITIONS)]
     spans = [(step.inject_begin, step.inject_end + grace) for step in additions]
-    step = "alter:partitions" if _explain(facts, spans, stall) else "deploy"
+    step = "alter:partitions" if _spans_explain_stall(facts, spans, stall) else "deploy"
     spans += [(change.time, change.time + grace) for change in member_changes(facts.history, consumer_group)]
     spans += [(one.begin, one.end) for one in _vacancies_during(facts, group, consumer_group, stall)]
-    if not consumer_group or not _explain(facts, spans, stall):
+    if not consumer_group or not _spans_explain_stall(facts, spans, stall):
         return ""
     return f"; but the consumers may have rebalanced after {step}: run again without that step"
 
 
 def _vacancies_during(facts: Facts, group: str, consumer_group: str, stall: Span) -> list[Vacancy]:
+    """Return the periods that overlap a stall, and in which a queue of the replica group had no running consumer."""
     return [
         vacancy
         for vacancy in vacancies(facts.history, consumer_group)
@@ -49,7 +52,7 @@ def _vacancies_during(facts: Facts, group: str, consumer_group: str, stall: Span
     ]
 
 
-def _explain(facts: Facts, spans: list[Span], stall: Span) -> bool:
+def _spans_explain_stall(facts: Facts, spans: list[Span], stall: Span) -> bool:
     """Return whether no part of a stall outside these spans is long enough to count."""
     window_ns = facts.history.meta.progress.window_s * 1e9
     return bool(spans) and all(end - begin <= window_ns for begin, end in subtract_spans(merge_spans(spans), *stall))

@@ -51,7 +51,8 @@ class Standstills:
         self.excuses: list[Excuse] = []  # those that `of` has used
 
     def for_scope(self, scope: Scope) -> Standstills:
-        """Return an instance that considers only the members that serve a scope, and shares the `excuses`."""
+        """Return a cached instance that considers only the consumer threads that serve a scope, such as one queue. It
+        appends to the same list of `excuses`."""
         if scope.members not in self._by_threads:
             narrowed = self._by_threads[scope.members] = Standstills(self._facts, scope.members)
             narrowed.excuses = self.excuses
@@ -62,7 +63,8 @@ class Standstills:
         return members_of(self._facts.history, self._threads)
 
     @cached_property
-    def _absences(self) -> list[Window]:
+    def _consumer_faults(self) -> list[Window]:
+        """The faults that kill, pause or cut off the host of a consumer."""
         history = self._facts.history
         return [w for w in self._facts.windows if absent_hosts(history, w) and hits_consumer(history, w)]
 
@@ -71,12 +73,16 @@ class Standstills:
         return fault_periods(self._facts.windows, self._facts.span.load_end)
 
     def of(self, scope: Scope) -> list[Outage]:
-        """Return the outages of a scope, without those during which every member was there and busy, and without a
-        last wait for a redelivery."""
+        """Return the outages of consumers in a scope, such as one queue.
+
+        Two kinds are left out: all consumers were merely busy with a backlog, or a message waited for its redelivery
+        when the load ended. The second kind is recorded in `excuses`.
+        """
         load = (self._facts.span.load_begin, self._facts.span.load_end)
         counted = []
         for outage in outages(scope, self._facts.windows, load):
-            if not scope.may_wait and self._not_busy_ns(*outage.certain) < _least_asking_ns(outage):
+            were_busy = not scope.may_wait and self._not_busy_ns(*outage.certain) < _least_asking_ns(outage)
+            if were_busy:
                 continue
             excuse = self._last_wait_excuse(scope, outage)
             if excuse is None:
@@ -86,10 +92,11 @@ class Standstills:
         return counted
 
     def _last_wait_excuse(self, scope: Scope, outage: Outage) -> Excuse | None:
-        """Return an excuse if an outage only shows that the producers stopped a moment before the load ended.
+        """Return an excuse for an apparent outage of consumers in the last second of the load; None if it is a real
+        one.
 
-        All faults were over, and the group had handled the newest message. An older one that waits for its redelivery
-        would not have counted while newer ones came.
+        It is excused if all faults were over, the newest message was handled, and the waiting ones had been delivered
+        before. Those wait for a redelivery, which looks like an outage only because no newer message follows.
         """
         if scope.due is None:
             return None
@@ -100,7 +107,8 @@ class Standstills:
         is_at_end = load_end - STANDSTILL_NS < begin and load_end < outage.possible[1]
         if not is_at_end or newest_handled > begin or any(period.end >= begin for period in self._periods):
             return None
-        waiting = np.flatnonzero(facts.promised & np.isin(ready_times(facts.history), scope.due[scope.end > begin]))
+        is_waiting = np.isin(ready_times(facts.history), scope.due[scope.end > begin])
+        waiting = np.flatnonzero(facts.promised & is_waiting)
         if not (evidence := _first_deliveries(facts, waiting, begin)):
             return None
         return Excuse(
@@ -112,28 +120,29 @@ class Standstills:
         )
 
     def _not_busy_ns(self, begin: int, end: int) -> int:
-        """Return for how much of a span one member asked for messages, or was away. A paused one only seems busy."""
-        away = (min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._absences)
+        """Return the longest time within a span that any one consumer did not spend on handling messages: it was asking
+        for more, or a fault had killed, paused or isolated it."""
+        away = (min(end, fault.heal_end) - max(begin, fault.inject_begin) for fault in self._consumer_faults)
         return max(*self._members.asking_ns(begin, end), *away, 0)
 
     def began_before(self, outage: Outage, window: Window) -> bool:
-        """Tell whether a queue was not served already when a fault was injected. A promotion is a part of the
-        recovery from an earlier fault, and shares its outage."""
-        usual_ns = STANDSTILL_NS + (self._facts.history.meta.handling_ns or 0)
-        return window.inject_begin - outage.certain[0] >= usual_ns and not window.has_only(Effect.PROMOTES)
+        """Tell whether consumers had already stalled when the fault `window` was injected. This is never said of the
+        promotion of a replica, which belongs to the recovery from an earlier fault and shares its outage."""
+        normal_wait_ns = STANDSTILL_NS + (self._facts.history.meta.handling_ns or 0)
+        return window.inject_begin - outage.certain[0] >= normal_wait_ns and not window.has_only(Effect.PROMOTES)
 
     def began_with(self, outage: Outage, window: Window, period: FaultPeriod) -> bool:
         """Tell whether an outage began during a fault, or while the system may still have recovered from it."""
         meta = self._facts.history.meta
         recovery_ns = max(meta.recovery_ns, round(meta.progress.grace_s * 1e9), HOLD_NS)
-        latest = period.end + recovery_ns + round((meta.claims.redelivery_s or 0) * 1e9)
+        latest_onset = period.end + recovery_ns + round((meta.claims.redelivery_s or 0) * 1e9)
         if outage.possible[0] <= period.end:  # no delivery since; the first message after idle time shows the stall
-            latest += self._facts.idle.idle_ns(period.end, outage.certain[0])
-        if outage.noticed - WAIT_NS > latest or self.began_before(outage, window):
+            latest_onset += self._facts.idle.idle_ns(period.end, outage.certain[0])
+        if outage.noticed - WAIT_NS > latest_onset or self.began_before(outage, window):
             return False
-        return outage.certain[0] <= period.end or self._follows(outage)
+        return outage.certain[0] <= period.end or self._may_be_late_effect(outage)
 
-    def _follows(self, outage: Outage) -> bool:
+    def _may_be_late_effect(self, outage: Outage) -> bool:
         """Tell whether an outage may be a late effect of a healed fault: it did not begin with another fault, and until
         the next fault the members were not merely busy with a backlog."""
         begin, end = outage.certain
@@ -142,7 +151,9 @@ class Standstills:
                 if not self.began_before(outage, other):
                     return False
                 end = period.begin
-        return self._not_busy_ns(begin, end) >= max(min(WAIT_NS, end - begin), (1 - BUSY) * (end - begin))
+        length_ns = end - begin
+        required_ns = max(min(WAIT_NS, length_ns), (1 - BUSY) * length_ns)
+        return self._not_busy_ns(begin, end) >= required_ns
 
     def without_fault(self, scopes: Sequence[Scope]) -> Outage | None:
         """Return the longest stall of consumers in these scopes that neither a fault nor a busy member explains."""
@@ -168,8 +179,11 @@ class Standstills:
 
 
 def _first_deliveries(facts: Facts, rows: Int, until: int) -> list[int]:
-    """Return the events which show that the messages of these sends had all been delivered by a time; none if one had
-    not. No consumer records a delivery that a fault has caught on its way, so that fault is the evidence."""
+    """Return the indices of events which prove that each of the sends `rows` was delivered by the time `until`; empty
+    if one was not.
+
+    The proof is a recorded delivery, or a fault that may have interrupted the delivery before a consumer recorded it.
+    """
     history = facts.history
     values = history.sends.value[rows]
     is_delivered = np.zeros(len(rows), dtype=bool)
@@ -193,8 +207,11 @@ def _least_asking_ns(outage: Outage) -> float:
 
 
 def reads_show_outages(facts: Facts) -> bool:
-    """Tell whether the reads of the consumers show their outages: they read their queues in order, and neither use
-    gRPC, take time, nor are absent."""
+    """Tell whether the outages of consumers can be measured from their failed reads, instead of from waiting messages.
+
+    That needs at most one consumer group, whose members read in order, do not use gRPC (the event `receive`), need no
+    time to handle a message, and are never stopped.
+    """
     history = facts.history
     meta = facts.history.meta
     if history.lab("receive") or len(meta.consumer_groups) > 1:  # one group's reads would hide another's outage
@@ -206,7 +223,10 @@ def reads_show_outages(facts: Facts) -> bool:
 
 
 def waiting_scopes(facts: Facts) -> list[Scope]:
-    """Return a scope of all messages of each group, and one for each queue unless the consumers know no queues."""
+    """Return how long messages waited for consumers, as `Scope`s in which outages can be searched.
+
+    Each consumer group has one scope for all its messages and one for each queue. gRPC consumers know no queues.
+    """
     history = facts.history
     sends = facts.history.sends
     meta = facts.history.meta
@@ -220,32 +240,40 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
     scopes = []
     for group, served in progress.items():
         queues = delivering_queues(history, facts.send_queue, group)
-        parts = {DELIVERY: owed} if is_grpc else _parts(facts, queues, owed & subscribed_sends(history, group))
+        parts = {DELIVERY: owed} if is_grpc else _sends_by_scope(facts, queues, owed & subscribed_sends(history, group))
         rejected = occurrences(history, group, HANDLE, FAIL)  # the wait for a retry is no stall
         done = np.minimum(served.first_times(history), rejected.first_times(history))[sends.value]
         exists = (done < NEVER) | facts.logs.drained[sends.value]
         is_expired = ~exists & facts.retention.too_late[sends.value]
         for name, rows in parts.items():
             # A message that expired has waited until the group got a newer one in its place.
-            ends = np.append(np.sort(done[rows & exists]), NEVER)
-            until = np.where(is_expired, ends[np.searchsorted(ends, ready)], done)
-            if is_nearly_idle(meta, name.partition(" ")[2]):  # a single message that is being handled is no stall
+            until = np.where(is_expired, _next_times(done[rows & exists], ready), done)
+            queue_name = name.partition(" ")[2]  # "delivery lab/broker-a/0"
+            if is_nearly_idle(meta, queue_name):  # a single message that is being handled is no stall
                 until = np.minimum(until, deliveries_to(history, group).first_times(history)[sends.value])
-            waits = message_waits(name, ready[rows & (exists | is_expired)], until[rows & (exists | is_expired)])
-            topics = {split_queue(facts.queue_name(queue))[0] for queue in _distinct(queues[rows])}
+            has_waited = rows & (exists | is_expired)
+            waits = message_waits(name, ready[has_waited], until[has_waited])
+            topics = {split_queue(facts.queue_name(queue))[0] for queue in _known_queues(queues[rows])}
             scopes.append(replace(waits, members=member_threads(meta, group, topics)))
     idle = idle_without_backlog(facts, [scope for scope in scopes if scope.name == DELIVERY])
     return [replace(scope, idle=idle) for scope in scopes]
 
 
-def _distinct(queues: Int) -> list[int]:
+def _next_times(times: Int, starts: Int) -> Int:
+    """Return for each of `starts` the earliest of `times` that is not before it; NEVER if there is none."""
+    ordered: Int = np.append(np.sort(times), NEVER)
+    return ordered[np.searchsorted(ordered, starts)]
+
+
+def _known_queues(queues: Int) -> list[int]:
     return [int(queue) for queue in np.unique(queues) if queue >= 0]
 
 
-def _parts(facts: Facts, queues: Int, owed: Mask) -> dict[str, Mask]:
-    """Divide the sends that a group must get into scopes, by their names. The first has those of all busy topics."""
+def _sends_by_scope(facts: Facts, queues: Int, owed: Mask) -> dict[str, Mask]:
+    """Split the sends that `owed` marks by their `queues`, and return a mask under a name such as "delivery
+    lab/broker-a/0" for each. The entry "delivery" has all of them, except those to nearly idle topics."""
     parts = {DELIVERY: owed.copy()}
-    for queue in _distinct(queues[owed]):
+    for queue in _known_queues(queues[owed]):
         name = facts.queue_name(queue)
         parts[f"{DELIVERY} {name}"] = owed & (queues == queue)
         if is_nearly_idle(facts.history.meta, name):
@@ -272,7 +300,7 @@ def message_waits(name: str, ready: Int, done: Int) -> Scope:
     order = order[np.argsort(done[order], kind="stable")]
     ready = ready[order]
     done = done[order]
-    first_ready = np.minimum.accumulate(ready[::-1])[::-1]
-    previous = np.concatenate([[0], done])[: len(done)]
-    begin = np.where(done < NEVER, np.clip(first_ready, previous, done), ready)
+    oldest_waiting = np.minimum.accumulate(ready[::-1])[::-1]  # among this message and those served after it
+    previous_done = np.concatenate([[0], done])[: len(done)]
+    begin = np.where(done < NEVER, np.clip(oldest_waiting, previous_done, done), ready)
     return Scope(name, begin, done, np.full(len(done), PROMISED), is_complete=True, due=ready)

@@ -41,7 +41,7 @@ class Deregistration:
 
 
 def deregistrations(facts: Facts) -> list[Deregistration]:
-    """Measure each broker that a fault hides from a running name server, by the name server's answers to the lab."""
+    """Return for how long each running name server went on listing each broker that a fault had stopped or cut off."""
     answers: dict[str, list[Route]] = {}
     for route in sorted(facts.observed.routes, key=lambda answer: answer.asked):
         if route.answered and route.source == SIDE_CHANNEL:
@@ -53,12 +53,14 @@ def deregistrations(facts: Facts) -> list[Deregistration]:
             for ns in sorted(answers):
                 if _hides(facts, window, node, ns) and not _may_be_down(facts, window, ns):
                     row = _measure(window, node, ns, answers[ns])
-                    result += [] if row is None else [row]
+                    if row is not None:
+                        result.append(row)
     return result
 
 
 def longest_listing(rows: Iterable[Deregistration], fault: str) -> tuple[float, float] | None:
-    """Return the longest listing after a fault as an interval, None if the fault hid no broker."""
+    """Return the least and the most seconds for which the slowest name server still listed a broker that this fault had
+    taken away; None if the fault took none away."""
     spans = [(row.lower, float("inf") if row.upper is None else row.upper) for row in rows if row.fault == fault]
     return max(spans, key=lambda span: (span[1], span[0]), default=None)
 

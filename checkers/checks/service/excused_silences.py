@@ -12,8 +12,12 @@ from checkers.facts.serving_conditions import Span
 
 
 def grace_excuses(facts: Facts, owed: Sequence[Obligation], silences: Sequence[Span], window: int) -> Iterator[Excuse]:
-    """Yield an excuse for each time without acknowledgements that would be a stall, were it not for the grace period
-    before an obligation. `window` is the longest silence that is no stall."""
+    """Yield an excuse for each of the `silences` (times without an acknowledgement) that a grace period makes
+    acceptable.
+
+    Such a silence is longer than the allowed `window`, but its part within a span in which the group had to serve
+    (`owed`) is not.
+    """
     grace_s = facts.history.meta.progress.grace_s
     loaded_ns = facts.idle.loaded_ns
     for obligation in owed:
@@ -40,7 +44,7 @@ def _last_change(facts: Facts, time: int) -> tuple[int, ...]:
 
 
 def idle_excuses(facts: Facts) -> Iterator[Excuse]:
-    """Yield an excuse for each step that has stopped the load. C19 reports one that is not proven."""
+    """Yield an excuse for the lack of acknowledgements during each step that is proven to have paused the load."""
     for step in facts.idle.steps:
         if step.injected.holds and facts.idle.idle_ns(step.inject_end, step.heal_begin):
             yield Excuse(

@@ -17,8 +17,9 @@ from itertools import pairwise
 from typing import Final
 
 from checkers.drain_rules import DrainRule
+from checkers.facts.drain import group_scopes
 from checkers.facts.facts import Facts
-from checkers.facts.observations import Status
+from checkers.facts.observations import SIDE_CHANNEL, Status
 
 LAST_NS: Final = 20_000_000_000
 """How long before the deadline the considered answers begin. That is many questions, even where each takes seconds."""
@@ -27,7 +28,7 @@ LAST_NS: Final = 20_000_000_000
 def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
     """Describe how a group's followers were still catching up when the drain stopped waiting at `deadline`. Returns ""
     if the group hung instead."""
-    begin = max(deadline - LAST_NS, facts.drain.time(DrainRule.ALL_RUNNING, ("*", "", group)))
+    begin = max(deadline - LAST_NS, facts.drain.time(DrainRule.ALL_RUNNING, group_scopes(group)))
     voters = [node for node in facts.history.meta.groups[group].electors if node not in facts.drain.excluded]
     recent = [status for status in facts.observed.of_group(group) if begin <= status.asked and status.time <= deadline]
     statuses = [status for status in recent if status.node in voters]
@@ -38,12 +39,12 @@ def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
     leader = _only_leader(statuses, answers_by_node)
     if leader is None or not _is_named_everywhere(facts, group, begin, deadline, leader):
         return ""
-    goal = _committed_end(answers_by_node.pop(leader))
-    follower_texts = None if goal is None else _follower_texts(answers_by_node, leader, goal)
+    leader_end = _committed_end(answers_by_node.pop(leader))
+    follower_texts = None if leader_end is None else _follower_texts(answers_by_node, leader, leader_end)
     if follower_texts is None:
         return ""
     if follower_texts or all(status.answered for status in statuses):
-        return ", ".join(follower_texts)  # empty if all were equal and answered: then D4 failed for another reason
+        return ", ".join(follower_texts)  # empty if all were equal and answered: the wait failed for another reason
     return "all replicas were equal in their last answers, but some came too late to see it hold"
 
 
@@ -107,7 +108,9 @@ def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum:
         elif status.time <= span[1]:
             last_asked[status.node] = status.asked
             if len(last_asked) > outside_quorum:
-                longest = max(longest, sorted(last_asked.values(), reverse=True)[outside_quorum] - since)
+                newest_first = sorted(last_asked.values(), reverse=True)
+                confirmed_until = newest_first[outside_quorum]
+                longest = max(longest, confirmed_until - since)
     return longest
 
 
@@ -137,10 +140,10 @@ def _ever_falls(positions: Sequence[int]) -> bool:
 
 
 def _is_named_everywhere(facts: Facts, group: str, begin: int, deadline: int, leader: str) -> bool:
-    """Tell whether every name server named the leader when it was asked last, through the side channel."""
+    """Tell whether every name server listed this leader in its last answer to the lab between the two times."""
     last: dict[str, str | None] = {}
     for route in facts.observed.routes:
-        if route.source == "lab" and route.answered and begin <= route.asked and route.time <= deadline:
+        if route.source == SIDE_CHANNEL and route.answered and begin <= route.asked and route.time <= deadline:
             listing = route.groups.get(group)
             last[route.ns] = None if listing is None else listing.leader
     return set(facts.history.meta.name_servers) <= set(last) and set(last.values()) == {leader}

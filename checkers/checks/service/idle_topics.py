@@ -13,10 +13,14 @@ from checkers.summary import RecoveryState
 
 
 def without_pauses_of_idle_topics(meta: Meta, rows: Sequence[Recovery]) -> list[Recovery]:
-    """Return the rows, with those of nearly idle topics limited to the time in which operations failed or waited."""
+    """Return the measured recovery times, corrected for topics that rarely get a message.
+
+    A pause between such messages is no downtime. So their rows are cut to the time in which operations failed or
+    waited, and dropped if none did.
+    """
     kept = []
     for row in rows:
-        if not is_nearly_idle(meta, row.scope.partition(" ")[2]):
+        if not is_nearly_idle(meta, row.group_or_queue):
             kept.append(row)
         elif row.has_outage:
             kept.append(_observed_part(meta, row))
@@ -24,7 +28,10 @@ def without_pauses_of_idle_topics(meta: Meta, rows: Sequence[Recovery]) -> list[
 
 
 def _observed_part(meta: Meta, row: Recovery) -> Recovery:
-    """Return an outage that ends with its last unserved operation, unless that shows that the topic never recovered."""
+    """Return an outage whose upper bound (`possible`) is cut to about the time in which operations failed (`certain`).
+
+    It stays unchanged if operations still failed long after the fault, and the topic never recovered.
+    """
     begin, end = row.certain
     fault = row.window
     fault_end = fault.heal_end if fault.heal_seen else fault.inject_end

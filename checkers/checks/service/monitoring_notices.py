@@ -27,7 +27,8 @@ def is_watched(facts: Facts) -> bool:
 
 
 def check_monitoring(facts: Facts) -> Record:
-    """Run C21. Without a bound it only measures."""
+    """Check that the monitoring raised an alert for each fault in time, and none without a fault. If the plan has no
+    bound `detect_s`, the times are only measured."""
     findings = Findings(NAME, TITLE)
     if not facts.history.lab(WATCHES):
         findings.doubt("no monitoring watched the run, so nobody knows what it would have noticed")
@@ -37,30 +38,12 @@ def check_monitoring(facts: Facts) -> Record:
     bound = facts.history.meta.bounds.detect_s
     pauses = () if bound is None else machine_pauses(facts)
     for notice in fault_notices:
-        window = notice.window
-        after = notice.after_s
-        if after is not None:
-            findings.metrics[f"noticed {window.id} after s"] = (round(after[0], 3), round(after[1], 3))
-        text, severity = _judged(notice, bound, pauses, facts.span.load_begin)
-        if text:
-            findings.found(
-                Anomaly(
-                    "unnoticed" if after is None else "noticed-late",
-                    severity, text, ops=window.ops, core=window.ops, fault=window.id,
-                )
-            )  # fmt: skip
+        _report_detection(facts, notice, pauses, findings)
     for alert in causeless:
         text = f"{alert.name} began at {seconds_text(alert.begin)} although nothing was broken: {alert.text}"
         severity = Severity.NOTE if bound is None else Severity.VIOLATION
         findings.found(Anomaly("without-cause", severity, text, ops=(alert.op,), core=(alert.op,)))
-    for event in facts.history.lab("monitor-failed"):
-        text = f"the monitoring itself failed at {seconds_text(event.time)}: {event.value}"
-        severity = Severity.NOTE if bound is None else Severity.UNDECIDED
-        findings.found(Anomaly("monitor-failed", severity, text, ops=(event.index,)))
-    if any(notice.alert is None for notice in fault_notices):
-        for event in facts.history.lab("monitor-unheard"):
-            findings.found(Anomaly("monitor-unheard", Severity.NOTE, str(event.value), ops=(event.index,)))
-            findings.details["unheard"] = str(event.value)
+    _report_monitor_problems(facts, fault_notices, findings)
     findings.counts["faults"] = len(fault_notices)
     findings.counts["noticed"] = sum(entry.alert is not None for entry in fault_notices)
     findings.counts["alerts"] = len(all_alerts)
@@ -71,36 +54,68 @@ def check_monitoring(facts: Facts) -> Record:
     return findings.record()
 
 
-def _judged(notice: Notice, bound: float | None, pauses: Sequence[Span], load_begin: int) -> tuple[str, Severity]:
+def _report_detection(facts: Facts, notice: Notice, pauses: Sequence[Span], findings: Findings) -> None:
+    """Record the time from a fault to its first alert, and add a finding if the alert is missing, late or ambiguous."""
+    fault = notice.window
+    delay_s = notice.after_s
+    if delay_s is not None:
+        findings.metrics[f"noticed {fault.id} after s"] = (round(delay_s[0], 3), round(delay_s[1], 3))
+    text, severity = _detection_problem(notice, facts.history.meta.bounds.detect_s, pauses, facts.span.load_begin)
+    if text:
+        kind = "unnoticed" if delay_s is None else "noticed-late"
+        findings.found(Anomaly(kind, severity, text, ops=fault.ops, core=fault.ops, fault=fault.id))
+
+
+def _report_monitor_problems(facts: Facts, fault_notices: Sequence[Notice], findings: Findings) -> None:
+    """Report failures of the monitoring command. If a fault got no alert, also note output of the command that may have
+    been meant as one."""
+    for event in facts.history.lab("monitor-failed"):
+        text = f"the monitoring itself failed at {seconds_text(event.time)}: {event.value}"
+        severity = Severity.NOTE if facts.history.meta.bounds.detect_s is None else Severity.UNDECIDED
+        findings.found(Anomaly("monitor-failed", severity, text, ops=(event.index,)))
+    if any(notice.alert is None for notice in fault_notices):
+        for event in facts.history.lab("monitor-unheard"):
+            findings.found(Anomaly("monitor-unheard", Severity.NOTE, str(event.value), ops=(event.index,)))
+            findings.details["unheard"] = str(event.value)
+
+
+def _detection_problem(
+    notice: Notice, bound: float | None, pauses: Sequence[Span], load_begin: int
+) -> tuple[str, Severity]:
     """Return what is wrong with how a fault was noticed, as text (empty if nothing is), and the severity. The
     monitoring watches from `load_begin` on."""
+    if notice.after_s is None:
+        return _missing_alert_problem(notice, bound, pauses)
     window = notice.window
-    after = notice.after_s
     fault = f"{window.title} ({window.id})"
-    if after is None:
-        lasted = (window.heal_begin - window.inject_end) / 1e9
-        text = f"nobody noticed {fault}, which lasted {lasted:.1f} s"
-        if notice.doubt:
-            return f"{text}: {notice.doubt}", Severity.NOTE if bound is None else Severity.UNDECIDED
-        if bound is None or lasted <= bound:
-            return text, Severity.NOTE
-        return _exceeded(
-            f"{text}; {bound:g} s are allowed",
-            pause_excuse(pauses, window.inject_end, window.heal_begin, lasted - bound),
-        )
-    if bound is None or after[1] <= bound:
+    least_s, most_s = notice.after_s
+    if bound is None or most_s <= bound:
         if bound is not None and notice.doubt:
             return f"{fault} may not have been noticed: {notice.doubt}", Severity.UNDECIDED
         return "", Severity.NOTE
-    text = f"{fault} was noticed after {after[0]:.1f}–{after[1]:.1f} s, allowed are {bound:g} s"
-    if after[0] <= bound or window.inject_end < load_begin:
+    text = f"{fault} was noticed after {least_s:.1f}–{most_s:.1f} s, allowed are {bound:g} s"
+    if least_s <= bound or window.inject_end < load_begin:
         return text, Severity.UNDECIDED
-    return _exceeded(
-        text, pause_excuse(pauses, window.inject_begin, window.inject_begin + round(after[1] * 1e9), after[0] - bound)
-    )
+    alert_time = window.inject_begin + round(most_s * 1e9)
+    return _exceeded(text, pause_excuse(pauses, window.inject_begin, alert_time, least_s - bound))
+
+
+def _missing_alert_problem(notice: Notice, bound: float | None, pauses: Sequence[Span]) -> tuple[str, Severity]:
+    """Return the text and severity for a fault without any alert. It is a violation only if the fault lasted for more
+    than `bound` seconds, and `pauses` of the machine do not explain that."""
+    window = notice.window
+    lasted_s = (window.heal_begin - window.inject_end) / 1e9
+    text = f"nobody noticed {window.title} ({window.id}), which lasted {lasted_s:.1f} s"
+    if notice.doubt:
+        return f"{text}: {notice.doubt}", Severity.NOTE if bound is None else Severity.UNDECIDED
+    if bound is None or lasted_s <= bound:
+        return text, Severity.NOTE
+    excuse = pause_excuse(pauses, window.inject_end, window.heal_begin, lasted_s - bound)
+    return _exceeded(f"{text}; {bound:g} s are allowed", excuse)
 
 
 def _exceeded(text: str, excuse: str) -> tuple[str, Severity]:
+    """Return the text and severity for an exceeded bound: a violation, or undecided if there is an excuse."""
     return (f"{text} ({excuse})", Severity.UNDECIDED) if excuse else (text, Severity.VIOLATION)
 
 

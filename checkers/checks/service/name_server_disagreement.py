@@ -35,8 +35,8 @@ def listing_text(listing: Listing | None) -> str:
 
 
 def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
-    """Return the successive answers of one name server about a group. `routes` are its answers about one topic, in
-    the order of the questions."""
+    """Merge consecutive equal answers of one name server about a group, and return each with the time for which it
+    held. `routes` are the answers about one topic, in the order of the requests."""
     result: list[SteadyAnswer] = []
     for route in routes:
         text = listing_text(route.groups.get(group))

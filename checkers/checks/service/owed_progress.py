@@ -22,6 +22,7 @@ from checkers.facts.serving_conditions import (
     restarts,
     stuck_voters,
 )
+from checkers.history.meta import Meta
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,22 +48,27 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
         if change.group == group and change.time <= at:
             voters = change.voters
             quorum = change.quorum
-    has_grown_in_sync_set = meta.elects(group) == "in-sync" and len(voters) > len(configured.electors)
-    if configured.needed_replicas is not None and (
-        configured.needed_replicas != configured.votes or has_grown_in_sync_set
-    ):
-        added = max(0, len(voters) - len(configured.electors))  # more members need not tolerate more failures
-        quorum = min(configured.needed_replicas + added, len(voters))
-    elif not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
-        quorum = min(max(quorum, configured.copies), len(voters))
     needed_roles = tuple((tuple(meta.roles.get(role, ())), count) for role, count in configured.needed_roles.items())
     return Participants(
         voters=voters,
-        quorum=quorum,
+        quorum=_voters_needed(meta, group, len(voters), quorum),
         clients=tuple(meta.clients),
         name_servers=tuple(meta.entry_nodes()),
         needed_roles=needed_roles,
     )
+
+
+def _voters_needed(meta: Meta, group: str, voter_count: int, election_quorum: int) -> int:
+    """Return how many of a group's current voters must be up for a send to be acknowledged."""
+    configured = meta.groups[group]
+    needed = configured.needed_replicas
+    added = max(0, voter_count - len(configured.electors))
+    has_grown_in_sync_set = meta.elects(group) == "in-sync" and added > 0
+    if needed is not None and (needed != configured.votes or has_grown_in_sync_set):
+        return min(needed + added, voter_count)  # more members need not tolerate more failures
+    if not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
+        return min(max(election_quorum, configured.copies), voter_count)
+    return election_quorum
 
 
 def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:
@@ -94,7 +100,8 @@ def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list
 
 
 def send_obligations(facts: Facts, group: str) -> list[Obligation]:
-    """Return the parts of a group's `obligations` in which all groups that get copies of its messages must serve."""
+    """Return the time spans in which sends to a replica group must be acknowledged: both this group and all groups that
+    get copies of its messages must be able to serve."""
     spans = [(owed.begin, owed.end) for owed in obligations(facts, group)]
     for other in groups_sharing_sends(facts.history, group):
         common = []
@@ -114,30 +121,37 @@ def _obligations_to_hosts(
     time, also after the last send.
     """
     idle = facts.idle
-    load_end = facts.span.load_end
-    begin = facts.span.load_begin
-    end = load_end if every_client and idle.covers(load_end - 1) else last_send(facts)
-    if participants(facts, group, begin).quorum > 1:  # the replaced leader need not become a follower
-        end = min([end, *(window.inject_begin for window in promotions(facts, group))])
-    memberships = facts.observed.memberships
-    changes = sorted({change.time for change in memberships if change.group == group and begin < change.time < end})
-    grace = round(facts.history.meta.progress.grace_s * 1e9)
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     starting = restarts(facts)
     result: list[Obligation] = []
-    edges = [begin, *changes, end]
-    for low, high in pairwise(edges):
-        roles = replace(participants(facts, group, low), clients=clients)
-        for state in fault_states(facts, roles.names, low, high):
+    for begin, end in _membership_periods(facts, group, every_client=every_client):
+        roles = replace(participants(facts, group, begin), clients=clients)
+        for state in fault_states(facts, roles.names, begin, end):
             if must_serve(facts, state, roles, every_client=every_client):
                 serving_state = after_restarts(facts, state, roles, starting, every_client=every_client)
                 spans = _spans_with_healthy_leader(facts, group, serving_state, roles)
                 for since, until in spans:
                     if every_client:
-                        owed_from = max(since, idle.first_load) + grace
+                        owed_from = max(since, idle.first_load) + grace_ns
                     else:
-                        owed_from = idle.after_load(since, grace)
+                        owed_from = idle.after_load(since, grace_ns)
                     result.append(Obligation(group, owed_from, until))
     return [obligation for obligation in result if obligation.begin < obligation.end]
+
+
+def _membership_periods(facts: Facts, group: str, *, every_client: bool) -> list[tuple[int, int]]:
+    """Return the time of the load as (begin, end) periods, split at each change of a group's members.
+
+    They end with the last send. For consumers (`every_client`) they include idle time at the end of the load.
+    """
+    load_end = facts.span.load_end
+    begin = facts.span.load_begin
+    end = load_end if every_client and facts.idle.covers(load_end - 1) else last_send(facts)
+    if participants(facts, group, begin).quorum > 1:  # after a promotion, the old leader need not become a follower
+        end = min([end, *(window.inject_begin for window in promotions(facts, group))])
+    memberships = facts.observed.memberships
+    changes = sorted({change.time for change in memberships if change.group == group and begin < change.time < end})
+    return list(pairwise([begin, *changes, end]))
 
 
 def _spans_with_healthy_leader(

@@ -69,6 +69,8 @@ def check_programs(facts: Facts) -> Record:
 
 
 def _result_of(facts: Facts) -> ProgramsResult:
+    """Judge the user's programs from their recorded events. If the lab's own load ran beside them, the result also says
+    whether they interfered with its topic."""
     history = facts.history
     events = sorted((event for name in EVENTS.values() for event in history.lab(name)), key=lambda event: event.index)
     recording = Recording(parse_observation(event.f, event.time, event.value) for event in events)
@@ -87,7 +89,8 @@ def _result_of(facts: Facts) -> ProgramsResult:
 
 
 def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
-    """Count the keys here, since the sends that `acknowledged-survive` counts are those of the load."""
+    """Count the acknowledged and the lost keys of the user's programs, and report each topic that has lost some. The
+    check `acknowledged-survive` covers only the lab's own load."""
     findings.counts[ACKNOWLEDGED_KEYS] = sum(flow.acknowledged or 0 for flow in flows)
     findings.counts[LOST_KEYS] = sum(len(flow.lost) for flow in flows)
     for flow in (flow for flow in flows if flow.lost):
@@ -108,14 +111,15 @@ def _handling_of(flows: list[FlowFigures], *, is_beside_load: bool) -> _Handling
 
 
 def _add_stored_findings(findings: Findings, facts: Facts) -> None:
-    """A severity that is not known makes a finding undecided."""
+    """Add the findings and figures about programs that an earlier release has stored as events in the history. A
+    finding with an unknown severity is undecided."""
     severities = {severity.value: severity for severity in Severity}
     for event in facts.history.lab(PROGRAM_FINDING):
         value = event.value if isinstance(event.value, dict) else {}
-        place = (event.index,)
+        ops = (event.index,)
         severity = severities.get(str(value.get("severity")), Severity.UNDECIDED)
         kind = str(value["kind"]) if value.get("kind") in KINDS else UNPROVEN
-        findings.found(Anomaly(kind, severity, str(value.get("text")), ops=place, core=place))
+        findings.found(Anomaly(kind, severity, str(value.get("text")), ops=ops, core=ops))
     for event in facts.history.lab(PROGRAM_HANDLING):
         with contextlib.suppress(msgspec.ValidationError):  # no verdict depends on the figures
             _add_figures(findings, msgspec.convert(event.value, _Handling))

@@ -40,7 +40,7 @@ from checkers.checks.service.stalls import (
 from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.drain_rules import EARLY_END, DrainRule
 from checkers.facts.client_absences import disturbed
-from checkers.facts.drain import split_queue
+from checkers.facts.drain import group_scopes, split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.idle_time import IdleTime
@@ -80,26 +80,17 @@ def check_progress(facts: Facts) -> Record:
     """Check that each group served whenever a quorum was reachable, and that it recovered after the faults."""
     findings = Findings(NAME, TITLE)
     meta = facts.history.meta
-    settings = meta.progress
-    findings.metrics["grace s"] = settings.grace_s
-    findings.metrics["window s"] = settings.window_s
-    if settings.grace_s > GRACE_MOST_S and not settings.because:
-        findings.doubt(
-            f"a grace period of {settings.grace_s:g} s hides stalls: more than {GRACE_MOST_S:g} s must be explained by "
-            "the timers it follows from"
-        )
-    if not (settings.grace_s >= 0 and settings.window_s > 0):
-        findings.doubt("the grace period and the window must be positive")
+    if not _check_settings(meta, findings):
         return findings.record()
     for doubt in _recording_doubts(facts):
         findings.doubt(doubt)
-    ready = _recovered(facts, findings)
+    ready = _check_recovery(facts, findings)
     all_obligations: list[Obligation] = []
     all_stalls: list[Stall] = []
     for group in sorted(meta.groups):
         for doubt in _voter_doubts(facts, group):
             findings.doubt(doubt)
-        group_obligations, stalls = _judge(facts, group, findings)
+        group_obligations, stalls = _report_group_stalls(facts, group, findings)
         all_obligations += group_obligations
         all_stalls += stalls
         if not group_obligations and not ready.get(group):
@@ -119,8 +110,26 @@ def check_progress(facts: Facts) -> Record:
     return findings.record()
 
 
+def _check_settings(meta: Meta, findings: Findings) -> bool:
+    """Record the grace period and the longest allowed silence (window), and return whether they are usable. A very long
+    grace period without a stated reason is usable, but leaves the check undecided."""
+    settings = meta.progress
+    findings.metrics["grace s"] = settings.grace_s
+    findings.metrics["window s"] = settings.window_s
+    if settings.grace_s > GRACE_MOST_S and not settings.because:
+        findings.doubt(
+            f"a grace period of {settings.grace_s:g} s hides stalls: more than {GRACE_MOST_S:g} s must be explained by "
+            "the timers it follows from"
+        )
+    are_usable = settings.grace_s >= 0 and settings.window_s > 0
+    if not are_usable:
+        findings.doubt("the grace period and the window must be positive")
+    return are_usable
+
+
 def check_no_hang(facts: Facts) -> Record:
-    """Run the part of C15 that holds for every system, also for one that promises no time for its recovery."""
+    """Check only that each group served again after all faults were healed. This applies to every system, also to one
+    that promises no time for its recovery."""
     findings = Findings(NAME, TITLE)
     for anomaly in hangs(facts):
         findings.found(anomaly)
@@ -128,28 +137,31 @@ def check_no_hang(facts: Facts) -> Record:
 
 
 def _awaited_leader_text(facts: Facts, group: str) -> str:
-    """Return why a group owed nothing in an outage during which restarted nodes ran already; empty without one."""
+    """Return a sentence about an outage that is excused because restarted nodes had to catch up from a node that was
+    still down; empty if the group had no such outage."""
     meta = facts.history.meta
     if not meta.claims.restarted_need_leader:
         return ""
     voters = meta.groups[group].electors
-    done = _acknowledgement_and_send_times(facts, group)[0]
-    starting = [restart for restart in restarts(facts) if restart[0] in voters]
-    for window in facts.cluster_windows:
-        end = min(window.heal_begin, last_send(facts))
-        back = {node: since for node, since, until in starting if window.inject_begin <= since < end <= until}
-        away = [node for node in window.targets if node in voters and node not in back]
+    ack_times, _ = _acknowledgement_and_send_times(facts, group)
+    starting = [(node, since, until) for node, since, until in restarts(facts) if node in voters]
+    for fault in facts.cluster_windows:
+        end = min(fault.heal_begin, last_send(facts))
+        restarted_at = {node: since for node, since, until in starting if fault.inject_begin <= since < end <= until}
+        still_down = [node for node in fault.targets if node in voters and node not in restarted_at]
         window_ns = round(meta.progress.window_s * 1e9)
-        if back and away and (silent := _gaps_under_load(facts.idle, done, (max(back.values()), end), window_ns)):
+        if not restarted_at or not still_down:
+            continue
+        if silences := _gaps_under_load(facts.idle, ack_times, (max(restarted_at.values()), end), window_ns):
             return (
-                f"For {facts.idle.seconds(silent[-1]):.0f} s {group} owed no progress: "
-                f"{' and '.join(sorted(back))} had restarted, and needed {' or '.join(away)} to catch up."
+                f"For {facts.idle.seconds(silences[-1]):.0f} s {group} owed no progress: "
+                f"{' and '.join(sorted(restarted_at))} had restarted, and needed {' or '.join(still_down)} to catch up."
             )
     return ""
 
 
 def _recording_doubts(facts: Facts) -> Iterator[str]:
-    """Yield what the history lacks to show who could be served, and whether anybody asked until the end."""
+    """Yield the reasons why progress cannot be judged: the topology is not fully recorded, or sends stopped early."""
     meta = facts.history.meta
     if not meta.groups:
         yield "the run names no broker group"
@@ -183,7 +195,7 @@ def _fault_doubts(facts: Facts) -> Iterator[str]:
 
 
 def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str, Any]:
-    """Return an obligation with the stalls of its group within it, for the record. Times are in seconds."""
+    """Return as JSON a span in which a group had to serve, with its stalls in that span. Times are in seconds."""
     group = obligation.group
     begin = obligation.begin
     end = obligation.end
@@ -197,85 +209,105 @@ def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str
 
 
 def _report_shares(facts: Facts, owed_in: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings) -> None:
-    """Report in which share of the load progress was owed and in which share of that it was made. Too much time
-    without requests is a doubt."""
+    """Record for which share of the load the groups had to serve, and for which share of that they did. The check is
+    undecided if clients sent nothing for too much of that time."""
     loaded_ns = facts.idle.loaded_ns
-    owed = sum(loaded_ns(obligation.begin, obligation.end) for obligation in owed_in)
-    missed = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "send")
-    idle = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "idle")
-    load = max(1, loaded_ns(facts.span.load_begin, facts.span.load_end) * max(1, len(facts.history.meta.groups)))
-    findings.metrics["load under obligation"] = round(owed / load, 4)
-    if owed:
-        findings.metrics["satisfied"] = round((owed - missed) / owed, 4)
-        findings.metrics["idle s"] = round(idle / 1e9, 3)
-    if idle > IDLE_MOST * owed:
-        findings.doubt(f"for {idle / 1e9:.1f} of {owed / 1e9:.1f} s in which progress was owed nobody asked for any")
+    owed_ns = sum(loaded_ns(obligation.begin, obligation.end) for obligation in owed_in)
+    stalled_ns = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "send")
+    idle_ns = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "idle")
+    load_ns = max(1, loaded_ns(facts.span.load_begin, facts.span.load_end) * max(1, len(facts.history.meta.groups)))
+    findings.metrics["load under obligation"] = round(owed_ns / load_ns, 4)
+    if owed_ns:
+        findings.metrics["satisfied"] = round((owed_ns - stalled_ns) / owed_ns, 4)
+        findings.metrics["idle s"] = round(idle_ns / 1e9, 3)
+    if idle_ns > IDLE_MOST * owed_ns:
+        findings.doubt(
+            f"for {idle_ns / 1e9:.1f} of {owed_ns / 1e9:.1f} s in which progress was owed nobody asked for any"
+        )
 
 
-def _judge(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligation], list[Stall]]:
+def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligation], list[Stall]]:
     """Report the stalls of a group's sends and deliveries. Returns the spans in which it had to serve, and the
     stalls."""
-    done, tried = _acknowledgement_and_send_times(facts, group)
+    ack_times, send_times = _acknowledgement_and_send_times(facts, group)
     idle = facts.idle
-    period = float(np.median(np.diff(idle.load_times(tried)))) if len(tried) > 2 else 0.0
-    window = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * period))
-    is_sparse = is_nearly_idle(facts.history.meta, group)
+    send_interval_ns = float(np.median(np.diff(idle.load_times(send_times)))) if len(send_times) > 2 else 0.0
+    allowed_ns = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * send_interval_ns))
     all_owed = send_obligations(facts, group)
-    silences = gaps(done, facts.span.load_begin, facts.span.load_end, window)
-    findings.excuses += grace_excuses(facts, all_owed, silences, window)
-    group_obligations = [owed for owed in all_owed if idle.loaded_ns(owed.begin, owed.end) > window]
+    silences = gaps(ack_times, facts.span.load_begin, facts.span.load_end, allowed_ns)
+    findings.excuses += grace_excuses(facts, all_owed, silences, allowed_ns)
+    group_obligations = [owed for owed in all_owed if idle.loaded_ns(owed.begin, owed.end) > allowed_ns]
     stalls: list[Stall] = []
     for obligation in group_obligations:
-        for low, high in _gaps_under_load(idle, done, (obligation.begin, obligation.end), window):
-            asked = tried[np.searchsorted(tried, low, side="right") : np.searchsorted(tried, high)]
-            begin = max(low, int(asked[0])) if len(asked) else high
-            if is_sparse and len(asked) < 2:  # nothing shows how long a single failure lasted
-                continue
-            if idle.loaded_ns(begin, high) > window:
-                onset = int(tried[np.searchsorted(tried, _last_before(done, begin))])
-                has_ended = bool((done >= high).any())
-                stalls.append(Stall(group, "send", begin, high, len(asked), has_ended=has_ended, onset=onset))
-            else:
-                stalls.append(Stall(group, "idle", low, begin))
-    if is_sparse:  # no newer message is delivered while one waits for its redelivery
-        window += round((facts.history.meta.claims.redelivery_s or 0) * 1e9)
-    for readers in () if facts.history.meta.traits.model else readers_of(facts, _queues_of(facts, group)):
-        stalls += _delivery_stalls(facts, group, readers, window + readers.usual_ns)
-    reported = sorted((stall for stall in stalls if stall.what != "idle"), key=lambda s: s.begin - s.end)
+        stalls += _send_stalls(facts, obligation, ack_times, send_times, allowed_ns)
+    if is_nearly_idle(facts.history.meta, group):  # no newer message is delivered while one waits for its redelivery
+        allowed_ns += round((facts.history.meta.claims.redelivery_s or 0) * 1e9)
+    if not facts.history.meta.traits.model:  # a workload with a model has no messages to deliver
+        for readers in readers_of(facts, _queues_of(facts, group)):
+            stalls += _delivery_stalls(facts, group, readers, allowed_ns + readers.usual_ns)
+    reported = [stall for stall in stalls if stall.what != "idle"]
+    reported.sort(key=lambda stall: stall.end - stall.begin, reverse=True)
     pauses = machine_pauses(facts) if reported else ()
     for stall in reported:
         _report_stall(facts, stall, pauses, findings)
     return group_obligations, stalls
 
 
-def _delivery_stalls(facts: Facts, group: str, readers: Readers, window: int) -> Iterator[Stall]:
-    """Yield the spans longer than a window in which some readers waited in vain for messages of a group."""
+def _send_stalls(facts: Facts, owed: Obligation, ack_times: Int, send_times: Int, allowed_ns: int) -> Iterator[Stall]:
+    """Yield the times longer than `allowed_ns` in which a group had to serve and acknowledged nothing.
+
+    A stall counts from its first send. If too little time is left after that, it has the kind "idle".
+    """
+    group = owed.group
+    is_sparse = is_nearly_idle(facts.history.meta, group)
+    for gap_begin, gap_end in _gaps_under_load(facts.idle, ack_times, (owed.begin, owed.end), allowed_ns):
+        first_attempt = np.searchsorted(send_times, gap_begin, side="right")
+        attempts = send_times[first_attempt : np.searchsorted(send_times, gap_end)]
+        if is_sparse and len(attempts) < 2:  # nothing shows how long a single failure lasted
+            continue
+        begin = max(gap_begin, int(attempts[0])) if len(attempts) else gap_end
+        if facts.idle.loaded_ns(begin, gap_end) > allowed_ns:
+            last_ack = _last_before(ack_times, begin)
+            onset = int(send_times[np.searchsorted(send_times, last_ack)])
+            has_ended = bool((ack_times >= gap_end).any())
+            yield Stall(group, "send", begin, gap_end, len(attempts), has_ended=has_ended, onset=onset)
+        else:
+            yield Stall(group, "idle", gap_begin, begin)
+
+
+def _delivery_stalls(facts: Facts, group: str, readers: Readers, allowed_ns: int) -> Iterator[Stall]:
+    """Yield the times longer than `allowed_ns` in which a group had to deliver, and waiting readers got nothing."""
     excused = _idle_redelivery_spans(facts)
     owed = obligations(facts, group, every_client=True)
     for since, until in (span for one in owed for span in subtract_spans(excused, one.begin, one.end)):
-        for low, high in gaps(readers.got, since, until, window):
-            begin, count = readers.waited(low, high, window)
-            if high - begin > window:
-                onset = max(_last_before(readers.got, begin), int(readers.acked[readers.first >= high].min()))
-                has_ended = readers.last_got >= high
-                yield Stall(group, "delivery", begin, high, count, readers.consumer_group, has_ended, onset)
+        for gap_begin, gap_end in gaps(readers.got, since, until, allowed_ns):
+            begin, count = readers.waited(gap_begin, gap_end, allowed_ns)
+            if gap_end - begin > allowed_ns:
+                is_undelivered = readers.first >= gap_end
+                oldest_waiting = int(readers.acked[is_undelivered].min())
+                onset = max(_last_before(readers.got, begin), oldest_waiting)
+                has_ended = readers.last_got >= gap_end
+                yield Stall(group, "delivery", begin, gap_end, count, readers.consumer_group, has_ended, onset)
 
 
 def _idle_redelivery_spans(facts: Facts) -> list[Span]:
-    """Return the idle time in which the only messages left may be those that a fault of the cluster has caught on their
-    way, and that the broker will deliver again later. Under load, newer messages are delivered meanwhile."""
+    """Return the pauses of the load in which consumers may rightly get nothing: from a fault until the broker must have
+    repeated the deliveries that it interrupted. Under load, newer messages would be delivered meanwhile."""
     meta = facts.history.meta
     if not meta.claims.redelivery_s:
         return []
     wait_ns = round((meta.progress.grace_s + meta.claims.redelivery_s) * 1e9)
-    faults = (fault for fault in facts.cluster_windows if not fault.has_only(*TOLERATED))
-    ends = ((w.inject_begin, w.heal_end if w.heal_seen else w.inject_end) for w in faults)
-    return merge_spans(span for begin, end in ends for span in clip_spans(facts.idle.spans, begin, end + wait_ns))
+    spans: list[Span] = []
+    for fault in facts.cluster_windows:
+        if not fault.has_only(*TOLERATED):
+            fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
+            spans += clip_spans(facts.idle.spans, fault.inject_begin, fault_end + wait_ns)
+    return merge_spans(spans)
 
 
-def _gaps_under_load(idle: IdleTime, done: Int, span: Span, window: int) -> list[Span]:
-    """Return the `gaps` in a span that are longer than a window without their idle time."""
-    return [gap for gap in gaps(done, *span, window) if idle.loaded_ns(*gap) > window]
+def _gaps_under_load(idle: IdleTime, ack_times: Int, span: Span, allowed_ns: int) -> list[Span]:
+    """Return the parts of a span without an acknowledgement in which the load ran for longer than `allowed_ns`."""
+    return [gap for gap in gaps(ack_times, *span, allowed_ns) if idle.loaded_ns(*gap) > allowed_ns]
 
 
 def _last_before(instants: Int, instant: int) -> int:
@@ -298,21 +330,25 @@ def _acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]
     """
     sends = facts.history.sends
     time = facts.history.events.time
-    mine = _queues_of(facts, group)[facts.send_queue]
-    alone = not has_slave(facts, group) and group in groups_without_promises(facts)
-    progress = facts.promised | facts.weak if alone else served_writes(facts)
-    good = np.flatnonzero(progress & mine & (sends.returned >= 0))
+    is_to_group = _queues_of(facts, group)[facts.send_queue]
+    cannot_acknowledge = not has_slave(facts, group) and group in groups_without_promises(facts)
+    is_success = facts.promised | facts.weak if cannot_acknowledge else served_writes(facts)
+    successes = np.flatnonzero(is_success & is_to_group & (sends.returned >= 0))
     begun = time[sends.invoked]
-    is_absent = disturbed(facts.history, facts.windows, sends.process, begun, begun) & ~progress
-    tried = np.sort(begun[(mine | (facts.send_queue < 0)) & ~is_absent])
-    return np.sort(time[sends.returned[good]]), tried
+    is_client_down = disturbed(facts.history, facts.windows, sends.process, begun, begun) & ~is_success
+    send_times = np.sort(begun[(is_to_group | (facts.send_queue < 0)) & ~is_client_down])
+    return np.sort(time[sends.returned[successes]]), send_times
 
 
 def _queues_of(facts: Facts, group: str) -> Mask:
-    """Mark the queues of a group. An extra last element stands for the queue -1, which a workload without messages
-    writes to."""
-    has_calls = facts.history.meta.traits.model is not None
-    return np.array([facts.group_of(number) == group for number in range(len(facts.history.queues))] + [has_calls])
+    """Return a mask, indexed by queue number, of the queues that a group stores.
+
+    An extra last element serves the index -1, "no queue". It is set in a workload without messages, where no write
+    has a queue.
+    """
+    is_in_group = [facts.group_of(number) == group for number in range(len(facts.history.queues))]
+    includes_no_queue = facts.history.meta.traits.model is not None
+    return np.array([*is_in_group, includes_no_queue])
 
 
 def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
@@ -334,20 +370,20 @@ def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: 
 
 
 def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
-    """Return the events of the first sends inside a stall, none of which got its promise while the stall lasted."""
+    """Return the event indices of the first two sends to a group during its stall, as evidence for the finding."""
     sends = facts.history.sends
     time = facts.history.events.time
-    mine = np.flatnonzero(_queues_of(facts, stall.group)[facts.send_queue])
-    begun = time[sends.invoked[mine]]
-    inside = mine[(begun >= stall.begin) & (begun < stall.end)]
+    to_group = np.flatnonzero(_queues_of(facts, stall.group)[facts.send_queue])
+    begun = time[sends.invoked[to_group]]
+    inside = to_group[(begun >= stall.begin) & (begun < stall.end)]
     return tuple(event for row in inside[:2].tolist() for event in sends.events_of(row))
 
 
-def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
-    """Return which groups became ready in the drain (D4), and report those that never did."""
+def _check_recovery(facts: Facts, findings: Findings) -> dict[str, bool]:
+    """Return for each group whether it recovered after all faults were healed, and report those that did not."""
     ready_groups: dict[str, bool] = {}
     for group in sorted(facts.history.meta.groups):
-        was_ready = facts.drain.step(DrainRule.READY, ("*", "", group))
+        was_ready = facts.drain.step(DrainRule.READY, group_scopes(group))
         ready_groups[group] = was_ready is True
         if was_ready is None:
             findings.doubt(f"{group}: the drain never said whether it became ready")
@@ -364,7 +400,7 @@ def _recovered(facts: Facts, findings: Findings) -> dict[str, bool]:
 def _never_ready(facts: Facts, group: str) -> Anomaly:
     """Return the finding for a group that did not become ready in the drain. It is undecided if the group could not
     recover by itself, may not have been healed, or was still catching up."""
-    scopes = ("*", "", group)
+    scopes = group_scopes(group)
     excuse = ""
     if lost := _lost_for_good(facts, group):
         excuse = f"; {lost}"
@@ -381,7 +417,7 @@ def _never_ready(facts: Facts, group: str) -> Anomaly:
 def _is_healed(facts: Facts, group: str) -> bool:
     """Tell whether it is proven that no fault acted any more in the drain, and that all nodes ran."""
     for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING):
-        if not facts.drain.step(rule, ("*", "", group)):
+        if not facts.drain.step(rule, group_scopes(group)):
             return False
     for fault in facts.windows:
         is_proven_over = fault.healed.holds and (fault.injected.holds or not fault.permanent)
@@ -411,7 +447,7 @@ def _cure_by_restart(facts: Facts, group: str) -> Anomaly | None:
     hang = next(hang for hang in restart.hangs if hang.group == group)
     if hang.waited_s <= _recovery_s(meta):
         return None
-    scopes = ("*", "", group)
+    scopes = group_scopes(group)
     not_ready = facts.drain.detail(DrainRule.READY, scopes)
     if not_ready and catch_up_text(facts, group, facts.drain.time(DrainRule.READY, scopes)):
         return None
@@ -444,7 +480,7 @@ def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
         f"{group} never served again, although no fault was left: it acknowledged nothing from {seconds_text(since)} "
         f"until the lab gave up at {seconds_text(end)}"
     )
-    if not_ready := facts.drain.detail(DrainRule.READY, ("*", "", group)):
+    if not_ready := facts.drain.detail(DrainRule.READY, group_scopes(group)):
         text += f"; {not_ready}"
     stall = Stall(group, "send", since, end)
     excuse = starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, machine_pauses(facts))
@@ -466,7 +502,7 @@ def _must_serve_again(facts: Facts, group: str) -> bool:
 
 def _silent_since(facts: Facts, group: str, end: int) -> int:
     """Return from when on a group is proven not to have served, after its last acknowledgement, fault and restart."""
-    scopes = ("*", "", group)
+    scopes = group_scopes(group)
     acknowledged, sent = _acknowledgement_and_send_times(facts, group)
     fault_ends = [fault.heal_end if fault.heal_seen else fault.inject_end for fault in facts.cluster_windows]
     restart_ends = [until for _, _, until in restarts(facts)]

@@ -38,10 +38,16 @@ class Recovery:
     unobserved_s: float = 0.0
 
     @property
+    def group_or_queue(self) -> str:
+        """Return the name in a scope such as `send broker-a` or `send lab/broker-a/0`; empty for the scope `send`."""
+        _operation, _, name = self.scope.partition(" ")
+        return name
+
+    @property
     def group(self) -> str:
         """Return the group of a scope such as `send broker-a` or `send lab/broker-a/0`; empty for all groups."""
-        part = self.scope.partition(" ")[2]
-        return split_queue(part)[1] if "/" in part else part
+        name = self.group_or_queue
+        return split_queue(name)[1] if "/" in name else name
 
     @property
     def lower(self) -> float:
@@ -60,7 +66,7 @@ class Recovery:
 
     @property
     def interval(self) -> Interval:
-        """Return the figure as it is stored and shown; an open upper end is None."""
+        """Return the least and the most seconds of the outage, rounded; the second is None if its end was not seen."""
         return round(self.lower, 3), None if self.possible[1] == NEVER else round(self.upper, 3)
 
     def to_json(self) -> dict[str, Any]:

@@ -80,45 +80,50 @@ NOTABLE_WAIT_SHARE: Final = 0.2
 
 
 def send_scope(facts: Facts, answer: Int) -> Scope:
-    """Return the scope of all sends of the load. `answer` is from `send_answers`."""
+    """Return the times and outcomes of all sends of the load. `answer` has each send's outcome, from `send_answers`."""
     load, begin, end, answer = _load_sends(facts, answer)
     return _scope_of_sends(facts, ALL_SENDS, load, begin, end, answer)
 
 
 def _scope_of_sends(facts: Facts, name: str, rows: Mask, begin: Int, end: Int, answer: Int) -> Scope:
-    """Return the scope of the marked sends. A fault that only takes clients away keeps no cluster from serving them."""
-    of_clients = frozenset(window.id for window in facts.windows) - {window.id for window in facts.cluster_windows}
+    """Collect the times and outcomes of the sends that `rows` marks into a `Scope`, in which outages can be searched.
+    Faults that hit only clients are listed as harmless, since they cannot cause an outage of the cluster."""
+    client_faults = frozenset(window.id for window in facts.windows) - {window.id for window in facts.cluster_windows}
     sends = facts.history.sends
     has_ended = (sends.sentinel == 0) & (end < NEVER)
     idle = facts.idle.subtract_waits(begin[has_ended], end[has_ended])
-    return Scope(name, begin[rows], end[rows], answer[rows], due=sends.intended[rows], harmless=of_clients, idle=idle)
+    return Scope(
+        name, begin[rows], end[rows], answer[rows], due=sends.intended[rows], harmless=client_faults, idle=idle
+    )
 
 
 def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
-    """Mark the sends of the load, and return when each send was invoked, and when and how it was answered.
+    """Return four arrays with an element for each send: whether it counts for downtimes, its begin, end and outcome.
 
-    The sends of an absent client show nothing of the service. One that was under way counts until its client left.
-    Clients that start during the load are reported separately.
+    Sends of a client that a fault has stopped or cut off do not count, and one that was under way ends unanswered at
+    that fault. Clients that start during the load are reported separately.
     """
     sends = facts.history.sends
     time = facts.history.events.time
     begin = time[sends.invoked]
-    load = (sends.sentinel == 0) & (begin <= facts.span.load_end) & ~sends_of_new_clients(facts.history)
+    is_counted = (sends.sentinel == 0) & (begin <= facts.span.load_end) & ~sends_of_new_clients(facts.history)
     end = np.where(sends.returned >= 0, time[sends.returned], NEVER)
     for window, is_hit in absences(facts.history, facts.windows, sends.process):
-        left = window.inject_begin
-        is_cut = is_hit & (begin < left) & (end > left)
-        load &= ~(is_hit & (begin >= left) & (begin <= window.heal_end)) & ~(is_cut & (left - begin < WAIT_NS))
-        end = np.where(is_cut, left, end)
-        answer = np.where(is_cut, UNANSWERED, answer)
+        absent_from = window.inject_begin
+        is_interrupted = is_hit & (begin < absent_from) & (end > absent_from)
+        is_while_absent = is_hit & (begin >= absent_from) & (begin <= window.heal_end)
+        is_too_short = is_interrupted & (absent_from - begin < WAIT_NS)
+        is_counted &= ~(is_while_absent | is_too_short)
+        end = np.where(is_interrupted, absent_from, end)
+        answer = np.where(is_interrupted, UNANSWERED, answer)
     if facts.history.meta.traits.model is not None:
-        load &= ~failed_beside_service(begin, end, answer == PROMISED)
-    return load, begin, end, answer
+        is_counted &= ~failed_beside_service(begin, end, answer == PROMISED)
+    return is_counted, begin, end, answer
 
 
 def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
-    """Build the scopes of a history: all sends, each group, each queue, and what consumers received. `waiting` is from
-    `waiting_scopes`, if the caller has that already."""
+    """Return the sets of operations in which outages are measured: all sends, the sends to each group and to each
+    queue, and the deliveries. `waiting` is the result of `waiting_scopes`, if the caller has it already."""
     queue_names = facts.history.queues
     load, begin, end, answer = _load_sends(facts, send_answers(facts))
     groups = sorted({split_queue(queue)[1] for queue in queue_names} - {""})
@@ -146,43 +151,63 @@ def _retries_at_any_queue(facts: Facts) -> bool:
 def recoveries(
     scope: Scope, windows: Sequence[Window], load: Span, last_send: int, standstills: Standstills | None = None
 ) -> list[Recovery]:
-    """Measure every fault in one scope. `load` has the begin and the end of the load. After `last_send`, when
-    the last send ended, a time without a success means nothing. A scope of consumers comes with `standstills`."""
-    found = outages(scope, windows, load) if standstills is None else standstills.of(scope)
+    """Return for each fault in `windows` the outage that it caused among the operations of `scope`.
+
+    `load` has the begin and the end of the load. After `last_send`, a time without a success means nothing. For
+    consumers, `standstills` tells which outages began with a fault, and which before it.
+    """
+    all_outages = outages(scope, windows, load) if standstills is None else standstills.of(scope)
     injections = [*(fault.inject_begin for fault in disruptions(windows)), int(NEVER)]
     failures = [np.sort(scope.end[scope.failed & (scope.answer == kind)]) for kind in (REFUSED, WEAKER, UNANSWERED)]
     last_begin = int(scope.begin.max(initial=-1))
     result = []
     for window, period in zip(windows, fault_periods(windows, load[1]), strict=True):
         next_fault = injections[bisect_right(injections, period.begin)]
-        refused, weaker, unanswered = (
-            int(np.searchsorted(ends, next_fault, side="right") - np.searchsorted(ends, period.begin, side="right"))
-            for ends in failures
-        )
-        gap = _longest_gap(scope, period, last_send)
-        since = period.begin if window.risk_window else scope.success_before(period.begin)
-        whole_gap = _longest_gap(scope, replace(period, begin=since), last_send)
-        nothing = (period.begin, period.begin)
-        answers = (refused, weaker, unanswered)
-        row = Recovery(
-            window, scope.name, RecoveryState.NONE_VISIBLE, nothing, whole_gap, gap, answers, idle=scope.idle
-        )
-        own = outages_of(period, found)
-        older_end = 0
+        refused, weaker, unanswered = (_count_between(ends, period.begin, next_fault) for ends in failures)
+        row = _row_without_outage(scope, window, period, last_send, (refused, weaker, unanswered))
+        own_outages = outages_of(period, all_outages)
+        older_end = 0  # when the outages ended that had begun before this fault
         if standstills is not None:
-            older_end = max((one.possible[1] for one in own if standstills.began_before(one, window)), default=0)
-            own = [outage for outage in own if standstills.began_with(outage, window, period)]
-        if own:
-            gap = _longest_gap(scope, replace(period, begin=min(older_end, last_send)), last_send) if older_end else gap
-            row = _with_outages(replace(row, gap=gap), own, next_fault, load[1])
+            older = [outage for outage in own_outages if standstills.began_before(outage, window)]
+            older_end = max((outage.possible[1] for outage in older), default=0)
+            own_outages = [outage for outage in own_outages if standstills.began_with(outage, window, period)]
+        if own_outages:
+            if older_end:
+                after_older = replace(period, begin=min(older_end, last_send))
+                row = replace(row, gap=_longest_gap(scope, after_older, last_send))
+            row = _with_outages(row, own_outages, next_fault, load[1])
         elif older_end:
+            no_gap = (period.begin, period.begin)
             row = replace(
-                row, state=RecoveryState.NO_DATA, possible=(period.begin, older_end), gap=nothing, began_before=True
+                row, state=RecoveryState.NO_DATA, possible=(period.begin, older_end), gap=no_gap, began_before=True
             )
         elif last_begin < period.begin or scope.idle.fills(window.inject_end, window.inject_end + 2 * WAIT_NS):
             row = replace(row, state=RecoveryState.NO_DATA, possible=(period.begin, int(NEVER)))
         result.append(replace(row, unobserved_s=_unobserved_s(row, period)))
     return result
+
+
+def _count_between(sorted_times: Int, after: int, until: int) -> int:
+    """Count the times with `after < time <= until`."""
+    return int(np.searchsorted(sorted_times, until, side="right") - np.searchsorted(sorted_times, after, side="right"))
+
+
+def _row_without_outage(
+    scope: Scope, fault: Window, period: FaultPeriod, last_send: int, failure_counts: tuple[int, int, int]
+) -> Recovery:
+    """Return the recovery time of a fault that caused no visible outage: between zero and the longest time without a
+    success."""
+    since = period.begin if fault.risk_window else scope.success_before(period.begin)
+    return Recovery(
+        window=fault,
+        scope=scope.name,
+        state=RecoveryState.NONE_VISIBLE,
+        certain=(period.begin, period.begin),
+        possible=_longest_gap(scope, replace(period, begin=since), last_send),
+        gap=_longest_gap(scope, period, last_send),
+        answers=failure_counts,
+        idle=scope.idle,
+    )
 
 
 def _unobserved_s(row: Recovery, period: FaultPeriod) -> float:
@@ -292,7 +317,7 @@ def check_recovery_time(facts: Facts) -> Record:
     findings.details["recoveries"] = [row.to_json() for row in (*of_sends, *of_consumers)]
     _measure_availability(facts, all_scopes, findings)
     if facts.history.meta.bounds.rto_s is not None:
-        _doubt_groups_that_never_promised(facts, findings)
+        _report_groups_without_acknowledgement(facts, findings)
     services = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
     findings.details["service"] = _services_json(facts, all_scopes, services, of_sends)
     _report_each_fault(facts, findings, by_fault, services)
@@ -389,6 +414,7 @@ def _named_for_workload(downtime: Downtime, facts: Facts) -> Downtime:
 
 
 def _with_topic_count(facts: Facts, downtime: Downtime) -> Downtime:
+    """Return the downtime with the number of the load's topics filled in, if there were several."""
     routes = facts.history.meta.traits.routes
     if routes is None or len(routes.topics) == 1:
         return downtime
@@ -396,15 +422,19 @@ def _with_topic_count(facts: Facts, downtime: Downtime) -> Downtime:
 
 
 def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
-    """Limit the row of one queue's consumers to the time in which messages waited. A queue that producers avoid has no
-    deliveries, although its consumers work. The same holds while a filter rejects the queue's messages."""
+    """Cut the upper bound (`possible`) of a consumer outage in one queue to the time in which messages waited there.
+
+    A queue has no deliveries while producers avoid it or a filter rejects its messages, although its consumers work.
+    Other rows are returned unchanged.
+    """
     begin, end = row.possible
     if not _queues_of([row], DELIVERY) or row.began_before or end > load_end:
         return row
-    first, last = row.certain if row.has_outage else (begin, begin)
-    if first < begin or end < last:  # the two spans are of different outages
-        return replace(row, possible=(first - WAIT_NS, last + WAIT_NS))
-    return replace(row, possible=(max(begin, first - WAIT_NS), min(end, last + WAIT_NS)))  # shorter waits go unseen
+    wait_begin, wait_end = row.certain if row.has_outage else (begin, begin)
+    if wait_begin < begin or end < wait_end:  # the two spans are of different outages
+        return replace(row, possible=(wait_begin - WAIT_NS, wait_end + WAIT_NS))
+    # A wait of less than WAIT_NS goes unseen, so that much is added at both ends.
+    return replace(row, possible=(max(begin, wait_begin - WAIT_NS), min(end, wait_end + WAIT_NS)))
 
 
 def _sends_by_group(facts: Facts, named: Mapping[str, Scope]) -> dict[str, Scope]:
@@ -435,8 +465,8 @@ def _recoveries_by_fault(measured: Iterable[Recovery]) -> dict[str, list[Recover
     return {fault: _with_one_delivery_row(rows) for fault, rows in by_fault.items()}
 
 
-def _doubt_groups_that_never_promised(facts: Facts, findings: Findings) -> None:
-    """Add a doubt for each group with a follower that acknowledged nothing, since it has no recovery to measure."""
+def _report_groups_without_acknowledgement(facts: Facts, findings: Findings) -> None:
+    """Leave the check undecided if a group with a follower never acknowledged a send: it has no recovery to measure."""
     words = facts.history.meta.words
     for group in groups_without_promises(facts):
         if has_slave(facts, group):
@@ -454,8 +484,8 @@ def _spread_of_queues(rows: Sequence[Recovery]) -> dict[str, Any]:
 
 
 def _processor_wait(facts: Facts, row: Recovery) -> dict[str, Any]:
-    """Return the node that this machine kept waiting for much of an outage, as JSON; empty if there is none, or if a
-    fault may have taken the CPU away."""
+    """Return as JSON the node that waited for a CPU during much of an outage, and for how long. Empty if none did, or
+    if a fault may have limited the CPU on purpose."""
     if row.lower < NOTABLE_WAIT_S or any(window.has(Effect.LIMITS_RESOURCES) for window in facts.windows):
         return {}
     node, waited_s = longest_processor_wait(facts, *row.certain)
@@ -502,23 +532,27 @@ def _check_bound(findings: Findings, row: Recovery, bound: float | None, affecte
 
 
 def _measure_availability(facts: Facts, all_scopes: Sequence[Scope], findings: Findings) -> None:
-    """Measure the share of sends that were answered with a promise before, during and after the faults, and the
-    largest gap of all."""
-    send = next((scope for scope in all_scopes if scope.name == ALL_SENDS), None)
-    if send is None or not len(send):
+    """Record the longest time without an acknowledgement, and the share of acknowledged sends before, during and after
+    the faults."""
+    sends = next((scope for scope in all_scopes if scope.name == ALL_SENDS), None)
+    if sends is None or not len(sends):
         return
-    first_success = int(send.done[0]) if len(send.done) else int(send.begin.min())
-    last_send = int(send.begin.max())
+    first_success = int(sends.done[0]) if len(sends.done) else int(sends.begin.min())
+    last_send = int(sends.begin.max())
     findings.metrics["largest gap s"] = round(
-        send.idle.seconds(send.longest_gap(first_success, last_send, last_send)), 3
+        sends.idle.seconds(sends.longest_gap(first_success, last_send, last_send)), 3
     )
-    faulty = np.zeros(len(send), dtype=bool)
+    during_fault = np.zeros(len(sends), dtype=bool)
     for window in facts.windows:
-        faulty |= (send.begin >= window.inject_begin) & (send.begin <= window.heal_end)
-    first = min((window.inject_begin for window in facts.windows), default=int(NEVER))
-    for name, mask in (("before", send.begin < first), ("during", faulty), ("after", ~faulty & (send.begin >= first))):
+        during_fault |= (sends.begin >= window.inject_begin) & (sends.begin <= window.heal_end)
+    first_fault = min((window.inject_begin for window in facts.windows), default=int(NEVER))
+    for name, mask in (
+        ("before", sends.begin < first_fault),
+        ("during", during_fault),
+        ("after", ~during_fault & (sends.begin >= first_fault)),
+    ):
         if total := int(np.count_nonzero(mask)):
-            findings.metrics[f"available {name}"] = round(int(np.count_nonzero(send.good & mask)) / total, 5)
+            findings.metrics[f"available {name}"] = round(int(np.count_nonzero(sends.good & mask)) / total, 5)
 
 
 CHECKER: Final = Checker(

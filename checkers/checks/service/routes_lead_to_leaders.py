@@ -9,6 +9,7 @@ stops, is exempt while that lasts and for the bound after it. Takes O(n log n) t
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
+from collections import deque
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from operator import attrgetter
@@ -59,8 +60,7 @@ def check_routes(facts: Facts) -> Record:
 
 
 def _measure_disagreements(facts: Facts, routes: Sequence[Route], findings: Findings) -> None:
-    """Measure for how long name servers gave different answers. Differences beyond the bounds are findings of their
-    own."""
+    """Record for how long name servers gave different answers during the load. This adds figures, and no findings."""
     loaded = [route for route in routes if route.asked >= facts.span.load_begin]
     rows: list[dict[str, Any]] = []
     for group in sorted(facts.history.meta.groups):
@@ -75,12 +75,14 @@ def _measure_disagreements(facts: Facts, routes: Sequence[Route], findings: Find
 def _measure_client_view(staleness: Sequence[Mapping[str, Any]], findings: Findings) -> None:
     """Measure by how much the answers to client hosts were staler than those to the lab, at the worst change of
     leader."""
-    worst: dict[tuple[str, int], dict[bool, float]] = {}
+    lab_s: dict[tuple[str, int], float] = {}
+    clients_s: dict[tuple[str, int], float] = {}
     for row in staleness:
-        views = worst.setdefault((row["group"], row["term"]), {})
-        from_lab = row["from"] == SIDE_CHANNEL
-        views[from_lab] = max(views.get(from_lab, 0.0), row["stale"][1])
-    behind = [views[False] - views[True] for views in worst.values() if len(views) == 2]
+        change = (row["group"], row["term"])
+        _, most_s = row["stale"]
+        worst_s = lab_s if row["from"] == SIDE_CHANNEL else clients_s
+        worst_s[change] = max(worst_s.get(change, 0.0), most_s)
+    behind = [clients_s[change] - lab_s[change] for change in clients_s if change in lab_s]
     if behind:
         findings.metrics["clients' view later by s"] = round(max(behind), 3)
 
@@ -117,15 +119,16 @@ class _Judge:
     def __init__(
         self, facts: Facts, terms: Mapping[str, Sequence[Term]], routes: Sequence[Route], findings: Findings
     ) -> None:
+        """Prepare to compare the name servers' answers (`routes`) with who really led each group (`terms`)."""
         self._facts = facts
         self._meta = facts.history.meta
         self._terms = terms
         self._routes = routes
         self._findings = findings
-        self._up = round(self._meta.routing.up_s * 1e9)
-        self._dead = round(self._meta.routing.dead_s * 1e9)
-        self._refresh = round(self._meta.routing.refresh_s * 1e9)
-        self._troubles: dict[tuple[str, str], BestBefore[int]] = {}
+        self._registration_ns = round(self._meta.routing.up_s * 1e9)
+        self._expiry_ns = round(self._meta.routing.dead_s * 1e9)
+        self._refresh_ns = round(self._meta.routing.refresh_s * 1e9)
+        self._obstruction_ends: dict[tuple[str, str], BestBefore[int]] = {}
         """For a name server and a leader: the ends of the faults between them, by their beginnings."""
         self._deaths: dict[str, list[tuple[Window, int]]] = {}
         self._dead_until: dict[str, BestBefore[int]] = {}
@@ -136,31 +139,34 @@ class _Judge:
 
     def _allowed_lag_ns(self, route: Route) -> int:
         """Return how long after a change of leader an answer may be stale. A client's may be older by one refresh."""
-        return self._up if route.source == SIDE_CHANNEL else self._up + self._refresh
+        return self._registration_ns if route.source == SIDE_CHANNEL else self._registration_ns + self._refresh_ns
 
     def group(self, group: str) -> None:
-        """Judge all answers about one group."""
-        known = [term for term in self._terms.get(group, ()) if len(term.leaders) == 1 and term.served is not None]
-        self._index_terms(group, known)
+        """Compare each answer of a name server about a group with the leader that it should have known by then, and
+        report those that are stale, wrong or inconsistent."""
+        served_terms = [
+            term for term in self._terms.get(group, ()) if len(term.leaders) == 1 and term.served is not None
+        ]
+        self._index_terms(group, served_terms)
         routes = self._without_contested(group, self._routes_about(group))
-        latest: dict[tuple[str, str, str], tuple[Route, Term]] = {}
+        latest_answers: dict[tuple[str, str, str], tuple[Route, Term]] = {}
         for route in routes:
             listing = route.groups.get(group)
             self._report_dead_brokers(group, route, listing)
             self._report_wrong_queues(group, route, listing)
-            due = self._due_term(route)
-            if due is None:
+            due_term = self._due_term(route)
+            if due_term is None:
                 continue
-            if self._is_exempt(route.ns, due.leaders[0], route.asked - self._allowed_lag_ns(route), route.time):
+            if self._is_exempt(route.ns, due_term.leaders[0], route.asked - self._allowed_lag_ns(route), route.time):
                 self.exempted += 1
                 continue
             self.judged += 1
-            self._report_stale_route(group, due, route, listing)
-            self._report_disagreement(group, due, route, listing, latest)
+            self._report_stale_route(group, due_term, route, listing)
+            self._report_disagreement(group, due_term, route, listing, latest_answers)
         self._report_regressions(group, routes)
-        self._report_unregistered(group, known, routes)
-        self._note_flapping(group, known, routes)
-        self._measure_staleness(group, known, routes)
+        self._report_unregistered(group, served_terms, routes)
+        self._note_flapping(group, served_terms, routes)
+        self._measure_staleness(group, served_terms, routes)
 
     def _routes_about(self, group: str) -> list[Route]:
         """Return the answers about a group's topics since the load began and the group had time to register."""
@@ -205,29 +211,34 @@ class _Judge:
 
     def _index_terms(self, group: str, known: Sequence[Term]) -> None:
         """Index a group's terms by leader and by time, so that judging an answer need not scan them all."""
-        self._led = {(term.number, leader) for term in self._terms.get(group, ()) for leader in term.leaders}
-        self._served = BestBefore(((term.served, term) for term in known if term.served is not None), _NUMBER)
-        self._numbers: dict[str, list[int]] = {}
+        self._term_leader_pairs = {
+            (term.number, leader) for term in self._terms.get(group, ()) for leader in term.leaders
+        }
+        self._newest_serving_term = BestBefore(
+            ((term.served, term) for term in known if term.served is not None), _NUMBER
+        )
+        self._terms_by_leader: dict[str, list[int]] = {}
         for term in sorted(known, key=_NUMBER):
-            self._numbers.setdefault(term.leaders[0], []).append(term.number)
-        self._begun: dict[str, BestBefore[int]] = {}
-        for leader in self._numbers:
+            self._terms_by_leader.setdefault(term.leaders[0], []).append(term.number)
+        self._newest_term_by_leader: dict[str, BestBefore[int]] = {}
+        for leader in self._terms_by_leader:
             led = [term for term in known if term.leaders[0] == leader]
-            self._begun[leader] = BestBefore(((term.begun, term.number) for term in led if term.begun is not None), int)
-        self._any_begun = BestBefore(((term.begun or 0, term.number) for term in known), int)
+            begins = [(term.begun, term.number) for term in led if term.begun is not None]
+            self._newest_term_by_leader[leader] = BestBefore(begins, rank=int)
+        self._newest_term = BestBefore(((term.begun or 0, term.number) for term in known), rank=int)
 
     # --- what an answer should say
 
     def _due_term(self, route: Route) -> Term | None:
         """Return the newest term that a name server must know of; None if nothing shows that its leader still served
         when the question was asked."""
-        newest = self._served.before(route.asked - self._allowed_lag_ns(route))
+        newest = self._newest_serving_term.before(route.asked - self._allowed_lag_ns(route))
         return newest if newest is not None and newest.seen is not None and newest.seen >= route.asked else None
 
     def _listed_term(self, listing: Listing) -> int | None:
         """Return the term that an answer gives for its leader; None if it gives none, or a term that another node
         led."""
-        return listing.term if (listing.term, listing.leader) in self._led else None
+        return listing.term if (listing.term, listing.leader) in self._term_leader_pairs else None
 
     def _meant_term(self, group: str, route: Route) -> int | None:
         """Return the term that an answer refers to: the one that it gives, or else the newest that its leader had
@@ -236,18 +247,18 @@ class _Judge:
         if listing is None or listing.leader is None:
             return None
         listed_term = self._listed_term(listing)
-        if listed_term is not None or listing.leader not in self._begun:
+        if listed_term is not None or listing.leader not in self._newest_term_by_leader:
             return listed_term
-        return self._begun[listing.leader].before(route.time + 1)
+        return self._newest_term_by_leader[listing.leader].before(route.time + 1)
 
     def _is_exempt(self, ns: str, leader: str, begin: int, end: int) -> bool:
         """Tell whether a fault may have kept a name server from learning of a leader during a span."""
         key = (ns, leader)
-        if key not in self._troubles:
+        if key not in self._obstruction_ends:
             faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, ns, leader)]
             spans = [(fault.inject_begin, self._obstructs_until(fault, ns, leader)) for fault in faults]
-            self._troubles[key] = BestBefore(spans, int)
-        last_end = self._troubles[key].before(end + 1)
+            self._obstruction_ends[key] = BestBefore(spans, int)
+        last_end = self._obstruction_ends[key].before(end + 1)
         return last_end is not None and last_end >= begin
 
     def _may_obstruct(self, fault: Window, ns: str, leader: str) -> bool:
@@ -310,7 +321,8 @@ class _Judge:
         for (ns, source, topic), (other, term) in latest.items():
             if ns == route.ns or source != route.source or topic != route.topic or term.number != due.number:
                 continue
-            if (self._any_begun.before(route.time + 1) or 0) > due.number:
+            has_newer_term = (self._newest_term.before(route.time + 1) or 0) > due.number
+            if has_newer_term:
                 continue
             other_listing = other.groups.get(group)
             if (due.seen or 0) < route.time or listing is None or other_listing is None:
@@ -337,7 +349,8 @@ class _Judge:
             dead_until = self._dead_until[node].before(died_before)
             if dead_until is None or route.time >= dead_until:
                 continue
-            if self._is_exempt(route.ns, route.ns, route.asked - self._dead, route.time):
+            # With the name server in both roles, this asks for a fault of the name server itself.
+            if self._is_exempt(route.ns, route.ns, route.asked - self._expiry_ns, route.time):
                 continue
             window = next(w for w, until in self._deaths[node] if w.inject_end < died_before and route.time < until)
             text = (
@@ -347,23 +360,25 @@ class _Judge:
             self._report("route-to-dead", text, group, route, fault=window.id)
 
     def _index_deaths(self, node: str) -> None:
-        """Note each proven fault that ended a node, and when this or another fault's healing may have started it."""
+        """Store the periods in which a node was certainly dead: from each proven fault that ended it until the first
+        healing that may have started it again."""
         windows = [
             window
             for window in self._facts.windows
             if window.has(Effect.ENDS_PROCESS, Effect.REMOVES_MEMBER) and node in window.targets
         ]
         starts = [window.heal_begin for window in windows if window.heal_seen]
-        self._deaths[node] = [
-            (window, min((window.heal_begin, *(start for start in starts if start >= window.inject_end))))
-            for window in windows
-            if window.injected.holds
-        ]
+        self._deaths[node] = []
+        for window in windows:
+            if window.injected.holds:
+                later_starts = [start for start in starts if start >= window.inject_end]
+                dead_until = min([window.heal_begin, *later_starts])
+                self._deaths[node].append((window, dead_until))
         self._dead_until[node] = BestBefore(((window.inject_end, until) for window, until in self._deaths[node]), int)
 
     def _allowed_dead_listing_ns(self, route: Route) -> int:
         """Return how long after a broker's death an answer may still list it."""
-        return self._dead if route.source == SIDE_CHANNEL else self._dead + self._refresh
+        return self._expiry_ns if route.source == SIDE_CHANNEL else self._expiry_ns + self._refresh_ns
 
     def _report_wrong_queues(self, group: str, route: Route, listing: Listing | None) -> None:
         """Report an answer whose number of queues is neither the configured one nor one that a step has requested."""
@@ -381,28 +396,34 @@ class _Judge:
     # --- how answers follow each other
 
     def _report_regressions(self, group: str, routes: Sequence[Route]) -> None:
-        """Report incarnations of a name server that went back to an older leader."""
+        """Report name servers that went back to an older leader within one incarnation, that is, without a restart."""
         incarnations: dict[tuple[str, str, str, str], list[Route]] = {}
         for route in routes:
             incarnations.setdefault((route.ns, route.incarnation, route.source, route.topic), []).append(route)
         for key in sorted(incarnations):
-            best: tuple[int, Route] | None = None
-            done = sorted(incarnations[key], key=lambda answer: (answer.time, answer.index))
-            place = 0
-            for route in incarnations[key]:
-                while place < len(done) and done[place].time < route.asked:
-                    low, _ = self._possible_terms(group, done[place])
-                    if low is not None and (best is None or low > best[0]):
-                        best = (low, done[place])
-                    place += 1
-                _, high = self._possible_terms(group, route)
-                if best is not None and high is not None and high < best[0]:
-                    text = (
-                        f"{route.ns} named the leader of term {term_text(best[0])} of {group} at "
-                        f"{seconds_text(best[1].time)}, and that of term {term_text(high)} at "
-                        f"{seconds_text(route.time)}"
-                    )
-                    self._report("route-regression", text, group, best[1], route)
+            self._report_older_terms(group, incarnations[key])
+
+    def _report_older_terms(self, group: str, routes: Sequence[Route]) -> None:
+        """Report each answer that names an older term than one that had arrived before it was requested. `routes` are
+        the answers of one name server, in the order of the requests."""
+        by_arrival = deque(sorted(routes, key=lambda answer: (answer.time, answer.index)))
+        newest_answer: Route | None = None
+        newest_term = 0
+        for route in routes:
+            while by_arrival and by_arrival[0].time < route.asked:
+                earlier = by_arrival.popleft()
+                term_at_least, _ = self._possible_terms(group, earlier)
+                if term_at_least is not None and (newest_answer is None or term_at_least > newest_term):
+                    newest_answer = earlier
+                    newest_term = term_at_least
+            _, term_at_most = self._possible_terms(group, route)
+            if newest_answer is not None and term_at_most is not None and term_at_most < newest_term:
+                text = (
+                    f"{route.ns} named the leader of term {term_text(newest_term)} of {group} at "
+                    f"{seconds_text(newest_answer.time)}, and that of term {term_text(term_at_most)} at "
+                    f"{seconds_text(route.time)}"
+                )
+                self._report("route-regression", text, group, newest_answer, route)
 
     def _possible_terms(self, group: str, route: Route) -> tuple[int | None, int | None]:
         """Return the oldest and the newest term that an answer may refer to."""
@@ -412,7 +433,7 @@ class _Judge:
         listed_term = self._listed_term(listing)
         if listed_term is not None:
             return listed_term, listed_term
-        led = self._numbers.get(listing.leader)
+        led = self._terms_by_leader.get(listing.leader)
         return (led[0], led[-1]) if led else (None, None)
 
     def _report_unregistered(self, group: str, known: Sequence[Term], routes: Sequence[Route]) -> None:
@@ -426,7 +447,7 @@ class _Judge:
                 continue
             leader = term.leaders[0]
             until = min([term.seen, *self._begins_of_newer_terms(group, term)])
-            asked = self._answers_that_must_list(leader, routes, term.served + self._up, until)
+            asked = self._answers_that_must_list(leader, routes, term.served + self._registration_ns, until)
             is_listed = any(_listed_leader(route, group) == leader for route in asked)
             if asked and not is_listed:
                 text = (
@@ -443,7 +464,11 @@ class _Judge:
         first = bisect_right(routes, since, key=_ASKED)
         last = bisect_right(routes, until, key=_ASKED)
         to_lab = [route for route in routes[first:last] if route.source == SIDE_CHANNEL and route.time <= until]
-        return [route for route in to_lab if not self._is_exempt(route.ns, leader, route.asked - self._up, route.time)]
+        return [
+            route
+            for route in to_lab
+            if not self._is_exempt(route.ns, leader, route.asked - self._registration_ns, route.time)
+        ]
 
     def _note_flapping(self, group: str, known: Sequence[Term], routes: Sequence[Route]) -> None:
         """Note name servers whose answers changed more often than the leader did."""
@@ -456,7 +481,9 @@ class _Judge:
             incarnations.setdefault(route.ns, set()).add(route.incarnation)
         for ns, leaders in sorted(leaders_by_server.items()):
             changes = sum(a != b for a, b in pairwise(leaders))
-            allowed = 2 * max(0, len(known) - 1) + 2 * (len(incarnations[ns]) - 1)
+            elections = max(0, len(known) - 1)
+            restarts = len(incarnations[ns]) - 1
+            allowed = 2 * (elections + restarts)  # each may change the answer to "no leader", and then to a leader
             if changes > allowed:
                 text = f"{ns} named another leader of {group} {changes} times, in {len(known)} terms"
                 self._findings.found(Anomaly("flapping", Severity.NOTE, text, group))
@@ -470,14 +497,10 @@ class _Judge:
             if term.served is None or old.leaders == term.leaders:
                 continue
             for (ns, source), answers in sorted(by_asker.items()):
-                first = bisect_right(answers, term.served, key=_ASKED)
-                later = (answers[place] for place in range(first, len(answers)))
-                fresh = next((route for route in later if self._knows(group, term, route)), None)
-                if fresh is None:
+                seconds = self._seconds_until_listed(group, term, term.served, answers)
+                if seconds is None:
                     continue
-                stale = answers[first : bisect_left(answers, fresh.asked, key=_ASKED)]
-                lower = max(0.0, (stale[-1].asked - term.served) / 1e9) if stale else 0.0
-                upper = max(lower, (fresh.time - term.served) / 1e9)
+                lower, upper = seconds
                 self.staleness.append(
                     {"group": group, "term": term.number, "name server": ns, "from": source,
                      "stale": [round(lower, 3), round(upper, 3)]}
@@ -485,12 +508,29 @@ class _Judge:
                 if self.worst is None or (lower, upper) > self.worst:
                     self.worst = (round(lower, 3), round(upper, 3))
 
+    def _seconds_until_listed(
+        self, group: str, term: Term, since: int, answers: Sequence[Route]
+    ) -> tuple[float, float] | None:
+        """Return the least and the most seconds from `since` until a name server's `answers` named the leader of this
+        term or a later one; None if they never did."""
+        first = bisect_right(answers, since, key=_ASKED)
+        later = (answers[index] for index in range(first, len(answers)))
+        fresh = next((route for route in later if self._knows(group, term, route)), None)
+        if fresh is None:
+            return None
+        stale = answers[first : bisect_left(answers, fresh.asked, key=_ASKED)]
+        least_s = max(0.0, (stale[-1].asked - since) / 1e9) if stale else 0.0
+        most_s = max(least_s, (fresh.time - since) / 1e9)
+        return least_s, most_s
+
     def _knows(self, group: str, term: Term, route: Route) -> bool:
         """Tell whether an answer names the leader of this term or of a later one."""
         named = self._meant_term(group, route)
         return named is not None and named >= term.number
 
     def _report(self, kind: str, text: str, group: str, *routes: Route, fault: str | None = None) -> None:
+        """Add a violation with these answers as evidence. If a client asked for the last one, the text names its
+        host."""
         source_text = "" if routes[-1].source == SIDE_CHANNEL else f" (asked from {routes[-1].source})"
         ops = tuple(sorted({route.index for route in routes}))
         self._findings.found(

@@ -16,9 +16,9 @@ from checkers.summary import RecoveryState
 
 
 def service_periods(facts: Facts, by_group: Mapping[str, Scope]) -> dict[str, Span]:
-    """Return when each group owed service, given the sends to it.
+    """Return for each broker group the span from its addition (or 0) to its removal. `by_group` has the sends to each.
 
-    An added group owes it from its first send on, since producers use a new group only once they have its route.
+    An added group counts from its first send on, since producers use a new group only once they have its route.
     """
     periods = {}
     for group, sends in by_group.items():
@@ -30,9 +30,10 @@ def service_periods(facts: Facts, by_group: Mapping[str, Scope]) -> dict[str, Sp
 def limit_to_service_periods(
     measured: Sequence[Recovery], periods: Mapping[str, Span], by_group: Mapping[str, Scope], last_send: int
 ) -> list[Recovery]:
-    """Return the recoveries without the time in which a group owed no service and no client asked for any.
+    """Return the recovery times, corrected for groups that were part of the cluster only during their `periods`.
 
-    Sends that fail at a removed group still count, until the producers stop using it.
+    A row without an outage is dropped if it reaches outside that period. The endless outage of a removed group ends
+    when the producers stop sending to it.
     """
     kept = []
     for row in measured:

@@ -125,9 +125,12 @@ def overload_excuse(facts: Facts, stall: Stall) -> str:
     settings = facts.history.meta.progress
     roles = participants(facts, stall.group, stall.begin)
     span = (stall.begin - round(settings.grace_s * 1e9), stall.end)
-    longest = (settings.grace_s + settings.window_s + SYNC_S) * 1e9
-    longest += facts.idle.idle_ns(max(span[0], facts.span.load_begin), span[1])
-    if stall.what == "send" and longest_without_commit(facts, stall.group, roles.voters, roles.quorum, span) > longest:
+    allowed_ns = (settings.grace_s + settings.window_s + SYNC_S) * 1e9
+    allowed_ns += facts.idle.idle_ns(max(span[0], facts.span.load_begin), span[1])
+    if (
+        stall.what == "send"
+        and longest_without_commit(facts, stall.group, roles.voters, roles.quorum, span) > allowed_ns
+    ):
         return ""
     shortfall = shortfall_text(facts, stall.begin)
     return (

@@ -64,6 +64,8 @@ class Readers:
 
     @cached_property
     def _members(self) -> Members:
+        """The members of the consumer group that read these topics, with the times in which they were busy. Empty for
+        readers outside a group, and for consumers that read their queues in order."""
         has_members = self.consumer_group and not self.history.meta.abilities.consumers_read_in_order
         if not has_members:
             return Members()
@@ -71,8 +73,11 @@ class Readers:
         return members_of(self.history, member_threads(self.history.meta, self.consumer_group, topics))
 
     def waited(self, low: int, high: int, window: int) -> tuple[int, int]:
-        """Examine the time from `low` to `high`, in which nothing was delivered. Return since when a reader waited in
-        vain (`high` if none did), and how many messages were due. `window` is the longest acceptable wait."""
+        """Return since when a reader waited in vain (`high` if none did), and how many messages were due.
+
+        `low` and `high` are the begin and the end of a time without any delivery. `window` is the longest acceptable
+        wait.
+        """
         undelivered = self.first >= high
         if not undelivered.any():
             return high, 0
@@ -120,15 +125,15 @@ def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
     for all other readers together."""
     history = facts.history
     reads = facts.history.reads
-    others = np.ones(len(reads), dtype=bool)
+    other_reads = np.ones(len(reads), dtype=bool)
     result = []
     for consumer_group in history.meta.consumer_groups:
-        mine = reads_of(history, consumer_group)
-        result.append(_readers(facts, of_group, mine, consumer_group))
-        others &= ~mine
+        group_reads = reads_of(history, consumer_group)
+        result.append(_readers(facts, of_group, group_reads, consumer_group))
+        other_reads &= ~group_reads
     may_be_held_up = bool(history.lab("transaction"))  # by any open transaction, for as long as its producer likes
-    if not may_be_held_up and (others & reads_under_load(facts) & of_group[reads.queue]).any():
-        result.append(_readers(facts, of_group, others, ""))
+    if not may_be_held_up and (other_reads & reads_under_load(facts) & of_group[reads.queue]).any():
+        result.append(_readers(facts, of_group, other_reads, consumer_group=""))
     return result
 
 
@@ -140,15 +145,15 @@ def reads_under_load(facts: Facts) -> Mask:
     return ordinary
 
 
-def _is_there(facts: Facts) -> Mask:
+def _may_still_exist(facts: Facts) -> Mask:
     """Mark the sends whose messages are neither lost, nor missing after a fault that may have taken them."""
     lost = facts.lost
     sends = facts.history.sends
     last_fault = max((window.heal_end for window in facts.cluster_windows), default=-1)
-    is_there = np.ones(len(sends), dtype=bool)
-    is_there[lost.lost] = is_there[lost.vanished] = False
-    is_there[lost.undecided] = facts.history.events.time[sends.invoked[lost.undecided]] > last_fault
-    return is_there
+    may_exist = np.ones(len(sends), dtype=bool)
+    may_exist[lost.lost] = may_exist[lost.vanished] = False
+    may_exist[lost.undecided] = facts.history.events.time[sends.invoked[lost.undecided]] > last_fault
+    return may_exist
 
 
 def _readers(facts: Facts, of_group: Mask, own_reads: Mask, consumer_group: str) -> Readers:
@@ -185,7 +190,7 @@ def _readers(facts: Facts, of_group: Mask, own_reads: Mask, consumer_group: str)
 def _entry_queues(history: History, consumer_group: str) -> Int:
     """Return the queue of each delivered message. Its send decides, since a delivery need not name its queue."""
     sends = history.sends
-    queue_of_value = np.full(len(history.values) + 1, -1, dtype=np.int64)
+    queue_of_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last element serves the value -1
     queue_of_value[sends.value] = delivering_queues(history, sends.queue.astype(np.int64), consumer_group)
     sent_to = queue_of_value[history.entries.value]
     return np.where(sent_to >= 0, sent_to, history.reads.queue[history.entries.read])
@@ -206,7 +211,7 @@ def _owed_sends(facts: Facts, of_group: Mask, consumer_group: str, queue_of_send
     Lost messages are left out, and so are those that a consumer group has skipped: other checks report both.
     """
     history = facts.history
-    was_stored = facts.promised & (_is_there(facts) | was_delivered)
+    was_stored = facts.promised & (_may_still_exist(facts) | was_delivered)
     rows = np.flatnonzero(was_stored & of_group[queue_of_send] & (history.sends.sentinel == 0))
     if consumer_group:
         rows = rows[subscribed_sends(history, consumer_group)[rows]]
@@ -232,13 +237,13 @@ def _questions(facts: Facts, polls: Mask) -> Questions | None:
     time = facts.history.events.time
     if not bool(polls.any()) or bool((reads.mode[polls] == MODE_SUBSCRIBE).any()):
         return None
-    places = []
+    offset_requests = []
     for fetch in operations_of(history, "fetch-offset"):
         name = fetch.field("queue")
         if isinstance(name, str) and name in history.queue_numbers:
-            over = int(NEVER) if fetch.returned is None else fetch.returned.time
-            places.append((history.queue_numbers[name], fetch.invoked.time, over))
-    queue, begin, end = np.array(places, dtype=np.int64).reshape(-1, 3).T
+            answered_at = int(NEVER) if fetch.returned is None else fetch.returned.time
+            offset_requests.append((history.queue_numbers[name], fetch.invoked.time, answered_at))
+    queue, begin, end = np.array(offset_requests, dtype=np.int64).reshape(-1, 3).T
     return Questions(
         np.concatenate([reads.queue[polls], queue]),
         np.concatenate([time[reads.invoked[polls]], begin]),

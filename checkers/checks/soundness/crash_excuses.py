@@ -20,8 +20,11 @@ _SOURCES: Final = {
 
 
 def crash_excuse(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Excuse:
-    """Return the excuse for what went wrong after a crash. That crash is the rival of a command, unless the command is
-    recorded to have deleted the topic."""
+    """Return the record of why a failed start, or a topic or group that vanished after a crash, is no violation.
+
+    If the reason (`ground`) is an operator's command, the crash is listed as another possible cause (`rivals`), unless
+    the command is recorded to have deleted the topic.
+    """
     crash = outcome.crash
     is_by_command = ground is Ground.COMMAND
     effects = command_effects(facts) if is_by_command else []

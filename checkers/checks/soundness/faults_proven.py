@@ -28,6 +28,7 @@ from checkers.facts.observations import as_strings
 from checkers.facts.restarts import Roll, rolls
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
 from checkers.facts.text import names_text, seconds_text
+from checkers.history.columns import INVOKE
 from checkers.history.meta import Meta
 from checkers.risk import NOTHING_AT_RISK, Hit, lacks_risk
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -53,20 +54,20 @@ def check_fault_proof(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     for window in facts.windows:
         _judge_injection(facts, findings, window)
-        _contradicted(facts, findings, window)
-        _missed_data(facts, findings, window)
-        _without_effect(facts, findings, window)
-        _hidden_by_command(facts, findings, window)
+        _report_contradiction(facts, findings, window)
+        _report_missed_data(facts, findings, window)
+        _report_no_effect(facts, findings, window)
+        _report_hidden_losses(facts, findings, window)
         _judge_healing(facts, findings, window)
     for step in facts.idle.steps:
         _judge_injection(facts, findings, step)
-        _sends_while_idle(facts, findings, step)
+        _report_sends_while_idle(facts, findings, step)
         _judge_healing(facts, findings, step)
-    _heals_without_injection(facts, findings)
-    _idle_consumers(facts, findings)
-    _without_risk(facts, findings)
-    _unfinished_rolls(facts, findings)
-    _young_stores(facts, findings)
+    _report_heals_without_injection(facts, findings)
+    _report_idle_consumers(facts, findings)
+    _report_nothing_at_risk(facts, findings)
+    _report_unfinished_rolls(facts, findings)
+    _report_young_stores(facts, findings)
     proven = _proven_by_kind(facts)
     for kind, wanted in sorted(wanted_faults(facts.history).items()):
         if proven[kind] < wanted:
@@ -76,7 +77,7 @@ def check_fault_proof(facts: Facts) -> Record:
     findings.counts["injections proven"] = sum(map(_has_tested, facts.windows))
     findings.counts["heals proven"] = sum(1 for window in facts.windows if window.healed is Proof.TRUE)
     if facts.history.meta.skip_missed:
-        _skipped(facts, findings)
+        _report_skipped(facts, findings)
     elif not facts.windows:
         findings.judged_nothing = "the run had no fault"
     if facts.windows:
@@ -85,10 +86,11 @@ def check_fault_proof(facts: Facts) -> Record:
 
 
 def _has_tested(window: Window) -> bool:
+    """Tell whether a fault is proven to have been injected, had an effect, and has a known outcome."""
     return window.injected.holds and not window.no_effect and not window.has_unknown_outcome
 
 
-def _sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:
+def _report_sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:
     """Report an idle step that counts as proven, and during which the producers went on."""
     if step.injected.holds and len(invoked := sends_during_idle_step(facts.history, step)):
         since = seconds_text(step.inject_end)
@@ -97,8 +99,9 @@ def _sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:
         findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=step.id))
 
 
-def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
-    """Report a fault whose healing found that it has tested nothing. Where faults may be skipped, it is one of them."""
+def _report_no_effect(facts: Facts, findings: Findings, window: Window) -> None:
+    """Report a fault that turned out to have had no effect: as a note if the plan allows skipped faults, and otherwise
+    as undecided."""
     if window.no_effect:
         text = f"{window.title} ({window.id}) at {seconds_text(window.inject_begin)} tested nothing: {window.no_effect}"
         if facts.history.meta.skip_missed:
@@ -107,7 +110,7 @@ def _without_effect(facts: Facts, findings: Findings, window: Window) -> None:
             findings.found(_undecided_fault("no-effect", text, window))
 
 
-def _hidden_by_command(facts: Facts, findings: Findings, window: Window) -> None:
+def _report_hidden_losses(facts: Facts, findings: Findings, window: Window) -> None:
     """Report a fault whose losses would not show, since a command was allowed to remove the same messages."""
     hidden = facts.retention.by_commands.hidden.get(window.id)
     if hidden is not None and (count := int(np.count_nonzero(facts.logs.promised & hidden))):
@@ -118,7 +121,7 @@ def _hidden_by_command(facts: Facts, findings: Findings, window: Window) -> None
         findings.found(_undecided_fault(HIDDEN_BY_COMMAND, text, window))
 
 
-def _without_risk(facts: Facts, findings: Findings) -> None:
+def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
     """Report the faults of the cluster that put no message at risk, if too few others did."""
     risks = fault_risks(facts)
     if not lacks_risk([*risks.values()], facts.history.meta.gate_values().faults_with_risk):
@@ -129,8 +132,8 @@ def _without_risk(facts: Facts, findings: Findings) -> None:
 
 
 def _proven_by_kind(facts: Facts) -> Counter[str]:
-    """Count the faults that are proven and hit something, both by their kind and by their family. A roll counts
-    once, and only at its end."""
+    """Count the faults that are proven and hit something, both by kind (`partition:halves`) and by family
+    (`partition`). A rolling restart counts once, if it was completed or allowed to be skipped."""
     steps = (*facts.windows, *facts.idle.steps)
     proven = (window for window in steps if window.injected.holds and window.has_hit and not window.roll)
     whole_rolls = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_skipped(facts, roll))
@@ -138,11 +141,12 @@ def _proven_by_kind(facts: Facts) -> Counter[str]:
 
 
 def _is_skipped(facts: Facts, roll: Roll) -> bool:
+    """Tell whether a rolling restart was skipped before its first step, and the plan allows that."""
     return facts.history.meta.skip_missed and roll.skipped and not roll.steps
 
 
-def _unfinished_rolls(facts: Facts, findings: Findings) -> None:
-    """Report the rolls that stopped before their end, and those whose end is not recorded."""
+def _report_unfinished_rolls(facts: Facts, findings: Findings) -> None:
+    """Report the rolling restarts that stopped before their end, and those whose end is not recorded."""
     ended = {roll.id: roll for roll in rolls(facts.history)}
     for roll in (roll for roll in ended.values() if not roll.is_complete):
         text = f"{roll.kind} {roll.asked} ({roll.id}) restarted {len(roll.restarted)} of its nodes: {roll.reason}"
@@ -150,12 +154,14 @@ def _unfinished_rolls(facts: Facts, findings: Findings) -> None:
             ("skipped-fault", Severity.NOTE) if _is_skipped(facts, roll) else (UNFINISHED, Severity.UNDECIDED)
         )
         findings.found(Anomaly(kind, severity, text, ops=(roll.index,), core=(roll.index,)))
-    for window in {window.roll: window for window in facts.windows if window.roll not in ("", *ended)}.values():
+    last_steps = {window.roll: window for window in facts.windows if window.roll and window.roll not in ended}
+    for window in last_steps.values():
         findings.found(_undecided_fault(UNFINISHED, f"the end of the roll {window.roll} is not recorded", window))
 
 
-def _young_stores(facts: Facts, findings: Findings) -> None:
-    """Report stores that have not aged as the plan says: the faults have then met another state than was asked for."""
+def _report_young_stores(facts: Facts, findings: Findings) -> None:
+    """Report if the plan asked to fill the brokers' stores before the first fault (aging), and they were not seen to
+    reach that state."""
     if (aged := aged_stores(facts.history)) is not None and aged.lacking:
         severity = Severity.NOTE if facts.history.meta.skip_missed else Severity.UNDECIDED
         findings.found(Anomaly(NOT_AGED, severity, f"the stores have not aged: {aged.lacking}"))
@@ -172,7 +178,7 @@ def _judge_injection(facts: Facts, findings: Findings, window: Window) -> None:
         text = f"{window.title} at {seconds_text(window.inject_begin)}{failure_text(window)}"
         findings.found(_undecided_fault("unproven-injection", text, window))
     elif not window.injected.holds:
-        _unproven(findings, window, "unproven-injection", "injection", window.injected, window.inject_begin)
+        _report_unproven(findings, window, "unproven-injection", "injection", window.injected, window.inject_begin)
     elif not window.has_hit:
         text = f"{window.title} ({window.id}) at {seconds_text(window.inject_begin)} hit nothing"
         findings.found(_undecided_fault("no-target", text, window))
@@ -189,7 +195,7 @@ def _judge_healing(facts: Facts, findings: Findings, window: Window) -> None:
         text = f"{window.kind} ({window.id}) on {', '.join(window.targets) or 'all'} was never healed"
         findings.found(_undecided_fault("unhealed", text, window))
     else:
-        _unproven(findings, window, "unproven-heal", "healing", window.healed, window.heal_begin)
+        _report_unproven(findings, window, "unproven-heal", "healing", window.healed, window.heal_begin)
 
 
 def has_effective_fault(facts: Facts) -> bool:
@@ -197,7 +203,7 @@ def has_effective_fault(facts: Facts) -> bool:
     return any(map(_has_tested, facts.windows))
 
 
-def _skipped(facts: Facts, findings: Findings) -> None:
+def _report_skipped(facts: Facts, findings: Findings) -> None:
     """Count and list the faults that were skipped, and report a run that has no other."""
     skipped = skipped_faults(facts.history)
     findings.counts["skipped"] = len(skipped)
@@ -213,12 +219,13 @@ def _skipped(facts: Facts, findings: Findings) -> None:
         findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
 
 
-def _unproven(findings: Findings, window: Window, kind: str, operation: str, proof: Proof, at: int) -> None:
+def _report_unproven(findings: Findings, window: Window, kind: str, operation: str, proof: Proof, at: int) -> None:
+    """Add an undecided finding that a fault's `operation`, "injection" or "healing", is not proven."""
     text = f"the {operation} of {window.kind} ({window.id}) at {seconds_text(at)} is not proven: {_WORDS[proof]}"
     findings.found(Anomaly(kind, Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id))
 
 
-def _contradicted(facts: Facts, findings: Findings, window: Window) -> None:
+def _report_contradiction(facts: Facts, findings: Findings, window: Window) -> None:
     """Report a fault that counts as proven and had no effect. A node that was killed or paused answers nobody, and
     no answer passes a network cut."""
     if not window.injected.holds:
@@ -234,25 +241,27 @@ def _contradicted(facts: Facts, findings: Findings, window: Window) -> None:
         findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=window.id))
 
 
-def _idle_consumers(facts: Facts, findings: Findings) -> None:
+def _report_idle_consumers(facts: Facts, findings: Findings) -> None:
     """Report the faults of consumers if none of them hit a host that had worked on a message."""
     history = facts.history
     events = facts.history.events
-    aimed = [window for window in facts.windows if "consumer" in window.asked and absent_hosts(history, window)]
-    if not aimed or not history.lab(EVENT):
+    consumer_faults = [
+        window for window in facts.windows if "consumer" in window.asked and absent_hosts(history, window)
+    ]
+    if not consumer_faults or not history.lab(EVENT):
         return
     is_work = np.isin(events.f, [number for number, name in enumerate(history.functions) if name in ("handle", "ack")])
-    for window in aimed:
+    for window in consumer_faults:
         if runs_on(history, events.process[is_work & (events.time <= window.inject_end)], window.targets).any():
             return
-    for window in aimed:
+    for window in consumer_faults:
         text = f"{window.title} ({window.id}) hit only consumers that had not yet got a message"
         findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id))
 
 
-def _missed_data(facts: Facts, findings: Findings, window: Window) -> None:
-    """Report a fault of a store for which nothing shows that the data lay there. Its proof shows only that the lab's
-    own files in the store were hit."""
+def _report_missed_data(facts: Facts, findings: Findings, window: Window) -> None:
+    """Report a disk fault as undecided unless the run shows that the broker keeps its data in `node.store`, the only
+    folder that such a fault hits."""
     if not window.injected.holds or not window.has(*LOSES_DATA, *HARMS_STORE):
         return
     history = facts.history
@@ -342,7 +351,7 @@ def _event_of_stopped_client(facts: Facts, window: Window) -> int | None:
     for host in absent_hosts(history, window) if stops_clients(window) else ():
         for begin, end in surely_down(facts, host):
             inside = (events.time > max(begin, window.inject_end)) & (events.time < min(end, window.heal_begin))
-            rows = np.flatnonzero(inside & (events.type == 0))
+            rows = np.flatnonzero(inside & (events.type == INVOKE))
             if len(rows := rows[runs_on(history, events.process[rows], [host])]):
                 return int(rows[0])
     return None
@@ -365,7 +374,7 @@ def _unknown_targets(facts: Facts, window: Window) -> list[str]:
     return [name for name in window.targets if name not in known]
 
 
-def _heals_without_injection(facts: Facts, findings: Findings) -> None:
+def _report_heals_without_injection(facts: Facts, findings: Findings) -> None:
     """Report healings without an injection: the history has lost a part of what was done."""
     injected: set[str] = set()
     for event in facts.history.nemesis:

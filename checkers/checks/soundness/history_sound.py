@@ -26,7 +26,7 @@ from checkers.facts.serving_conditions import exits, merge_spans, restarts
 from checkers.facts.subscriptions import gate_for, queues_of_topic
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
 from checkers.history.calls import CALL, calls_of_load
-from checkers.history.columns import DRAIN, FAIL, INFO, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
+from checkers.history.columns import DRAIN, FAIL, INFO, INVOKE, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
 from checkers.history.event import SEND_OK, WEAK_STATUSES
 from checkers.history.meta import GATE_NAMES
 from checkers.reasons import ReasonKind
@@ -76,15 +76,22 @@ def unknown_operations(history: History) -> list[str]:
 
 
 def check_history_sound(facts: Facts) -> Record:
-    """Run C0 over a history."""
+    """Check that the history is complete and consistent, and that enough happened in it to judge the run."""
     history = facts.history
     findings = Findings(NAME, TITLE)
-    _soundness(history, findings)
-    _activity(facts, findings)
+    _report_broken_history(history, findings)
+    _check_meta_event(history, findings)
+    _doubt_statuses(history, findings)
+    _count_outcomes(history, findings)
+    _count_failure_reasons(facts, findings)
+    _check_activity(facts, findings)
+    _check_run_finished(facts, findings)
+    _check_load_marks(facts, findings)
     return findings.record()
 
 
-def _soundness(history: History, findings: Findings) -> None:
+def _report_broken_history(history: History, findings: Findings) -> None:
+    """Report a history that is unreadable in part, breaks a rule of its format, or has unknown operations."""
     if history.damage is not None:
         findings.found(Anomaly(BROKEN, Severity.UNDECIDED, f"the history could not be read whole: {history.damage}"))
     for breach in history.breaches:
@@ -97,6 +104,11 @@ def _soundness(history: History, findings: Findings) -> None:
         findings.found(
             Anomaly(BROKEN, Severity.UNDECIDED, f"clients performed {name} operations, which no check knows")
         )
+
+
+def _check_meta_event(history: History, findings: Findings) -> None:
+    """Leave the check undecided if the event that describes the run is missing or repeated, or asks for something that
+    no check knows."""
     for name in history.meta.unheld:
         findings.doubt(f"the meta event asks for {name}, which no check enforces")
     for name in sorted(set(history.meta.gates) - set(GATE_NAMES)):
@@ -107,7 +119,6 @@ def _soundness(history: History, findings: Findings) -> None:
         findings.doubt("there is no meta event: nothing says what the cluster promised")
     if more := len(history.lab("meta")):
         findings.doubt(f"there are {more + 1} meta events, and only the first one counts")
-    _doubt_statuses(history, findings)
 
 
 def _doubt_statuses(history: History, findings: Findings) -> None:
@@ -124,47 +135,45 @@ def _doubt_statuses(history: History, findings: Findings) -> None:
 
 
 def operations(history: History) -> tuple[Int, Int, Int]:
-    """Return (invocation index, outcome, f number) of every client operation; one that never ended is INFO."""
+    """Return three arrays with an element for each client operation: the index of its invocation, its outcome (INFO if
+    it never ended), and the index of its name in `history.functions`."""
     events = history.events
-    invoked = np.flatnonzero((events.type == 0) & (events.process >= 0))
+    invoked = np.flatnonzero((events.type == INVOKE) & (events.process >= 0))
     partner = events.partner[invoked]
     outcome = np.where(partner >= 0, events.type[partner], INFO)
     return invoked, outcome.astype(np.int64), events.f[invoked].astype(np.int64)
 
 
 def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
-    """Mark the intervals `[begin, end]` (times) that touch a fault of the cluster, from its injection until it is
-    healed and the nodes that it ended are ready and in the routes again, or the restart of a node by its
-    supervisor."""
+    """Mark the time intervals `[begin, end]` that overlap a fault of the cluster or the restart of a node.
+
+    A restart, after a fault or by a supervisor, lasts until the node is ready and listed in the routes again.
+    """
     inside = np.zeros(len(begin), dtype=bool)
     for window in disturbing_steps(facts):
         inside |= (begin <= window.heal_end) & (end > window.disturbs_from)
     supervised = facts.history.meta.supervised
-    starting = [restart for restart in restarts(facts) if restart[0] not in facts.history.meta.clients]
-    restarted = [ended for ended in exits(facts) if ended[0] in supervised and ended[2] < NEVER] if supervised else []
-    starts = [*starting, *restarted]
+    starts = [(node, since, ready) for node, since, ready in restarts(facts) if node not in facts.history.meta.clients]
+    if supervised:
+        starts += [(node, since, ready) for node, since, ready in exits(facts) if node in supervised and ready < NEVER]
     for since, until in merge_spans((since, registered_at(facts, node, since, ready)) for node, since, ready in starts):
         inside |= (begin <= until) & (end > since)
     return inside
 
 
 def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
-    """Return the invocations of the operations outside all faults whose outcome is unknown, and the number of all
-    operations outside all faults. Where their share is higher among the sends, or among those before the first fault,
-    these alone count: neither many reads nor many faults must hide a broker that leaves sends unanswered."""
+    """Return the invocations that got no answer although no fault acted, and out of how many operations.
+
+    The result is for the set with the worst share: all operations, the sends, or the sends before the first fault. So
+    neither many reads nor many faults hide a broker that leaves sends unanswered.
+    """
     history = facts.history
     invoked, outcome, _ = operations(history)
     time = history.events.time
     partner = history.events.partner[invoked]
-    begin = time[invoked] - history.meta.recovery_ns
     end = np.where(partner >= 0, time[partner], NEVER)
-    # Producers may learn of a fault in idle time only by sending, so their time to recover counts under load.
     is_send = np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0])
-    idle = facts.idle
-    loaded_begin = idle.history_times(idle.load_times(time[invoked]) - history.meta.recovery_ns)
-    begin = np.where(is_send, np.minimum(begin, loaded_begin), begin)
-    outside = ~inside_windows(facts, begin, end)
-    outside &= ~disturbed(history, facts.windows, history.events.process[invoked], begin, end)
+    outside = _is_outside_faults(facts, invoked, end, is_send)
     reads = history.reads
     if not history.meta.abilities.has_positions:
         outside &= ~np.isin(invoked, _repeated_drains(reads))
@@ -174,35 +183,53 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     # The first sends may wait for connections and routes.
     first_answer = time[history.sends.returned[facts.promised]].min(initial=NEVER)
     first_fault = min((window.inject_begin for window in disturbing_steps(facts)), default=int(NEVER))
-    calm = outside & is_send
-    calm &= time[invoked] > first_answer
-    parts = [part for part in (calm & (end < first_fault), calm) if (unanswered & part).sum() >= UNANSWERED_LEAST]
+    normal_sends = outside & is_send & (time[invoked] > first_answer)
+    sends_before_faults = normal_sends & (end < first_fault)
+    parts = [part for part in (sends_before_faults, normal_sends) if (unanswered & part).sum() >= UNANSWERED_LEAST]
     worst = max([outside, *parts], key=lambda part: (unanswered & part).sum() / max(part.sum(), 1))
     return invoked[unanswered & worst], int(np.count_nonzero(worst))
+
+
+def _is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> Mask:
+    """Mark the operations that overlap neither a fault of the cluster or of their client, nor the time allowed for the
+    recovery from it. `invoked` has their event indices, and `end` the times of their answers."""
+    history = facts.history
+    idle = facts.idle
+    invoked_at = history.events.time[invoked]
+    begin = invoked_at - history.meta.recovery_ns
+    # Producers may learn of a fault in idle time only by sending, so their time to recover counts under load.
+    loaded_begin = idle.history_times(idle.load_times(invoked_at) - history.meta.recovery_ns)
+    begin = np.where(is_send, np.minimum(begin, loaded_begin), begin)
+    outside = ~inside_windows(facts, begin, end)
+    outside &= ~disturbed(history, facts.windows, history.events.process[invoked], begin, end)
+    return outside
 
 
 def _repeated_drains(reads: Reads) -> Int:
     """Return the invocations of the drains that failed before one of the same queue and round succeeded. A queue
     without positions cannot be read until it has taken back the messages of the reader before."""
-    attempt = reads.queue.astype(np.int64) * 256 + reads.round
+    attempt = reads.queue.astype(np.int64) * 256 + reads.round  # one key for each pair of queue and round
     is_drain = reads.kind == DRAIN
     has_succeeded = np.isin(attempt, attempt[is_drain & (reads.type == OK)])
     repeated: Int = reads.invoked[is_drain & (reads.type == INFO) & has_succeeded].astype(np.int64)
     return repeated
 
 
-def _activity(facts: Facts, findings: Findings) -> None:
-    history = facts.history
-    gates = facts.history.meta.gate_values()
-    _, outcome, f = operations(history)
+def _count_outcomes(history: History, findings: Findings) -> None:
+    """Count the client operations by name and outcome, under keys such as "send ok"."""
+    _, outcome, function = operations(history)
     for number, name in enumerate(history.functions):
         for kind in (OK, FAIL, INFO):
-            count = int(np.count_nonzero((f == number) & (outcome == kind)))
+            count = int(np.count_nonzero((function == number) & (outcome == kind)))
             if count:
                 findings.counts[f"{name} {TYPES[kind]}"] = count
-    _count_failure_reasons(facts, findings)
+
+
+def _check_activity(facts: Facts, findings: Findings) -> None:
+    """Apply all gates: the thresholds, such as a number of acknowledged sends, that a run must meet to be judged."""
 
     def gate(name: str, actual: float, required: float, *, at_most: bool = False, message: str) -> None:
+        """Record whether a figure meets its threshold, and add an undecided finding with `message` if it does not."""
         met = actual <= required if at_most else actual >= required
         findings.details.setdefault("gates", []).append(
             {"gate": name, "actual": round(float(actual), 4), "required": required, "met": met}
@@ -210,30 +237,45 @@ def _activity(facts: Facts, findings: Findings) -> None:
         if not met:
             findings.found(Anomaly(IDLE, Severity.UNDECIDED, message))
 
-    if history.meta.traits.model is None:
+    if facts.history.meta.traits.model is None:
         _message_gates(facts, gate)
     else:
         _call_gates(facts, gate)
     _attempt_gates(facts, gate)
-    unanswered, normal = unanswered_outside_faults(facts)
+    _unanswered_gate(facts, gate)
+    _fault_gates(facts, gate)
+
+
+def _unanswered_gate(facts: Facts, gate: _Gate) -> None:
+    """Require that only a small share of the operations outside all faults has an unknown outcome."""
+    gates = facts.history.meta.gate_values()
+    unanswered, total = unanswered_outside_faults(facts)
     unknown = len(unanswered)
-    ratio = unknown / normal if normal else 0.0
+    ratio = unknown / total if total else 0.0
     gate(
         "info_ratio", ratio, gates.info_ratio, at_most=True,
-        message=f"{unknown} of {normal} operations outside all faults had an unknown outcome ({ratio:.1%}); "
+        message=f"{unknown} of {total} operations outside all faults had an unknown outcome ({ratio:.1%}); "
         f"at most {gates.info_ratio:.0%} may",
     )  # fmt: skip
-    kinds: dict[str, int] = {}
+
+
+def _fault_gates(facts: Facts, gate: _Gate) -> None:
+    """Require as many proven faults of each kind as the plan asked for."""
+    proven_counts: dict[str, int] = {}
     for window in (*facts.windows, *facts.idle.steps):
         if window.injected.holds:
-            for word in {window.kind, window.family}:
-                kinds[word] = kinds.get(word, 0) + 1
-    for fault, wanted in sorted(wanted_faults(history).items()):
-        actual = kinds.get(fault, 0)
+            for name in {window.kind, window.family}:
+                proven_counts[name] = proven_counts.get(name, 0) + 1
+    for fault, wanted in sorted(wanted_faults(facts.history).items()):
+        actual = proven_counts.get(fault, 0)
         gate(
             f"fault {fault}", actual, wanted,
             message=f"the plan asked for {wanted} × {fault}, proven are {actual}",
         )  # fmt: skip
+
+
+def _check_run_finished(facts: Facts, findings: Findings) -> None:
+    """Leave the check undecided if the final read of the queues (drain) did not end, or the run was interrupted."""
     if not facts.span.drained or "drain-end" not in facts.span.seen:
         text = "the history ends before its drain did: nothing can be concluded from what is missing"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
@@ -241,11 +283,11 @@ def _activity(facts: Facts, findings: Findings) -> None:
         findings.details["interrupted"] = True
         text = "the run was cut short: what its plan had still to do was not seen"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
-    _load_marks(facts, findings)
 
 
-def _load_marks(facts: Facts, findings: Findings) -> None:
-    """Doubt a history that does not tell correctly when the load was, since many checks judge the load only."""
+def _check_load_marks(facts: Facts, findings: Findings) -> None:
+    """Leave the check undecided if the events that mark the load's begin and end are missing, or do not fit the times
+    of the sends. Many checks judge only what lies between them."""
     span = facts.span
     sends = facts.history.sends
     if missing := [mark for mark in LOAD_MARKS if mark not in span.seen]:
@@ -263,7 +305,7 @@ def _load_marks(facts: Facts, findings: Findings) -> None:
 
 
 def _count_failure_reasons(facts: Facts, findings: Findings) -> None:
-    """Count the reasons for which sends did not end ok."""
+    """Record the 16 most frequent errors of failed sends, and of sends with an unknown outcome, with their counts."""
     sends = facts.history.sends
     for kind in (FAIL, INFO):
         numbers = sends.error[(sends.type == kind) & (sends.returned >= 0)]
@@ -309,9 +351,9 @@ def send_groups(facts: Facts) -> Int:
 
 
 def warm_up_end(facts: Facts) -> int:
-    """Return when the first fault came that the load had to precede; NEVER without one.
+    """Return when the undisturbed first part of the load ended, which is at the first fault; NEVER without one.
 
-    No send can precede the faults that come before the load's first message, nor those that overlap them.
+    Faults that began before the load's first message are skipped, and so are those that overlap them.
     """
     idle_faults_end = -1
     for window in facts.windows:
@@ -332,11 +374,12 @@ class _Gate(Protocol):
 
 
 def _message_gates(facts: Facts, gate: _Gate) -> None:
-    """Apply the gates on acknowledged and delivered messages."""
+    """Require enough acknowledged and delivered messages to judge the run: in all, for each group and topic, and around
+    the faults. `gate` reports each figure that is too low."""
     history = facts.history
     gates = history.meta.gate_values()
-    good = facts.promised & (history.sends.sentinel == 0)
-    total = int(np.count_nonzero(good))
+    is_acknowledged = facts.promised & (history.sends.sentinel == 0)
+    total = int(np.count_nonzero(is_acknowledged))
     gate(
         "send_ok",
         total,
@@ -352,50 +395,53 @@ def _message_gates(facts: Facts, gate: _Gate) -> None:
     # A program's output does not say which group stored a message.
     groups = () if history.meta.traits.from_programs else sorted(history.meta.groups)
     for number, name in enumerate(groups):
-        mine = int(np.count_nonzero(good & (group_of == number)))
+        count = int(np.count_nonzero(is_acknowledged & (group_of == number)))
         gate(
-            f"send_ok {name}", mine, gate_for(history.meta, name, min(1, gates.send_ok)),
+            f"send_ok {name}", count, gate_for(history.meta, name, min(1, gates.send_ok)),
             message=f"no send to {name} was {history.meta.words.acknowledged}, so the run shows nothing of it",
         )  # fmt: skip
-    _each_topic(facts, good, gate)
-    _around_faults(facts, good, gate)
+    _topic_gates(facts, is_acknowledged, gate)
+    _gates_around_faults(facts, is_acknowledged, gate)
 
 
-def _each_topic(facts: Facts, good: Mask, gate: _Gate) -> None:
+def _topic_gates(facts: Facts, is_acknowledged: Mask, gate: _Gate) -> None:
     """Demand an acknowledged send to each of several topics."""
     meta = facts.history.meta
     for topic in meta.traits.routes.topic_names if meta.traits.routes else ():
         queues = queues_of_topic(facts.history, topic)
-        count = int(np.count_nonzero(good & np.isin(facts.send_queue, queues)))
+        count = int(np.count_nonzero(is_acknowledged & np.isin(facts.send_queue, queues)))
         message = f"no send to {topic} was {meta.words.acknowledged}, so the run shows nothing of it"
         gate(f"send_ok {topic}", count, min(1, meta.gate_values().send_ok), message=message)
 
 
-def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
-    """Apply the gates before the first fault and after the last heal, unless the load was idle then."""
+def _gates_around_faults(facts: Facts, is_acknowledged: Mask, gate: _Gate) -> None:
+    """Require enough acknowledged sends to each group before the first fault, and after the last one unless the load
+    was idle then. `gate` reports each count that is too low."""
     if not facts.windows:
         return
     history = facts.history
     gates = facts.history.meta.gate_values()
     sends = history.sends
-    when = history.events.time[sends.invoked]
-    first = warm_up_end(facts)
-    last = None if recovers_while_idle(facts) else last_change(facts)
+    sent_at = history.events.time[sends.invoked]
+    first_fault = warm_up_end(facts)
+    last_fault_end = None if recovers_while_idle(facts) else last_change(facts)
     group_of = send_groups(facts)
     for number, name in enumerate(sorted(history.meta.groups)):
-        mine = good & (group_of == number)
+        of_group = is_acknowledged & (group_of == number)
         needed_before = gate_for(history.meta, name, gates.warm_send_ok)
         needed_after = gate_for(history.meta, name, gates.recovered_send_ok)
         is_late = added_at(facts, name) > 0  # such a group must show as many sends, but cannot before the first fault
-        before = int(np.count_nonzero(mine if is_late else mine & (when < first)))
-        period = "after its addition" if is_late else "in all" if first == NEVER else "before the first fault"
+        before = int(np.count_nonzero(of_group if is_late else of_group & (sent_at < first_fault)))
+        period = "in all" if first_fault == NEVER else "before the first fault"
+        if is_late:
+            period = "after its addition"
         gate(
             f"warm_send_ok {name}", before, needed_before,
             message=f"{period} only {before} sends to {name} were {history.meta.words.acknowledged}; "
             f"{needed_before:g} are needed",
         )  # fmt: skip
-        if last is not None and not is_removed(facts, name):
-            after = int(np.count_nonzero(mine & (when > last) & (when <= facts.span.load_end)))
+        if last_fault_end is not None and not is_removed(facts, name):
+            after = int(np.count_nonzero(of_group & (sent_at > last_fault_end) & (sent_at <= facts.span.load_end)))
             gate(
                 f"recovered_send_ok {name}", after, needed_after,
                 message=f"after the last fault was over only {after} sends to {name} were "
@@ -404,7 +450,8 @@ def _around_faults(facts: Facts, good: Mask, gate: _Gate) -> None:
 
 
 def _call_gates(facts: Facts, gate: _Gate) -> None:
-    """Apply the gates of a workload without messages. Neither reads nor rejections count as successful writes."""
+    """In a workload without messages, require enough successful reads, and enough successful writes before, during and
+    after the faults. `gate` reports each count that is too low."""
     history = facts.history
     gates = history.meta.gate_values()
 
@@ -437,12 +484,14 @@ def _read_calls(history: History) -> list[int]:
 
 
 def _faults_under_load(facts: Facts) -> list[Window]:
-    """Return the faults that the load must have met. A command may be over in an instant."""
+    """Return the faults of the cluster during which clients should have been active. Operators' commands are left out,
+    since they may be over in an instant."""
     return [window for window in facts.cluster_windows if not facts.idle.contains(window) and not window.is_command]
 
 
 def _attempt_gates(facts: Facts, gate: _Gate) -> None:
-    """Apply the gate on the sends or calls that were tried during each fault."""
+    """Require that clients attempted enough operations during each fault. If they were blocked in earlier sends, the
+    sends that they would have made count."""
     if not facts.windows:
         return
     meta = facts.history.meta
@@ -451,13 +500,13 @@ def _attempt_gates(facts: Facts, gate: _Gate) -> None:
     read_times = facts.history.events.time[_read_calls(facts.history)]
     noun = "sends" if meta.traits.model is None else "operations"
     for window in _faults_under_load(facts):
-        inside = waits.under_way(window)
-        if inside < gates.attempts_per_fault:
-            inside = max(inside, waits.held_back(window))
-        inside += int(np.count_nonzero((read_times >= window.inject_end) & (read_times <= window.heal_begin)))
+        attempts = waits.under_way(window)
+        if attempts < gates.attempts_per_fault:
+            attempts = max(attempts, waits.held_back(window))
+        attempts += int(np.count_nonzero((read_times >= window.inject_end) & (read_times <= window.heal_begin)))
         gate(
-            f"attempts_per_fault {window.id}", inside, gates.attempts_per_fault,
-            message=f"only {inside} {noun} were attempted while {window.kind} ({window.id}) lasted; "
+            f"attempts_per_fault {window.id}", attempts, gates.attempts_per_fault,
+            message=f"only {attempts} {noun} were attempted while {window.kind} ({window.id}) lasted; "
             f"{gates.attempts_per_fault:g} are needed",
         )  # fmt: skip
 

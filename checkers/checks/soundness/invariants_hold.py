@@ -24,21 +24,21 @@ TOTALS: Final = "invariants-checked"
 
 
 def check_invariants(facts: Facts) -> Record:
-    """Check that the brokers' packets and positions agreed with their disks at every step."""
+    """Report the invariants that the simulation has recorded as broken, and the groups that it stopped checking."""
     findings = Findings(NAME, TITLE)
     history = facts.history
     for event in history.lab(BROKEN):
         value = _fields(event)
-        place = (event.index,)
+        ops = (event.index,)
         text = f"at {seconds_text(event.time)} {value.get('text')}"
         kind = str(value.get("invariant"))
         node = str(value.get("node"))
-        findings.found(Anomaly(kind, Severity.VIOLATION, text, scope=node, ops=place, core=place))
+        findings.found(Anomaly(kind, Severity.VIOLATION, text, scope=node, ops=ops, core=ops))
     for event in history.lab(SUSPENDED):
         value = _fields(event)
-        place = (event.index,)
+        ops = (event.index,)
         text = f"{value.get('group')} is not checked from {seconds_text(event.time)} on: {value.get('reason')}"
-        findings.found(Anomaly("suspended", Severity.NOTE, text, scope=str(value.get("group")), ops=place, core=place))
+        findings.found(Anomaly("suspended", Severity.NOTE, text, scope=str(value.get("group")), ops=ops, core=ops))
     totals = history.lab(TOTALS)
     for event in totals:
         findings.counts |= {name: count for name, count in _fields(event).items() if isinstance(count, int)}

@@ -111,7 +111,8 @@ def _log_line_anomaly(event: Event) -> Anomaly:
 
 
 def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[int, str]:
-    """Return why failed starts are no findings, by their events; nothing if they exceed the plan's bound."""
+    """Return a sentence for each excused failure of a node to start, by the index of its event. None is excused if more
+    nodes are concerned than the plan's bound `repairs` allows."""
     excused = [outcome for outcome in outcomes if outcome.finding == FAILED_START and outcome.excuse is not None]
     bound = facts.history.meta.bounds.repairs
     if bound is not None and len({outcome.crash.node for outcome in excused}) > bound:
@@ -120,6 +121,7 @@ def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[i
 
 
 def _vanished(facts: Facts, outcome: CrashOutcome) -> Anomaly:
+    """Return the finding for a topic or consumer group that was gone after a crash; only a note if it is excused."""
     severity = Severity.VIOLATION if outcome.excuse is None else Severity.NOTE
     ops = (outcome.index,)
     text = f"{vanished_text([outcome], facts.history.meta.words)} {excuse_text(outcome)}".rstrip()
@@ -143,14 +145,16 @@ def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
 
 
 def _recent_fault(facts: Facts, time: int) -> str:
-    """Return the last fault that lasted at an instant, or whose nodes had been ready for less than the grace period;
-    empty if there is none."""
-    grace = round(facts.history.meta.progress.grace_s * 1e9)
+    """Return the title and id of the last fault that acted at `time`, or had ended at most a grace period before; empty
+    if there is none. A fault ends when its restarted nodes are ready."""
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     starting = restarts(facts)
     for window in reversed(facts.cluster_windows):
-        over = window.inject_end if window.permanent and not window.heal_seen else window.heal_end
-        over = max([over, *(until for _, since, until in starting if since == window.heal_end)])
-        if window.inject_begin <= time <= over + grace:
+        fault_end = window.inject_end if window.permanent and not window.heal_seen else window.heal_end
+        fault_end = max(
+            [fault_end, *(ready_at for _, started_at, ready_at in starting if started_at == window.heal_end)]
+        )
+        if window.inject_begin <= time <= fault_end + grace_ns:
             return f"{window.title} ({window.id})"
     return ""
 
