@@ -61,6 +61,7 @@ class AtMoment:
             earlier_roles = asyncio.ensure_future(world.roles.roles())  # the wait begins without their answer
             at_end.callback(earlier_roles.cancel)
             node, seen = await self._moment(world, earlier_roles, at_end)
+            moment_ns = world.now_ns()
             await asyncio.sleep(self._trigger.after_s)
             if not self._needs_roles:
                 world = dataclasses.replace(world, roles=_EarlierRoles(world, await earlier_roles))
@@ -72,7 +73,9 @@ class AtMoment:
             done = await self.inner.inject(world, fault_id)
         if self._held is not None:
             done = self._at_operation(world, done, *self._held)
-        begun_ns = begun_ns if done.t_begun_ns is None else done.t_begun_ns
+            begun_ns = moment_ns  # a held node may answer nobody, so the fault has acted since then
+        elif done.t_begun_ns is not None:
+            begun_ns = done.t_begun_ns
         return dataclasses.replace(done, evidence={**seen, **done.evidence}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:

@@ -88,6 +88,23 @@ def test_the_kill_of_a_later_process_is_no_crash_at_the_call():
     assert not files.crashes
 
 
+def test_the_time_for_which_a_node_is_held_belongs_to_the_fault(monkeypatch):
+    fake, files = watched()
+    answer = fake.world.roles.roles
+    answered_ns = []
+
+    async def late_answer():
+        for _ in range(20):  # turns of the event loop, in which the trap springs
+            await asyncio.sleep(0)
+        answered_ns.append(fake.world.now_ns())
+        return await answer()
+
+    monkeypatch.setattr(fake.world.roles, "roles", late_answer)
+    injected, _ = run(fake, f"kill,when=file:rename:*,of={NODE}")
+    assert files.crashes == [RENAME]
+    assert injected.t_begun_ns < answered_ns[0] < injected.t_done_ns
+
+
 def test_nodes_without_the_filter_cannot_be_held():
     assert run(FakeWorld(), "kill,when=file:rename:*")[0].verified is Verified.UNSUPPORTED
 
