@@ -189,9 +189,14 @@ DefaultMQProducer.retryResponseCodes)."""
 NOT_MASTER_CODES: Final[frozenset[int]] = frozenset({R.SERVICE_NOT_AVAILABLE, R.SYSTEM_BUSY})
 """How a broker that is not a master answers a send: 14 in 4.9, 2 in 5.x. The client then queries the route at once."""
 
+_DROPPED_FROM_QUEUE: Final = "[TIMEOUT_CLEAN_QUEUE]"
+"""BrokerFastFailure answers so only after it has removed the request from the queue, before any processor got it."""
 
-def write_outcome(code: int) -> Outcome:
-    """What `code`, a response code or a LocalCode, proves about a write."""
+
+def write_outcome(code: int, remark: str = "") -> Outcome:
+    """What `code`, a response code or a LocalCode, proves about a write. `remark` is the text of that answer."""
+    if code == R.SYSTEM_BUSY and _DROPPED_FROM_QUEUE in remark:
+        return Outcome.FAIL
     return WRITE_OUTCOMES.get(code, Outcome.INFO)
 
 
@@ -206,4 +211,4 @@ def code_name(code: int) -> str:
 def refusal(request_name: str, address: str, answer: Command) -> CommandFailed:
     """The exception for an answer whose code is not success. `request_name` is for its message."""
     reason = f"{code_name(answer.code)}: {answer.remark}" if answer.remark else code_name(answer.code)
-    return CommandFailed(request_name, address, answer.code, reason, write_outcome(answer.code))
+    return CommandFailed(request_name, address, answer.code, reason, write_outcome(answer.code, reason))

@@ -510,7 +510,7 @@ class Producer:
             address,
             queue.broker_name,
             queue.queue_id,
-            write_outcome(code),
+            write_outcome(code, reason),
             int(code),
             reason,
             started_s,

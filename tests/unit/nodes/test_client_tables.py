@@ -79,6 +79,13 @@ def test_no_timeout_and_no_loss_is_ever_a_failure() -> None:
         assert write_outcome(status) is Outcome.INFO
 
 
+def test_a_busy_broker_has_refused_only_what_it_dropped_from_its_queue() -> None:
+    dropped = "SYSTEM_BUSY: [TIMEOUT_CLEAN_QUEUE]broker busy"
+    assert write_outcome(ResponseCode.SYSTEM_BUSY, dropped) is Outcome.FAIL
+    assert write_outcome(ResponseCode.SYSTEM_BUSY, "SYSTEM_BUSY: [PC_SYNCHRONIZED]broker busy") is Outcome.INFO
+    assert write_outcome(ResponseCode.SYSTEM_ERROR, dropped) is Outcome.INFO
+
+
 def test_what_is_stored_is_ok_and_only_one_status_is_a_promise() -> None:
     assert {code for code, outcome in WRITE_OUTCOMES.items() if outcome is Outcome.OK} == set(SEND_STATUS)
     assert SEND_STATUS[0] is SendStatus.SEND_OK
