@@ -25,10 +25,10 @@ _MOVE_REPLICAS: Final = (*TAKES_STORE, Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
 
 
 def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
-    """Return the risk of each fault that took effect, by its id.
+    """Return for each fault that took effect, by its id, what it hit and whether it put any message at risk.
 
     The result is empty if messages are missing, since any fault may have taken one that was under way. It is also empty
-    for a user's programs, whose history does not say what their consumers did.
+    for a user's programs, whose history does not say what their consumers did, and for workloads without messages.
     """
     if facts.history.meta.traits.model is not None:  # a gate counts its writes during each fault instead
         return {}
@@ -64,6 +64,7 @@ class _Run:
         meta = self._meta
         history = self._history
         self._replicas = {node for group in meta.groups.values() for node in (*group.nodes, *group.learners)}
+        # Brokers are the replicas, and all other nodes that have the same role as one of them.
         of_broker_roles = (nodes for nodes in meta.roles.values() if not self._replicas.isdisjoint(nodes))
         self._brokers = self._replicas.union(*of_broker_roles)
         self._sends = fault_sends(facts)
@@ -71,6 +72,7 @@ class _Run:
         self._first_send_ns = int(history.events.time[history.sends.invoked].min(initial=NEVER))
 
     def risk_of(self, window: Window) -> FaultRisk:
+        """Return which part of the system a fault hit, and, if it put no message at risk, the reason."""
         name = f"{window.title} at {window.inject_begin / 1e9:.1f} s"
         if hits_only_clients(self._history, window):
             return FaultRisk(name, Hit.CLIENTS, RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
@@ -80,7 +82,7 @@ class _Run:
         return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
 
     def _gap_of_cluster(self, window: Window) -> RiskGap | None:
-        claims = self._meta.claims
+        """Return the first reason why a fault of the cluster put no message at risk; None if it did put one at risk."""
         sends = self._sends[window.id]
         # A fault before the load's first message tests whether the cluster takes and keeps the later ones.
         precedes_load = window.inject_end < self._facts.idle.first_load < self._facts.span.load_end
@@ -98,15 +100,20 @@ class _Run:
             return RiskGap.NO_SEND_HELD
         if _refused_writes(window) == 0 and not self._has_disturbed_sends(window):
             return RiskGap.NO_SPACE_NEEDED
-        if not claims.consuming_removes or precedes_load:
+        if not self._meta.claims.consuming_removes or precedes_load:
             return None
+        return self._gap_of_work_queue(window)
+
+    def _gap_of_work_queue(self, window: Window) -> RiskGap | None:
+        """For a queue that deletes consumed messages, return why it had none for a fault to lose; None if it had."""
+        claims = self._meta.claims
         if claims.to_acknowledge_late and not claims.pops_singly:  # the backlog may be in the buffer of a library
             return None if _disturbs_nodes(window) and self._has_unhandled() else RiskGap.REMOVED_BY_DELIVERY
         return None if self._least_backlogs[window.id] else RiskGap.EMPTY_QUEUE
 
     def _is_all_excused(self, window: Window) -> bool:
-        """Tell whether commands have removed all that a fault could have cost, before any consumer had handled it. A
-        command may also cost what is sent after it."""
+        """Tell whether an operator's commands deleted every acknowledged message that a fault could have lost, before
+        the consumers had handled it. If the fault is itself a command, the messages sent after it count too."""
         sends = self._history.sends
         removals = self._facts.retention.by_commands
         until = self._facts.span.load_end if window.is_command else window.heal_end
@@ -114,7 +121,8 @@ class _Run:
         return bool(at_stake.any() and removals.unverified[sends.value[at_stake]].all())
 
     def _is_all_expired(self, window: Window) -> bool:
-        """Tell whether limits have removed all that a fault could have cost, before anybody saw what it had left."""
+        """Tell whether retention limits deleted every acknowledged message that a fault could have lost, and none of
+        them was seen after the injection."""
         facts = self._facts
         if not len(facts.lost.removed):
             return False
@@ -138,23 +146,31 @@ class _Run:
 
     @cached_property
     def _disturbed_sends(self) -> Int:
+        """The row numbers of the sends that were not acknowledged, were retried, or took longer than `WAIT_NS`."""
         sends = self._history.sends
         time = self._history.events.time
         is_late = time[sends.returned] - time[sends.invoked] > WAIT_NS  # one that never returned is not promised
         return np.flatnonzero(~self._facts.promised | (sends.attempts > 1) | is_late)
 
     def _misses_replicas(self, window: Window) -> bool:
-        """Tell whether a fault hit only brokers without a replica. A roll goes on to the others."""
-        if window.loses_packets or window.roll or not set(window.targets) <= self._brokers - self._replicas:
+        """Tell whether a fault hit only brokers that hold no replica of the topic.
+
+        That is never assumed for a network cut, for a rolling restart, or once replicas may have moved.
+        """
+        brokers_without_replica = self._brokers - self._replicas
+        if window.loses_packets or window.roll or not brokers_without_replica.issuperset(window.targets):
+            return False
+        if window.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP):
             return False
         earlier = (other for other in self._facts.windows if other.inject_begin < window.inject_begin)
-        return not window.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP) and not any(
-            w.has(*_MOVE_REPLICAS) for w in earlier
-        )
+        return not any(fault.has(*_MOVE_REPLICAS) for fault in earlier)
 
     @cached_property
     def _least_backlogs(self) -> dict[str, int]:
-        """By fault: the smaller backlog of the two ends of its injection, since consumers go on during a shutdown."""
+        """How many messages were waiting for a consumer when each fault was injected, by the fault's id.
+
+        It is the smaller of the counts at the injection's beginning and end, since consumers go on during a shutdown.
+        """
         windows = self._facts.windows
         instants = [instant for window in windows for instant in (window.inject_begin, window.inject_end)]
         least = backlogs_at(self._facts, instants).reshape(-1, 2).min(axis=1)
@@ -175,7 +191,8 @@ class _Run:
 
     @cached_property
     def _last_handled_ns(self) -> Int:
-        """By value: when its last handling ended; NEVER if some group has not handled it."""
+        """For each message (by value number), when a consumer last finished handling it; NEVER if a consumer group that
+        subscribes to it has not handled it."""
         history = self._history
         times = np.zeros(len(history.values), dtype=np.int64)
         for group in self._meta.consumer_groups:

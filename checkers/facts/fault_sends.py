@@ -29,7 +29,7 @@ class WindowSends(msgspec.Struct, frozen=True):
 
     @property
     def has_tested(self) -> bool:
-        """Whether the window shows if acknowledgements wait for what was stopped."""
+        """Whether any send shows if acknowledgements wait for the replication or fsync that the lab had blocked."""
         return bool(self.acknowledged or self.withheld)
 
 
@@ -52,8 +52,10 @@ def fault_sends(facts: Facts) -> dict[str, FaultSends]:
 
 
 def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
-    """Return the windows whose sends have shown nothing, by the id of their fault. If the targets led no group alone,
-    any send may have met their window."""
+    """Return, by the fault's id, the risk windows in which no send was acknowledged and none was kept waiting.
+
+    A risk window is the time just before a fault in which the lab blocks replication or fsync.
+    """
     windows = [(fault, window) for fault in facts.windows if (window := _countable_window(facts, fault))]
     if not windows:
         return {}
@@ -62,7 +64,10 @@ def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
 
 
 def _countable_window(facts: Facts, fault: Window) -> RiskWindow | None:
-    """Return the window before a proven fault, if the history shows which sends began in it."""
+    """Return the time just before a fault in which the lab blocked replication or fsync.
+
+    Return None if there was none, if the fault is not proven, or if the history does not show when sends began.
+    """
     return fault.risk_window if _knows_beginnings(facts) and fault.injected.holds else None
 
 
@@ -75,6 +80,8 @@ class _Counter:
     """Counts the sends that a fault has met. It sorts the sends by their beginning once, for all faults."""
 
     def __init__(self, facts: Facts) -> None:
+        """Sort the sends of the load by their beginning. A time is NEVER if the answer or acknowledgement never
+        came."""
         sends = facts.history.sends
         time = facts.history.events.time
         rows = np.flatnonzero(sends.sentinel == 0)
@@ -110,7 +117,10 @@ class _Counter:
         return slice(*np.searchsorted(self._begin, [begin, end]).tolist())
 
     def in_window(self, fault: Window, window: RiskWindow) -> WindowSends:
-        """Count the sends to a fault's targets that began in the window before the fault."""
+        """Count the sends to a fault's targets that began in `window`, while the lab blocked replication or fsync.
+
+        A send is `withheld` if it was not acknowledged in the window, although the usual latency would have allowed it.
+        """
         inside = self._begun_in(window.begin, window.end)
         is_acknowledged = self._acknowledged_at[inside] <= window.end
         is_to_targets = np.ones_like(is_acknowledged)
@@ -128,14 +138,18 @@ class _Counter:
         )
 
     def _may_go_to(self, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
-        """Mark the sends to these groups. If the library chooses the queue, a send that waits may be one of them,
-        wherever a later attempt ends."""
+        """Return a mask of the sends in the slice `part` that went to one of these replica groups, or may have.
+
+        An unacknowledged send may have if the client library chose its queue and the first choice is not known.
+        """
         facts = self._facts
         rows = self._rows[part]
         queues = [queue for queue in range(len(facts.history.queues)) if facts.group_of(queue) in groups]
         sends = facts.history.sends
-        is_free = (sends.requested_queue[rows] < 0) & ((facts.send_queue[rows] < 0) | (sends.attempts[rows] > 1))
-        may_go: Mask = np.isin(facts.send_queue[rows], queues) | (is_free & ~is_acknowledged)
+        is_chosen_by_library = sends.requested_queue[rows] < 0
+        is_first_queue_unknown = (facts.send_queue[rows] < 0) | (sends.attempts[rows] > 1)
+        may_go_anywhere = is_chosen_by_library & is_first_queue_unknown & ~is_acknowledged
+        may_go: Mask = np.isin(facts.send_queue[rows], queues) | may_go_anywhere
         return may_go
 
     def _is_answered_by_others(self, fault: Window, part: slice) -> Mask:
@@ -152,7 +166,8 @@ class _Counter:
         return int(np.median(self._end[recent] - self._begin[recent])) if len(recent) else 0
 
     def _held(self, fault: Window) -> int:
-        """Count the sends that were given up during a hold, or waited so long that their library may have done that."""
+        """Count the sends that a fault held up by stalling the producers' connections: they ended with an unknown
+        outcome during it, or waited so long that their library may have given up the first attempt."""
         outcome = self._facts.history.sends.type[self._rows]
         waited_ns = np.minimum(self._end, fault.heal_begin) - np.maximum(self._begin, fault.inject_begin)
         is_given_up = (outcome == INFO) & (waited_ns > 0) & (self._end <= fault.heal_begin)
@@ -164,5 +179,6 @@ def _count(mask: Mask) -> int:
 
 
 def _holds_producers(fault: Window) -> bool:
+    """Tell whether the record of a fault's injection says that it stalled the connections of producers."""
     injection = fault.evidence.get("inject")
     return isinstance(injection, Mapping) and injection.get("holds_producers") is True

@@ -23,6 +23,8 @@ from checkers.history.event import Event
 FLOWS: Final = ("new_flows", "established_flows")
 """The connectivity matrices in a proof, for new and for established connections. Rows are sending hosts and columns
 receiving ones; `1` means that packets pass, `0` that they are lost."""
+_PACKETS_PASS: Final = "1"
+_PACKETS_LOST: Final = "0"
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,8 +113,8 @@ class Window:
 
     @property
     def roll(self) -> str:
-        """Return the id of the roll of which this fault is a step; empty if it is none. The target of a step is down
-        from the injection until the healing."""
+        """Return the id of the rolling restart of which this fault is one step; empty if it is not part of one. The
+        target of a step is down from the injection until the healing."""
         evidence = self.evidence.get("inject")
         return str(evidence.get("roll", "")) if isinstance(evidence, Mapping) else ""
 
@@ -191,6 +193,7 @@ def phases(history: History) -> Phases:
 
 
 def _proof(value: Any) -> Proof:
+    """Convert the field `verified` of a fault's event to a `Proof`. Any unknown value counts as missing."""
     if value is True or value == "true":
         return Proof.TRUE
     if value is False or value == "false":
@@ -216,10 +219,9 @@ def _recorded_effects(value: Mapping[str, Any]) -> frozenset[Effect] | None:
 
 
 def _cut(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tuple[str, str]] | None:
-    """Return the ordered pairs of hosts whose packets a fault loses; None if a network fault does not tell.
+    """Return the (source, destination) hosts between which a fault drops packets, from the `value` of its event.
 
-    They stand in the event or, for network faults, follow from the connectivity matrix of the proof. Hosts that are no
-    targets may be among them: a zone that loses its power takes the hosts of its clients with it.
+    The set is empty for a fault that cuts nothing. The result is None for a cut whose pairs are not known.
     """
     recorded_pairs = value.get("cut")
     if recorded_pairs is None and Effect.CUTS_NETWORK not in effects:
@@ -229,7 +231,7 @@ def _cut(effects: frozenset[Effect], value: Mapping[str, Any]) -> frozenset[tupl
             return None
         pairs = [(source, destination) for source, destination in recorded_pairs]
     else:
-        pairs = _marked_pairs(value.get("evidence"), FLOWS[0], "0")
+        pairs = _marked_pairs(value.get("evidence"), "new_flows", _PACKETS_LOST)
     return frozenset(pairs) or None
 
 
@@ -242,7 +244,8 @@ def _is_pair_of_names(value: Any) -> bool:
 def _marked_pairs(evidence: Any, name: str, mark: str) -> list[tuple[str, str]]:
     """Return each (source, destination) whose cell in the connectivity matrix `name` is `mark`.
 
-    A missing or malformed matrix has no pairs, and a malformed row is skipped.
+    With the hosts ["a", "b"] and the matrix ["10", "11"], the mark "0" gives [("a", "b")]. A missing or malformed
+    matrix has no pairs, and a malformed row is skipped.
     """
     if not isinstance(evidence, Mapping):
         return []
@@ -269,10 +272,11 @@ def _correct_proofs(window: Window, windows: Iterable[Window], probed_by: int) -
     cut = window.cut or frozenset()
 
     def has_marked_pair(action: str, mark: str) -> bool:
+        """Tell whether the probes after an injection or a healing found this mark for a link that the fault cuts."""
         evidence = window.evidence.get(action)
         return any(not cut.isdisjoint(_marked_pairs(evidence, name, mark)) for name in FLOWS)
 
-    if window.injected is Proof.TRUE and has_marked_pair("inject", "1"):
+    if window.injected is Proof.TRUE and has_marked_pair("inject", _PACKETS_PASS):
         window = replace(window, injected=Proof.FALSE)
     overlapped = any(
         other.id != window.id
@@ -281,7 +285,7 @@ def _correct_proofs(window: Window, windows: Iterable[Window], probed_by: int) -
         and other.heal_end >= window.heal_begin
         for other in windows
     )
-    if window.healed is Proof.TRUE and not overlapped and has_marked_pair("heal", "0"):
+    if window.healed is Proof.TRUE and not overlapped and has_marked_pair("heal", _PACKETS_LOST):
         window = replace(window, healed=Proof.FALSE)
     return window
 
@@ -305,7 +309,7 @@ def _is_skip(history: History, event: Event) -> bool:
 
 
 def skipped_faults(history: History) -> list[Event]:
-    """Return the last events of the faults that found no target, or whose moment never came. They have no window."""
+    """Return the last event of each fault that was skipped, since it found no target or its trigger never fired."""
     return [event for event in history.nemesis if _is_skip(history, event)]
 
 
@@ -315,11 +319,11 @@ def wanted_faults(history: History) -> dict[str, int]:
     return {kind: count - skipped[kind] for kind, count in history.meta.expected_faults.items()}
 
 
-def _effect_begin(value: Mapping[str, Any], asked: int, done: int) -> int:
-    """Return when a fault may first have taken effect. While it waits, for an election for example, it breaks
-    nothing."""
-    begun = value.get("t_begun")
-    return max(asked, min(begun, done)) if isinstance(begun, int) else asked
+def _effect_begin(value: Mapping[str, Any], requested_ns: int, injected_ns: int) -> int:
+    """Return when a fault may first have taken effect: its recorded `t_begun`, kept between its request and the end of
+    its injection. Before that it only waited for a trigger, such as an election."""
+    begun_ns = value.get("t_begun")
+    return max(requested_ns, min(begun_ns, injected_ns)) if isinstance(begun_ns, int) else requested_ns
 
 
 def windows(history: History, span: Phases) -> tuple[Window, ...]:
@@ -340,47 +344,84 @@ def _steps(history: History, span: Phases) -> tuple[Window, ...]:
     An injection whose end was never reported counts as unproven, and its end as uncertain until the load ended. The
     same holds for a healing that was begun and never reported.
     """
-    open_starts: dict[tuple[int | str, str, str], Event] = {}
-    window_by_id: dict[str, Window] = {}
-    order: list[str] = []
-    latest: dict[str, str] = {}
-    ambiguous_cuts: set[str] = set()
+    pairing = _EventPairing(history, span)
     for event in history.nemesis:
+        pairing.add(event)
+    paired = pairing.windows()
+    corrected = [_correct_proofs(window, paired, probed_by=max(map(history.time_of, window.ops))) for window in paired]
+    return tuple(sorted(corrected, key=lambda window: (window.inject_begin, window.ops)))
+
+
+class _EventPairing:
+    """Builds a window for each fault from its events: the request and the end of its injection and of its healing."""
+
+    def __init__(self, history: History, span: Phases) -> None:
+        self._history = history
+        self._span = span
+        self._open_requests: dict[tuple[int | str, str, str], Event] = {}  # by process, fault name and action
+        self._window_by_id: dict[str, Window] = {}
+        self._ordered_ids: list[str] = []
+        self._latest_id_by_name: dict[str, str] = {}
+        self._ambiguous_cuts: set[str] = set()  # ids of network faults whose events do not list the cut links
+
+    def add(self, event: Event) -> None:
+        """Apply the next event of the nemesis: it opens, completes, heals or cancels the window of one fault."""
         value = _value(event)
         name = str(value.get("id", event.f))
         action = str(value.get("action", "inject"))
-        key = (event.process, name, action)
-        start_event = open_starts.pop(key, None) if _is_end(event) else None
-        if not _is_end(event):
-            open_starts[key] = event
-        if _is_skip(history, event):
-            if start_event is not None:
-                order.remove(begun := latest.pop(name))
-                ambiguous_cuts.discard(begun)
-                del window_by_id[begun]
-            continue
-        first_event = start_event or event
-        if action == "heal":
-            if (window_id := latest.get(name)) is not None:
-                window_by_id[window_id] = _with_healing(window_by_id[window_id], first_event, event, span)
-            continue
-        if start_event is not None and latest.get(name) is not None:
-            window_id = latest[name]
+        request = self._match_request(event, name, action)
+        if _is_skip(self._history, event):
+            if request is not None:
+                self._remove_latest(name)
+        elif action == "heal":
+            self._add_healing(name, request or event, event)
         else:
-            window_id = name if name not in window_by_id else f"{name}#{len(order)}"
-            latest[name] = window_id
-            order.append(window_id)
-        window_by_id[window_id] = _injected_window(window_id, first_event, event, span)
-        if "cut" not in value and window_by_id[window_id].has(Effect.CUTS_NETWORK):
-            ambiguous_cuts.add(window_id)
-        else:  # the event of the request did not have the pairs yet
-            ambiguous_cuts.discard(window_id)
-    result = [
-        _drop_ambiguous_cut(window_by_id[name], window_by_id.values()) if name in ambiguous_cuts else window_by_id[name]
-        for name in order
-    ]
-    result = [_correct_proofs(window, result, max(map(history.time_of, window.ops))) for window in result]
-    return tuple(sorted(result, key=lambda window: (window.inject_begin, window.ops)))
+            self._add_injection(name, request, event)
+
+    def windows(self) -> list[Window]:
+        """Return the windows in the order of their first events, without the cut links that may be another fault's."""
+        paired = []
+        for window_id in self._ordered_ids:
+            window = self._window_by_id[window_id]
+            if window_id in self._ambiguous_cuts:
+                window = _drop_ambiguous_cut(window, self._window_by_id.values())
+            paired.append(window)
+        return paired
+
+    def _match_request(self, event: Event, name: str, action: str) -> Event | None:
+        """Return the request that an event completes, if any. An event that is itself a request is kept for later."""
+        key = (event.process, name, action)
+        if _is_end(event):
+            return self._open_requests.pop(key, None)
+        self._open_requests[key] = event
+        return None
+
+    def _remove_latest(self, name: str) -> None:
+        """Forget the window of the latest fault with this name."""
+        window_id = self._latest_id_by_name.pop(name)
+        self._ordered_ids.remove(window_id)
+        self._ambiguous_cuts.discard(window_id)
+        del self._window_by_id[window_id]
+
+    def _add_healing(self, name: str, first_event: Event, event: Event) -> None:
+        """Add a healing to the window of the latest fault with this name, if there is one."""
+        if (window_id := self._latest_id_by_name.get(name)) is not None:
+            self._window_by_id[window_id] = _with_healing(self._window_by_id[window_id], first_event, event, self._span)
+
+    def _add_injection(self, name: str, request: Event | None, event: Event) -> None:
+        """Complete the window that `request` has opened, or open a new one. A repeated name gets an id like `f1#3`."""
+        if request is not None and name in self._latest_id_by_name:
+            window_id = self._latest_id_by_name[name]
+        else:
+            window_id = f"{name}#{len(self._ordered_ids)}" if name in self._window_by_id else name
+            self._latest_id_by_name[name] = window_id
+            self._ordered_ids.append(window_id)
+        window = _injected_window(window_id, request or event, event, self._span)
+        self._window_by_id[window_id] = window
+        if "cut" not in _value(event) and window.has(Effect.CUTS_NETWORK):
+            self._ambiguous_cuts.add(window_id)
+        else:  # the event of the request did not list the cut links yet
+            self._ambiguous_cuts.discard(window_id)
 
 
 def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:

@@ -52,9 +52,11 @@ class Occurrences:
 
 
 def reads_of(history: History, group: str) -> Mask:
-    """Mark the rows of `Reads` that are of a consumer group."""
-    mine: Mask = history.reads.group == (list(history.groups).index(group) if group in history.groups else -2)
-    return mine
+    """Return a mask of the reads that the members of a consumer group made."""
+    if group not in history.groups:
+        return np.zeros(len(history.reads.group), dtype=bool)
+    is_by_group: Mask = history.reads.group == list(history.groups).index(group)
+    return is_by_group
 
 
 def occurrences(history: History, group: str, kind: int, outcome: int | None = OK) -> Occurrences:
@@ -73,7 +75,7 @@ def deliveries_to(history: History, group: str) -> Occurrences:
     if group == RECEIVERS:
         return _grpc_deliveries(history)
     polled = occurrences(history, group, POLL)
-    return polled if len(polled.value) else occurrences(history, group, HANDLE, None)
+    return polled if len(polled.value) else occurrences(history, group, HANDLE, outcome=None)
 
 
 def _grpc_deliveries(history: History) -> Occurrences:

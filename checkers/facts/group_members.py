@@ -26,21 +26,28 @@ class Members:
     in_vain: tuple[Int, ...] = ()
 
     def in_vain_ns(self, begin: int, end: int) -> list[int]:
-        """Return for each member the time from its first to its last question in vain within a span."""
-        inside = (times[(begin <= times) & (times <= end)] for times in self.in_vain)
-        return [int(np.ptp(times)) if len(times) else 0 for times in inside] or [0]
+        """Return for each consumer the time between its first and its last fruitless poll within a span; [0] if no
+        consumer is known. A poll is fruitless if it got no message that was sent before it."""
+        durations = []
+        for poll_times in self.in_vain:
+            inside = poll_times[(begin <= poll_times) & (poll_times <= end)]
+            durations.append(int(inside.max() - inside.min()) if len(inside) else 0)
+        return durations or [0]
 
     def asking_ns(self, begin: int, end: int) -> list[int]:
         """Return for how long each member asked for messages within a span; the whole span if no member is known."""
-        return [
-            end - begin - int((np.clip(until, begin, end) - np.clip(since, begin, end)).sum())
-            for since, until in self.occupied
-        ] or [end - begin]
+        durations = []
+        for busy_from, busy_until in self.occupied:
+            busy_ns = np.clip(busy_until, begin, end) - np.clip(busy_from, begin, end)
+            durations.append(end - begin - int(busy_ns.sum()))
+        return durations or [end - begin]
 
 
 def members_of(history: History, threads: frozenset[int] | None = None) -> Members:
-    """Return the members of the run's consumer groups, or those with these threads. Push consumers are left out, since
-    they poll while they handle."""
+    """Return for each consumer when it did not poll, and when it polled without getting a waiting message.
+
+    `threads` selects some of the consumers. Push consumers are left out, since they poll while they handle.
+    """
     events = history.events
     reads = history.reads
     if "poll" not in history.functions:
@@ -50,32 +57,57 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
     polls = polls[events.partner[polls] >= 0]
     if threads is not None:
         polls = polls[np.isin(thread[polls], list(threads))]
-    empty_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], reads.invoked[reads.stop > reads.start])
+    successful_polls = polls[events.type[events.partner[polls]] == OK]
+    empty_polls = np.setdiff1d(successful_polls, reads.invoked[reads.stop > reads.start])
+    vain_polls = np.setdiff1d(successful_polls, _polls_with_older_messages(history))
     handlings = reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]
-    vain_polls = np.setdiff1d(polls[events.type[events.partner[polls]] == OK], _polls_with_older_messages(history))
     occupied = []
     in_vain = []
     for member in np.unique(thread[polls]).tolist():
-        handled = np.unique(handlings[thread[handlings] == member])
-        empty = empty_polls[thread[empty_polls] == member]
-        operations = np.append(np.union1d(polls[thread[polls] == member], handled), len(events.time) - 1)
-        following = operations[np.searchsorted(operations[:-1], np.append(handled, empty), side="right")]
-        next_begin = events.time[following]
-        work_end = np.minimum(events.time[events.partner[handled]] + ACKNOWLEDGING_NS, next_begin[: len(handled)])
-        pause_end = next_begin[len(handled) :]
-        pause_begin = np.minimum(events.time[events.partner[empty]] + PAUSE_NS, pause_end)
-        # If another process goes on, the member was killed, which is no pause of its own choice.
-        is_pause = events.process[empty] == events.process[following[len(handled) :]]
-        occupied.append(
-            (np.append(events.time[handled], pause_begin[is_pause]), np.append(work_end, pause_end[is_pause]))
-        )
+        own_handlings = np.unique(handlings[thread[handlings] == member])
+        operations = np.union1d(polls[thread[polls] == member], own_handlings)
+        work_begin, work_end = _handling_spans(history, operations, own_handlings)
+        pause_begin, pause_end = _pause_spans(history, operations, empty_polls[thread[empty_polls] == member])
+        occupied.append((np.append(work_begin, pause_begin), np.append(work_end, pause_end)))
         in_vain.append(events.time[vain_polls[thread[vain_polls] == member]])
     return Members(tuple(occupied), tuple(in_vain))
 
 
+def _next_operations(history: History, operations: Int, after: Int) -> Int:
+    """Return for each event index in `after` the next one in the sorted `operations`, or else the history's last."""
+    last_event = len(history.events.time) - 1
+    following: Int = np.append(operations, last_event)[np.searchsorted(operations, after, side="right")]
+    return following
+
+
+def _handling_spans(history: History, operations: Int, handlings: Int) -> tuple[Int, Int]:
+    """Return when a consumer began and ended each handling of messages, including some time to acknowledge them.
+
+    `handlings` and all the consumer's `operations` are given as the event indices of their invocations.
+    """
+    events = history.events
+    completed_at = events.time[events.partner[handlings]]
+    next_begin = events.time[_next_operations(history, operations, handlings)]
+    return events.time[handlings], np.minimum(completed_at + ACKNOWLEDGING_NS, next_begin)
+
+
+def _pause_spans(history: History, operations: Int, empty_polls: Int) -> tuple[Int, Int]:
+    """Return the beginnings and ends of a consumer's pauses: from `PAUSE_NS` after an empty poll to its next operation.
+
+    `empty_polls` and all the consumer's `operations` are given as the event indices of their invocations.
+    """
+    events = history.events
+    following = _next_operations(history, operations, empty_polls)
+    pause_end = events.time[following]
+    pause_begin = np.minimum(events.time[events.partner[empty_polls]] + PAUSE_NS, pause_end)
+    # If another process goes on, the consumer was killed, which is no pause of its own choice.
+    is_pause = events.process[empty_polls] == events.process[following]
+    return pause_begin[is_pause], pause_end[is_pause]
+
+
 def _polls_with_older_messages(history: History) -> Int:
     """Return the invocations of the reads that returned a message whose send had begun before them."""
-    sent = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last is that of an unreadable body
-    sent[history.sends.value] = history.sends.invoked
-    asked: Int = history.reads.invoked[history.entries.read].astype(np.int64)
-    return asked[sent[history.entries.value] < asked]
+    send_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # one more for the value -1 (unreadable)
+    send_by_value[history.sends.value] = history.sends.invoked
+    read_by_entry: Int = history.reads.invoked[history.entries.read].astype(np.int64)
+    return read_by_entry[send_by_value[history.entries.value] < read_by_entry]

@@ -34,8 +34,11 @@ class GroupOutage(msgspec.Struct, frozen=True):
 
 
 def avoided_group_outages(rto: Mapping[str, Any]) -> list[GroupOutage]:
-    """Return the outages of groups in a recovery time of the fault table that are over twice as long as that time,
-    because producers sent to other groups instead."""
+    """Return the outages of single broker groups that producers avoided by sending to other groups.
+
+    `rto` is the verdict's record of one fault's downtime. Such an outage is over twice as long as that downtime's lower
+    bound.
+    """
     outages = msgspec.convert(rto.get("groups_down", ()), list[GroupOutage])
     return [outage for outage in outages if outage.seconds > 2 * rto["rto"][0]]
 
@@ -53,17 +56,29 @@ def group_outages(
     found = []
     idle = all_sends.idle
     for group, sends in by_group.items():
-        added, removed = in_service[group]
-        if period.end < added or removed <= period.begin:
+        added_at, removed_at = in_service[group]
+        if period.end < added_at or removed_at <= period.begin:
             continue
-        begin, end = sends.longest_gap(max(period.begin, added), min(period.end, removed), min(last_send, removed))
+        begin, end = sends.longest_gap(
+            max(period.begin, added_at), min(period.end, removed_at), min(last_send, removed_at)
+        )
         by_others = int(np.searchsorted(all_sends.done, end) - np.searchsorted(all_sends.done, begin, side="right"))
         silent_ns = idle.loaded_ns(begin, end)
         if silent_ns < SHORTEST_NS or by_others < SENDS_PER_GROUP * max(1, len(by_group) - 1):
             continue
-        fault_end = min(end, max(period.end, idle.after_load(begin, SHORTEST_NS)))
-        silent_from, silent_until = all_sends.longest_gap(begin, fault_end, last_send, is_cut=True)
-        if idle.loaded_ns(silent_from, silent_until) < CLUSTER_SHARE * idle.loaded_ns(begin, fault_end):
+        if _has_cluster_served(all_sends, begin, end, period, last_send):
             until_healed = fault.heal_seen and begin < fault.heal_begin < end and not idle.covers(fault.heal_begin)
             found.append(GroupOutage(group, round(silent_ns / 1e9, 3), by_others, until_healed, round(begin / 1e9, 3)))
     return found
+
+
+def _has_cluster_served(all_sends: Scope, begin: int, end: int, period: FaultPeriod, last_send: int) -> bool:
+    """Tell whether the cluster went on acknowledging sends while one group was silent from `begin` to `end`.
+
+    It did if its own longest silence is below `CLUSTER_SHARE` of that time. Only the part up to the end of the fault's
+    `period` is compared, but at least `SHORTEST_NS`.
+    """
+    idle = all_sends.idle
+    compared_until = min(end, max(period.end, idle.after_load(begin, SHORTEST_NS)))
+    silent_from, silent_until = all_sends.longest_gap(begin, compared_until, last_send, is_cut=True)
+    return idle.loaded_ns(silent_from, silent_until) < CLUSTER_SHARE * idle.loaded_ns(begin, compared_until)

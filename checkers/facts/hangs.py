@@ -117,21 +117,28 @@ def _serves(facts: Facts, group: str) -> bool:
 def _unaffected_by_restart(before: Facts, after: Facts, index: int) -> Mask:
     """Return a mask of the sends whose loss cannot be due to the lab's restart at the event `index`.
 
-    Either they were proven lost before, or no read just before found them, and the restart has left their place in the
-    log: every replica still holds them, or a later message of their queue is there. A restart takes only the end of a
-    log.
+    Either they were proven lost `before` it, or the last read before it missed them although the restart did not
+    truncate their part of the log.
     """
-    sends = after.history.sends
-    count = len(after.history.values)
-    is_left = np.zeros(len(sends), dtype=bool)
-    survives = after.promised & after.logs.drained[sends.value] & (sends.invoked < index)
-    for queue in np.unique(after.send_queue[survives]).tolist():
-        in_queue = after.send_queue == queue
-        is_left |= in_queue & (sends.returned < sends.invoked[survives & in_queue].max())
-    for group, dumps in after.replicas.final.items():
-        if all(dump.index > index for dump in dumps):
-            is_left |= (after.replicas.holders(group, count) == len(dumps))[sends.value]
-    is_unaffected: Mask = is_left & ~before.logs.drained[sends.value]
+    was_read_before = before.logs.drained[after.history.sends.value]
+    is_unaffected: Mask = _not_truncated_by_restart(after, index) & ~was_read_before
     is_unaffected[_lost_rows(before)] = True
     is_unaffected[before.lost.weak] = True
     return is_unaffected
+
+
+def _not_truncated_by_restart(facts: Facts, index: int) -> Mask:
+    """Return a mask of the sends that the restart at the event `index` did not cut off the end of a log: a later
+    message of their queue has survived it, or every replica still holds them."""
+    sends = facts.history.sends
+    is_kept = np.zeros(len(sends), dtype=bool)
+    survives = facts.promised & facts.logs.drained[sends.value] & (sends.invoked < index)
+    for queue in np.unique(facts.send_queue[survives]).tolist():
+        in_queue = facts.send_queue == queue
+        last_survivor = sends.invoked[survives & in_queue].max()
+        is_kept |= in_queue & (sends.returned < last_survivor)
+    for group, dumps in facts.replicas.final.items():
+        if all(dump.index > index for dump in dumps):
+            is_on_all_replicas = facts.replicas.holders(group, len(facts.history.values)) == len(dumps)
+            is_kept |= is_on_all_replicas[sends.value]
+    return is_kept

@@ -26,8 +26,8 @@ class StuckMessages:
 
 
 def ready_times(history: History) -> Int:
-    """Return for each send from when on its message waits for a consumer: after its acknowledgement, its delay, and the
-    first check-back that was answered with a commit."""
+    """Return for each send the time from which its message can be delivered: its acknowledgement plus its delay, or, if
+    later, when the producer first answered "commit" to the broker's query about its transaction."""
     delay_ns = history.meta.delay_ns
     ready: Int = history.events.time[history.sends.returned] + (delay_ns + TIMER_PRECISION_NS if delay_ns else 0)
     committed = np.zeros(len(history.values), dtype=np.int64)
@@ -39,15 +39,17 @@ def ready_times(history: History) -> Int:
 
 
 def stuck_messages(facts: Facts) -> list[StuckMessages]:
-    """Return the stuck messages of each group that has some. Every log that was read must show them as such."""
+    """Return for each broker group the delayed or transactional messages that it stored but never moved to their queue.
+    Every replica log that was read completely must show that."""
     values = facts.history.sends.value
     stuck = []
-    for group, event in {event.value["group"]: event for event in facts.history.lab(STILL_HELD)}.items():
+    last_event_by_group = {event.value["group"]: event for event in facts.history.lab(STILL_HELD)}
+    for group, event in last_event_by_group.items():
         dumps = [dump for dump in facts.replicas.final.get(group, ()) if dump.complete]
         rows = facts.lost.undecided
         for dump in dumps:
-            released = dump.value[np.isin(dump.queue, facts.send_queue[rows])]
-            rows = rows[np.isin(values[rows], dump.value) & ~np.isin(values[rows], released)]
+            values_in_queues = dump.value[np.isin(dump.queue, facts.send_queue[rows])]
+            rows = rows[np.isin(values[rows], dump.value) & ~np.isin(values[rows], values_in_queues)]
         if dumps and len(rows):
             stuck.append(StuckMessages(group, rows, event.value["waited_s"], event.index))
     return stuck

@@ -61,7 +61,8 @@ class IdleTime:
 
     def is_idle_at(self, instants: Int) -> Mask:
         """Mark the instants at which the load was idle."""
-        is_idle: Mask = np.searchsorted(np.ravel(self.spans), instants, side="right") % 2 == 1
+        edges = np.ravel(self.spans)  # begin, end, begin, end, …: inside a span, an odd number of them has passed
+        is_idle: Mask = np.searchsorted(edges, instants, side="right") % 2 == 1
         return is_idle
 
     def next_load(self, instant: int) -> int:

@@ -27,8 +27,8 @@ class Leadership:
 
 
 def leaderships(facts: Facts, group: str) -> list[Leadership]:
-    """Return the leaderships of a group in the order of their beginnings. They overlap where a deposed leader does not
-    know of its successor."""
+    """Return the periods in which a node reported itself as the leader of a group, in the order of their beginnings.
+    They overlap where a deposed leader does not know of its successor."""
     found: list[Leadership] = []
     current: dict[str, int] = {}  # for each node that leads, the index in `found`
     last_asked: dict[str, int] = {}
@@ -43,26 +43,29 @@ def leaderships(facts: Facts, group: str) -> list[Leadership]:
                 found[index] = replace(found[index], before=status.time)
             if status.leads:
                 current[node] = len(found)
-                found.append(Leadership(node, status.term or 0, status.time, status.time, last_asked.get(node, 0)))
+                after = last_asked.get(node, 0)
+                found.append(Leadership(node, status.term or 0, first=status.time, last=status.time, after=after))
         last_asked[node] = status.asked
     return found
 
 
 def failovers_s(facts: Facts) -> dict[str, float]:
-    """Return, by the id of a fault, how long after it another node first said that it led a group of its targets. A
-    fault is missing if that did not happen before the next one that began after its healing."""
-    of_groups = [leaderships(facts, group) for group in facts.history.meta.groups] if facts.windows else []
-    found = {}
+    """Return the failover time of each fault that hit a leader, by its id: the seconds until another node said that it
+    led. A fault is left out if it was healed and the next one began before that."""
+    leaders_by_group = [leaderships(facts, group) for group in facts.history.meta.groups] if facts.windows else []
+    seconds_by_fault = {}
     for fault in facts.windows:
-        later = (other.inject_begin for other in facts.windows if other.inject_begin > fault.heal_end)
-        first = min((_replaced_at(leaders, fault) for leaders in of_groups), default=int(NEVER))
-        if first < min(later, default=int(NEVER)):
-            found[fault.id] = round(max(0, first - fault.inject_end) / 1e9, 3)
-    return found
+        later_injections = (other.inject_begin for other in facts.windows if other.inject_begin > fault.heal_end)
+        replaced_at = min((_replaced_at(leaders, fault) for leaders in leaders_by_group), default=int(NEVER))
+        if replaced_at < min(later_injections, default=int(NEVER)):
+            seconds_by_fault[fault.id] = round(max(0, replaced_at - fault.inject_end) / 1e9, 3)
+    return seconds_by_fault
 
 
 def _replaced_at(leaders: list[Leadership], fault: Window) -> int:
-    count = bisect_right(leaders, fault.inject_begin, key=lambda leader: leader.first)
-    if not count or leaders[count - 1].node not in fault.targets:
+    """Return when a node that a fault did not hit took over from the leader that it hit; NEVER if the fault hit no
+    leader or nobody took over. `leaders` are those of one group, in the order of time."""
+    earlier_count = bisect_right(leaders, fault.inject_begin, key=lambda leader: leader.first)
+    if not earlier_count or leaders[earlier_count - 1].node not in fault.targets:
         return int(NEVER)
-    return next((leader.first for leader in leaders[count:] if leader.node not in fault.targets), int(NEVER))
+    return next((leader.first for leader in leaders[earlier_count:] if leader.node not in fault.targets), int(NEVER))

@@ -66,7 +66,7 @@ class Shortfall:
 
 
 def shortfall_text(facts: Facts, until: int | None = None) -> str:
-    """Return the two rates of `shortfall_of` as a clause; empty without a shortfall."""
+    """Return a text such as "asked for 500 sends/s, managed 320"; empty if no such shortfall was measured."""
     return str(shortfall_of(facts, until) or "")
 
 
@@ -82,21 +82,29 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
         return None
     begun = _start_times(history)
     first_load = facts.idle.first_load
-    ends = [int(begun.max(initial=0)), *(window.disturbs_from for window in facts.windows)]
-    ends += [since for since, _ in facts.idle.spans if since > first_load]
-    calm_until = min(ends if until is None else [*ends, until])
-    seconds = (calm_until - first_load) // SECOND
+    measured_until = _undisturbed_until(facts, last_operation=int(begun.max(initial=0)))
+    if until is not None:
+        measured_until = min(measured_until, until)
+    seconds = (measured_until - first_load) // SECOND
     if seconds < MIN_CALM_S:
         return None
     managed = np.count_nonzero((begun >= first_load) & (begun < first_load + seconds * SECOND)) / seconds
-    if managed >= MIN_SHARE * rate or _waited_for_silence(facts, calm_until):
+    if managed >= MIN_SHARE * rate or _waited_for_silence(facts, measured_until):
         return None
     has_calls = history.meta.traits.model is not None
-    if has_calls and _are_calls_on_time(history, rate, calm_until):
+    if has_calls and _are_calls_on_time(history, rate, measured_until):
         return None
-    bottleneck = _bottleneck(facts, first_load + SECOND, calm_until - SECOND)
+    bottleneck = _bottleneck(facts, first_load + SECOND, measured_until - SECOND)
     unit = "operations" if has_calls or history.meta.traits.senders_read else "sends"
     return Shortfall(rate, float(managed), bottleneck, unit)
+
+
+def _undisturbed_until(facts: Facts, last_operation: int) -> int:
+    """Return the time of the first fault, of the first pause of the load, or of its last operation: the earliest."""
+    first_load = facts.idle.first_load
+    fault_begins = [window.disturbs_from for window in facts.windows]
+    pause_begins = [since for since, _ in facts.idle.spans if since > first_load]
+    return min([last_operation, *fault_begins, *pause_begins])
 
 
 def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
@@ -125,10 +133,12 @@ def _start_times(history: History) -> Int:
 
 
 def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
-    """Compare the CPU time of the clients' processes with that of the nodes."""
+    """Return what limited the load from `begin` to `end`, judging by the CPU time of the clients' processes and of the
+    nodes; None if no client was sampled."""
     client_cpus = server_cpus = 0.0
-    busy_shares = []
-    for samples in all_samples(facts.history)[0]:
+    busy_shares = []  # for each client process, the share of the time in which it ran or waited for a CPU
+    samples_by_process, _ = all_samples(facts.history)
+    for samples in samples_by_process:
         if len(samples.time) < 2 or samples.time[0] > end:
             continue
         cpus = samples.rate("cpu_s", begin, end) * SECOND
@@ -148,13 +158,14 @@ def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
 
 
 def _waited_for_silence(facts: Facts, until: int) -> bool:
-    """Tell whether clients were held back by sends without an answer, while the answered ones were quick. Too much load
-    makes answers slow before they stay out."""
+    """Tell whether, before `until`, many sends got no answer while the answered ones were quick. That is no sign of
+    overload, which would first make the answers slow."""
     history = facts.history
     sends = facts.history.sends
     begun = history.events.time[sends.invoked]
     answered = history.events.time[sends.returned]
-    early = (begun < until) & (sends.returned >= 0)
-    took = (answered - begun)[early & (sends.type == OK) & (answered < until)]
-    is_quick = len(took) < FEW_ANSWERS or np.median(took) < QUICK * history.meta.operation_timeout_ns
-    return bool(is_quick and np.count_nonzero(early & (sends.type == INFO)) > SILENT_SHARE * np.count_nonzero(early))
+    is_early = (begun < until) & (sends.returned >= 0)
+    latencies = (answered - begun)[is_early & (sends.type == OK) & (answered < until)]
+    is_quick = len(latencies) < FEW_ANSWERS or np.median(latencies) < QUICK * history.meta.operation_timeout_ns
+    unanswered_count = np.count_nonzero(is_early & (sends.type == INFO))
+    return bool(is_quick and unanswered_count > SILENT_SHARE * np.count_nonzero(is_early))

@@ -108,12 +108,12 @@ def _indirect_faults(facts: Facts, group: str) -> list[Window]:
 
 @dataclass(frozen=True, slots=True)
 class _Change:
-    """The beginning of a term, which lies between the instants `low` and `high`."""
+    """The beginning of a term, which lies between the instants `earliest` and `latest`."""
 
     group: str
     term: int
-    low: int
-    high: int
+    earliest: int
+    latest: int
 
 
 _CHANGES: Final[WeakKeyDictionary[Facts, dict[str, list[_Change]]]] = WeakKeyDictionary()
@@ -137,9 +137,9 @@ def _changes(facts: Facts) -> dict[str, list[_Change]]:
 
 def _change(term: Term) -> _Change:
     """Return the interval in which a term began. Its lower end is -1 if that is not known."""
-    ends = [instant for instant in (term.served, term.first) if instant is not None]
-    low = -1 if term.begun is None else term.begun
-    return _Change(term.group, term.number, low, min(ends, default=low))
+    certainly_led_at = [instant for instant in (term.served, term.first) if instant is not None]
+    earliest = -1 if term.begun is None else term.begun
+    return _Change(term.group, term.number, earliest, min(certainly_led_at, default=earliest))
 
 
 def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
@@ -148,22 +148,23 @@ def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
     time = facts.history.events.time
     known = np.flatnonzero((facts.send_term >= 0) & (facts.promised | facts.weak) & (facts.send_queue >= 0))
     starts: dict[str, dict[int, int]] = {}
+    # Queue and term are packed into one integer, so that np.unique finds the distinct pairs.
     pairs = facts.send_queue[known] * (2**31) + facts.send_term[known]
     for pair in np.unique(pairs).tolist():
-        queue, epoch = divmod(pair, 2**31)
+        queue, term = divmod(pair, 2**31)
         first = int(time[sends.returned[known[pairs == pair]]].min())
-        of_group = starts.setdefault(facts.group_of(queue), {})
-        of_group[epoch] = min(first, of_group.get(epoch, first))
-    return {group: sorted(epochs.items()) for group, epochs in starts.items()}
+        time_by_term = starts.setdefault(facts.group_of(queue), {})
+        time_by_term[term] = min(first, time_by_term.get(term, first))
+    return {group: sorted(terms.items()) for group, terms in starts.items()}
 
 
-def _cause_by_next_term(windows: Sequence[Window], changes: Sequence[_Change], epoch: int) -> Cause | None:
-    """Return the cause of losses in a term whose log the next term replaced: the fault during the change of term, or
-    the last one before it. None if no term followed, or if its beginning is not known."""
-    change = next((later for later in changes if later.term > epoch >= 0), None)
-    if change is None or change.low < 0:
+def _cause_by_next_term(windows: Sequence[Window], changes: Sequence[_Change], term: int) -> Cause | None:
+    """Return the fault to blame for messages lost from a leader's `term`: the last one that was active when the next
+    term began, or else the last before that. None without such a fault or a known beginning of a next term."""
+    change = next((later for later in changes if later.term > term >= 0), None)
+    if change is None or change.earliest < 0:
         return None
-    overlapping = [window for window in windows if window.inject_begin <= change.high and window.heal_end >= change.low]
-    before = overlapping or [window for window in windows if window.inject_begin <= change.high]
-    chosen = max(before, key=lambda window: window.inject_begin, default=None)
-    return None if chosen is None else Cause(chosen.id, change.group, change.term, (change.low, change.high))
+    begun = [window for window in windows if window.inject_begin <= change.latest]
+    still_active = [window for window in begun if window.heal_end >= change.earliest]
+    chosen = max(still_active or begun, key=lambda window: window.inject_begin, default=None)
+    return None if chosen is None else Cause(chosen.id, change.group, change.term, (change.earliest, change.latest))

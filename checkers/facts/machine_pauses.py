@@ -37,17 +37,19 @@ class PollSchedule:
 
     def missed(self, span: Span) -> bool:
         """Tell whether a poll was due in this span and was sent only after it."""
-        next_poll = int(np.searchsorted(self.asked, span[0], side="right"))
+        begin, end = span
+        next_poll = int(np.searchsorted(self.asked, begin, side="right"))
         if not 0 < next_poll < len(self.asked):
             return False
         due = int(self.over[next_poll - 1]) + self.pause
-        earliest = span[0] - MIN_PAUSE_NS // 2  # processes do not all stop at the same instant
-        return earliest <= due <= span[1] - MIN_PAUSE_NS // 2 and bool(self.asked[next_poll] >= span[1])
+        tolerance = MIN_PAUSE_NS // 2  # processes do not all stop at the same instant
+        was_due = begin - tolerance <= due <= end - tolerance
+        return was_due and bool(self.asked[next_poll] >= end)
 
 
 def machine_pauses(facts: Facts) -> tuple[Span, ...]:
-    """Return the spans in which the machine was paused, in order. Takes O(n) time: the events are almost sorted by
-    time. Virtual time never pauses."""
+    """Return the spans in which the whole machine was paused, in order: nothing was recorded for `MIN_PAUSE_NS`, and
+    the lab missed its own regular polls. A simulated run has none."""
     if facts.history.meta.simulated:
         return ()
     observed = facts.observed
@@ -60,7 +62,7 @@ def machine_pauses(facts: Facts) -> tuple[Span, ...]:
     if not server_polls and not broker_polls:
         return ()
     activity = np.concatenate([facts.history.events.time, *(polls.asked for polls in (*server_polls, *broker_polls))])
-    activity.sort(kind="stable")
+    activity.sort(kind="stable")  # takes linear time, since the events are almost sorted
     gaps = np.flatnonzero(np.diff(activity) > MIN_PAUSE_NS)
     spans = [(int(activity[place]), int(activity[place + 1])) for place in gaps]
     return tuple(span for span in spans if _lab_was_late(server_polls, broker_polls, span))
@@ -84,24 +86,31 @@ def pause_excuse(pauses: Iterable[Span], begin: int, end: int, excess_s: float) 
 
 def clip_spans(spans: Iterable[Span], begin: int, end: int) -> list[Span]:
     """Return the parts of some spans that lie within `[begin, end]`."""
-    return [(max(low, begin), min(high, end)) for low, high in spans if low < end and high > begin]
+    return [(max(since, begin), min(until, end)) for since, until in spans if since < end and until > begin]
 
 
 def subtract_spans(spans: Sequence[Span], begin: int, end: int) -> list[Span]:
     """Return the parts of `[begin, end]` that none of these spans covers. The spans are sorted and do not overlap."""
     edges = [begin, *(edge for part in clip_spans(spans, begin, end) for edge in part), end]
     uncovered = zip(edges[::2], edges[1::2], strict=True)
-    return [(low, high) for low, high in uncovered if low < high]
+    return [(since, until) for since, until in uncovered if since < until]
 
 
 def _poll_schedules(answers: Iterable[tuple[str, int, int]]) -> list[PollSchedule]:
-    """Return the polls of each name. One poll of a node may have an answer for each of its partitions."""
+    """Return the polling times and the median pause between polls for each node with at least `MIN_POLLS` polls.
+
+    An answer is (name, time asked, time answered). One poll may have an answer for each of the node's partitions.
+    """
     polls_by_name: dict[str, dict[int, int]] = {}
     for name, asked, over in answers:
         polls_by_name.setdefault(name, {})[asked] = over
-    often_polled = (polls for polls in polls_by_name.values() if len(polls) >= MIN_POLLS)
-    columns = [np.array(sorted(polls.items()), dtype=np.int64).T for polls in often_polled]
-    return [PollSchedule(asked, over, int(np.median(asked[1:] - over[:-1]))) for asked, over in columns]
+    schedules = []
+    for polls in polls_by_name.values():
+        if len(polls) >= MIN_POLLS:
+            asked_times, answer_times = np.array(sorted(polls.items()), dtype=np.int64).T
+            pauses = asked_times[1:] - answer_times[:-1]
+            schedules.append(PollSchedule(asked_times, answer_times, int(np.median(pauses))))
+    return schedules
 
 
 def _lab_was_late(server_polls: Sequence[PollSchedule], broker_polls: Sequence[PollSchedule], span: Span) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -14,11 +14,11 @@ IN_FLIGHT_NS: Final = 1_000_000_000
 
 
 def first_of_later(history: History, queue: Int, rows: Int, others: Int, times: Int) -> Int:
-    """Return for each send in `rows` the earliest of the `times` of those sends in `others` that follow it in its
-    queue; NEVER if none does. `queue` has the queue of every send.
+    """Return for each send in `rows` when something, such as a delivery, first happened to a later message of its
+    queue; NEVER if it did not. It happened to the sends `others` at `times`. `queue` has every send's queue.
 
-    A send follows another if it began after the other's answer, or has a higher position. Positions may be assigned
-    twice, so they count only if none of the times that they give lies before the send.
+    A send is later if it began after the other's answer, or has a higher offset. Offsets may be assigned twice, so they
+    are ignored where they give a time before the send.
     """
     sends = history.sends
     time = history.events.time
@@ -38,23 +38,23 @@ def first_of_later(history: History, queue: Int, rows: Int, others: Int, times: 
 def _least_above(keys: Int, values: Int, bounds: Int) -> Int:
     """Return for each bound the least of the values whose key is greater; NEVER if there is none."""
     order = np.argsort(keys, kind="stable")
-    least = np.minimum.accumulate(np.append(values[order].astype(np.int64), NEVER)[::-1])[::-1]
-    found: Int = least[np.searchsorted(keys[order], bounds, side="right")]
+    suffix_minimum = np.minimum.accumulate(np.append(values[order].astype(np.int64), NEVER)[::-1])[::-1]
+    found: Int = suffix_minimum[np.searchsorted(keys[order], bounds, side="right")]
     return found
 
 
 def receipts(history: History, group: str | None = None) -> tuple[Int, Int]:
-    """Return a pair for each time that a member of a consumer group, or of any, got or handled a message: the row of
-    its send, and the row in `Reads`."""
+    """Return two parallel arrays with an element for each time that a consumer of a group (None: of any group) got or
+    handled a message: the row number of the message's send, and that of the consumer's read."""
     sends = history.sends
     reads = history.reads
     entries = history.entries
-    numbers = [number for number, name in enumerate(history.groups) if group in (None, name)]
-    is_receipt = np.isin(reads.group, numbers) & np.isin(reads.kind, (POLL, HANDLE)) & (reads.returned >= 0)
-    sender = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last is that of an unreadable body
-    sender[sends.value] = np.arange(len(sends))
-    mine = np.flatnonzero(is_receipt[entries.read] & (sender[entries.value] >= 0))
-    return sender[entries.value[mine]], entries.read[mine]
+    group_numbers = [number for number, name in enumerate(history.groups) if group in (None, name)]
+    is_receipt = np.isin(reads.group, group_numbers) & np.isin(reads.kind, (POLL, HANDLE)) & (reads.returned >= 0)
+    send_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # one more for the value -1 (unreadable)
+    send_by_value[sends.value] = np.arange(len(sends))
+    received_entries = np.flatnonzero(is_receipt[entries.read] & (send_by_value[entries.value] >= 0))
+    return send_by_value[entries.value[received_entries]], entries.read[received_entries]
 
 
 def passed_by_consumers(history: History, queue: Int, rows: Int, group: str | None = None) -> Int:
@@ -71,29 +71,47 @@ def passed_by_consumers(history: History, queue: Int, rows: Int, group: str | No
 
 
 def skipping_reads(history: History, queue: Int, rows: Int) -> Int:
-    """Return for each send the first read under load that was given the positions around its own, and nothing at its
-    own; -1 if there is none. Members of a consumer group do not count, since they may share a queue."""
+    """Return for each send in `rows` the first read that skipped its offset; -1 if none did. `queue` has the queue of
+    every send. A read that ended before the send began does not count."""
     sends = history.sends
     reads = history.reads
-    entries = history.entries
-    follows = np.isin(reads.kind, (POLL, READ)) & (reads.group < 0) & (reads.type == OK) & (reads.gaps_allowed == 0)
-    entry = np.flatnonzero(follows[entries.read])
-    read = entries.read[entry]
-    is_first = entry == reads.start[read]
-    before = np.where(is_first, reads.requested_offset[read] - 1, entries.offset[entry - 1])
-    is_known = np.where(is_first, reads.requested_offset[read], before) >= 0
-    is_hole = is_known & (entries.offset[entry] > before + 1)
-    read = read[is_hole]
-    before = before[is_hole]
-    after = entries.offset[entry[is_hole]]
-    first = np.full(len(rows), -1, dtype=np.int64)
+    gaps = _offset_gaps(history)
+    first_read = np.full(len(rows), -1, dtype=np.int64)
     for number in np.unique(queue[rows]).tolist():
-        mine = np.flatnonzero(queue[rows] == number)
-        mine = mine[np.argsort(sends.offset[rows[mine]], kind="stable")]
-        positions = sends.offset[rows[mine]]
-        low = np.searchsorted(positions, before, side="right")
-        high = np.searchsorted(positions, after)
-        for hole in np.flatnonzero((reads.queue[read] == number) & (low < high)).tolist():
-            inside = mine[low[hole] : high[hole]]
-            first[inside[(first[inside] < 0) & (sends.invoked[rows[inside]] < reads.returned[read[hole]])]] = read[hole]
-    return first
+        in_queue = np.flatnonzero(queue[rows] == number)
+        by_offset = in_queue[np.argsort(sends.offset[rows[in_queue]], kind="stable")]
+        offsets = sends.offset[rows[by_offset]]
+        starts = np.searchsorted(offsets, gaps.offset_before, side="right")
+        stops = np.searchsorted(offsets, gaps.offset_after)
+        has_skipped_sends = (reads.queue[gaps.read] == number) & (starts < stops)
+        for gap in np.flatnonzero(has_skipped_sends).tolist():
+            skipped = by_offset[starts[gap] : stops[gap]]
+            was_sent = sends.invoked[rows[skipped]] < reads.returned[gaps.read[gap]]
+            first_read[skipped[was_sent & (first_read[skipped] < 0)]] = gaps.read[gap]
+    return first_read
+
+
+class _OffsetGaps(NamedTuple):
+    """For each gap in the offsets that a read returned: the row of the read, and the offsets on both sides."""
+
+    read: Int
+    offset_before: Int
+    offset_after: Int
+
+
+def _offset_gaps(history: History) -> _OffsetGaps:
+    """Return where reads under load skipped offsets, as one that returned 4 and then 7, or asked for 5 and got 7.
+
+    Members of a consumer group do not count, since they may share a queue.
+    """
+    reads = history.reads
+    entries = history.entries
+    is_successful = np.isin(reads.kind, (POLL, READ)) & (reads.type == OK)
+    must_be_gapless = is_successful & (reads.group < 0) & (reads.gaps_allowed == 0)
+    entry = np.flatnonzero(must_be_gapless[entries.read])
+    read = entries.read[entry]
+    is_first_of_read = entry == reads.start[read]
+    previous_offset = np.where(is_first_of_read, reads.requested_offset[read] - 1, entries.offset[entry - 1])
+    is_known = np.where(is_first_of_read, reads.requested_offset[read], previous_offset) >= 0
+    is_gap = is_known & (entries.offset[entry] > previous_offset + 1)
+    return _OffsetGaps(read[is_gap], previous_offset[is_gap], entries.offset[entry[is_gap]])

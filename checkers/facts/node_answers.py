@@ -45,15 +45,16 @@ class NodeAnswers:
         return list(zip(invoked[rows].tolist(), returned[rows].tolist(), strict=True))
 
     def _sorted_operations(self, node: str) -> tuple[Int, Int, Int]:
+        """Return the sends and reads that a node answered ok, sorted by their beginning, as three parallel arrays: the
+        time of the invocation, its event index, and the event index of the answer."""
         history = self._history
         sends = history.sends
         reads = history.reads
-        numbers = [number for number, name in enumerate(history.nodes) if history.meta.node_at(name) == node]
-        sent, read = (
-            (table.type == OK) & np.isin(table.node, numbers) & (table.returned >= 0) for table in (sends, reads)
-        )
-        read &= (reads.kind != HANDLE) & (reads.mode != MODE_SUBSCRIBE)
-        invoked = np.concatenate([sends.invoked[sent], reads.invoked[read]])
-        returned = np.concatenate([sends.returned[sent], reads.returned[read]])
+        addresses = [number for number, name in enumerate(history.nodes) if history.meta.node_at(name) == node]
+        is_its_send = (sends.type == OK) & np.isin(sends.node, addresses) & (sends.returned >= 0)
+        is_its_read = (reads.type == OK) & np.isin(reads.node, addresses) & (reads.returned >= 0)
+        is_its_read &= (reads.kind != HANDLE) & (reads.mode != MODE_SUBSCRIBE)
+        invoked = np.concatenate([sends.invoked[is_its_send], reads.invoked[is_its_read]])
+        returned = np.concatenate([sends.returned[is_its_send], reads.returned[is_its_read]])
         order = np.argsort(history.events.time[invoked], kind="stable")
         return history.events.time[invoked[order]], invoked[order], returned[order]

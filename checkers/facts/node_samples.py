@@ -68,17 +68,17 @@ def all_samples(history: History) -> tuple[list[NodeSamples], int]:
 
 
 def client_hosts(history: History, processes: Int) -> Int:
-    """Return for each client the number of the host's process that runs it, -1 if the lab did not record it.
+    """Return for each client in `processes` a number that is the same for the clients of one host; -1 if not recorded.
 
-    Clients of one host wait together while the host has no CPU, or while its disk takes no journal entries.
+    It is the index of the event with that host's samples. Clients of one host wait together while it lacks CPU or disk.
     """
-    hosts = np.full(max(history.meta.threads, 1), -1, dtype=np.int64)
+    host_by_thread = np.full(max(history.meta.threads, 1), -1, dtype=np.int64)
     for event in history.lab(EVENT):
         clients = event.value.get("clients") if isinstance(event.value, Mapping) else None
         if _is_number_list(clients):
-            threads = [int(client) for client in clients if client is not None and 0 <= client < len(hosts)]
-            hosts[threads] = event.index
-    host_numbers: Int = hosts[processes % len(hosts)]
+            threads = [int(client) for client in clients if client is not None and 0 <= client < len(host_by_thread)]
+            host_by_thread[threads] = event.index
+    host_numbers: Int = host_by_thread[processes % len(host_by_thread)]
     return host_numbers
 
 

@@ -175,19 +175,21 @@ def _asked_time(value: Mapping[str, Any], event: Event) -> int:
 
 
 def _queue_ranges(value: Any) -> dict[str, tuple[int, int]]:
+    """Read the offset range of each queue from a value like {"q0": [0, 120]}. Malformed entries are left out."""
     if not isinstance(value, Mapping):
         return {}
     ranges: dict[str, tuple[int, int]] = {}
     for name, pair in value.items():
         if isinstance(pair, Sequence) and not isinstance(pair, str) and len(pair) == 2:
-            low = as_integer(pair[0])
-            high = as_integer(pair[1])
-            if low is not None and high is not None:
-                ranges[str(name)] = (low, high)
+            begin = as_integer(pair[0])
+            end = as_integer(pair[1])
+            if begin is not None and end is not None:
+                ranges[str(name)] = (begin, end)
     return ranges
 
 
 def _log_bounds(value: Mapping[str, Any]) -> tuple[int, int] | None:
+    """Return where a node's log begins and ends according to its status answer; None if either is missing."""
     begin = as_integer(value.get("begin", value.get("min")))
     end = as_integer(value.get("end", value.get("max")))
     return None if begin is None or end is None else (begin, end)
@@ -392,18 +394,18 @@ def observe(history: History) -> Observed:
 
 def status_gap_texts(history: History, observed: Observed, excluded: frozenset[str], begin: int, end: int) -> list[str]:
     """Return the reasons why the status answers may not show what every voter did between `begin` and `end`."""
-    doubts = [] if history.meta.groups else ["the run names no broker group"]
+    reasons = [] if history.meta.groups else ["the run names no broker group"]
     for name, group in sorted(history.meta.groups.items()):
         changes = [change for change in observed.memberships if change.group == name]
-        group_doubts = _group_doubts(group, observed.of_group(name), changes, excluded, begin, end)
-        doubts += [f"{name}: {doubt}" for doubt in group_doubts]
+        problems = _group_problems(group, observed.of_group(name), changes, excluded, begin, end)
+        reasons += [f"{name}: {problem}" for problem in problems]
     for kind, count in sorted(observed.unreadable.items()):
         if kind in ("status", "membership"):
-            doubts.append(f"{count} {kind} events could not be read")
-    return doubts
+            reasons.append(f"{count} {kind} events could not be read")
+    return reasons
 
 
-def _group_doubts(
+def _group_problems(
     group: GroupMeta,
     statuses: Sequence[Status],
     changes: Sequence[Membership],
@@ -418,8 +420,8 @@ def _group_doubts(
     elif not _is_majority(group.votes, voters):
         yield f"{group.votes} votes are not a majority of {len(voters)} voters"
     watched = [node for node in voters if node not in excluded]
-    for node, low, high in sampling_gaps(statuses, watched, begin, end):
-        yield f"{node} was not asked for its status between {low / 1e9:.3f} s and {high / 1e9:.3f} s"
+    for node, since, until in sampling_gaps(statuses, watched, begin, end):
+        yield f"{node} was not asked for its status between {since / 1e9:.3f} s and {until / 1e9:.3f} s"
     later_voters: set[str] = set()
     for change in changes:
         later_voters.update(change.voters)
@@ -449,8 +451,8 @@ def sampling_gaps(
             asked[status.node].append(status.time)
     gaps = []
     for node, times in asked.items():
-        marks = [begin, *(time for time in sorted(times) if begin <= time <= end), end]
-        worst = max(pairwise(marks), key=lambda pair: pair[1] - pair[0], default=(begin, end))
-        if not times or worst[1] - worst[0] > MAX_STATUS_GAP_NS:
-            gaps.append((node, *worst))
+        instants = [begin, *(time for time in sorted(times) if begin <= time <= end), end]
+        longest_gap = max(pairwise(instants), key=lambda pair: pair[1] - pair[0], default=(begin, end))
+        if not times or longest_gap[1] - longest_gap[0] > MAX_STATUS_GAP_NS:
+            gaps.append((node, *longest_gap))
     return gaps

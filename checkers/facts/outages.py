@@ -101,9 +101,10 @@ class Scope:
 
     @cached_property
     def failed(self) -> Mask:
-        """Mark the operations that failed. A weaker answer that is the only failure in its gap does not count."""
-        failures = np.bincount(self.gap_number[~self.good], minlength=len(self.done) + 1)
-        failed: Mask = ~self.good & ~((self.answer == WEAKER) & (failures[self.gap_number] == 1))
+        """Mark the operations that failed. A status that promises nothing, such as FLUSH_SLAVE_TIMEOUT, is no failure
+        if it is the only one between two successes."""
+        failures_by_gap = np.bincount(self.gap_number[~self.good], minlength=len(self.done) + 1)
+        failed: Mask = ~self.good & ~((self.answer == WEAKER) & (failures_by_gap[self.gap_number] == 1))
         return failed
 
     def success_before(self, instant: int) -> int:
@@ -112,8 +113,11 @@ class Scope:
         return int(self.done[count - 1]) if count else instant
 
     def longest_gap(self, since: int, until: int, last_send: int, *, is_cut: bool = False) -> Span:
-        """Return the longest time without a success that begins by `until`, counted from `since` on. It ends with the
-        next success or else at `last_send`, and with `is_cut` at `until` at the latest."""
+        """Return the beginning and end of the longest time without a success from `since` to `until`, less idle time.
+
+        The last gap runs on past `until` to the next success, or else to `last_send`. With `is_cut` it stops at
+        `until`.
+        """
         until = max(since, until)
         first, last = np.searchsorted(self.done, [since, until], side="right").tolist()
         end = int(self.done[last]) if last < len(self.done) else last_send
@@ -153,7 +157,8 @@ def _fault_end(window: Window) -> int:
 
 
 def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]:
-    """Return the period of each fault."""
+    """Return for each fault when it began and ended, and when the next injection or healing followed. Outages in that
+    period are attributed to the fault. It stops with the load, and `AFTERMATH_NS` after a command."""
     faults = disruptions(windows)
     events = sorted([*(fault.inject_begin for fault in faults), *(fault.heal_begin for fault in faults), int(NEVER)])
     periods = []
@@ -167,7 +172,11 @@ def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]
 
 
 def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]:
-    """Return the outages of a scope in the order of time. `load` has the begin and the end of the load."""
+    """Return the outages that some operations (`scope`) show, in the order of time.
+
+    If a fault came between the last success and the first unserved operation, the outage counts from that fault. `load`
+    has the beginning and the end of the load.
+    """
     faults = disruptions(windows)
     scope = _without_risk_windows(scope, faults)
     injections = np.array([fault.inject_begin for fault in faults], dtype=np.int64)
@@ -177,10 +186,11 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
     for outage in _observed_outages(unserved, injections):
         last_success = outage.possible[0]
         first_unserved = outage.certain[0]
-        low, high = np.searchsorted(injections, [last_success, first_unserved + 1]).tolist()
-        causes = [fault for fault in faults[low:high] if fault.id not in scope.harmless]
+        first_fault, stop_fault = np.searchsorted(injections, [last_success, first_unserved + 1]).tolist()
+        causes = [fault for fault in faults[first_fault:stop_fault] if fault.id not in scope.harmless]
         if causes:
-            outage = _counted_from_faults(outage, scope, causes, are_only_causes=latest_fault_ends[low] < last_success)
+            are_earlier_faults_over = latest_fault_ends[first_fault] < last_success
+            outage = _counted_from_faults(outage, scope, causes, are_only_causes=are_earlier_faults_over)
         found.append(outage)
     return found
 
@@ -246,10 +256,10 @@ def _counted_from_faults(outage: Outage, scope: Scope, causes: Sequence[Window],
 
 
 def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
-    """Return a scope in which the lab's windows before faults are no downtime.
+    """Return the operations without the delays that the lab caused by blocking replication or fsync before a fault.
 
-    An operation that such a window has delayed counts from the window's end on, and not at all if it failed before.
-    One that had waited long enough to show an outage before the window stays as it is.
+    A delayed operation begins at the end of the blocking, and is dropped if it failed before. One that had already
+    waited long enough to show an outage stays as it is.
     """
     spans: list[Span] = []
     for fault in faults:
@@ -258,13 +268,13 @@ def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
     if not spans:
         return scope
     begin = scope.begin.copy()
-    counts = np.ones(len(scope), dtype=bool)
-    for opened, closed in spans:
-        is_delayed = (begin > opened - WAIT_NS) & (begin < closed) & (scope.end > opened)
-        begin[is_delayed] = np.minimum(scope.end[is_delayed], closed)
-        counts &= ~(is_delayed & ~scope.good & (scope.end <= closed))
-    due = None if scope.due is None else scope.due[counts]
-    return replace(scope, begin=begin[counts], end=scope.end[counts], answer=scope.answer[counts], due=due)
+    is_kept = np.ones(len(scope), dtype=bool)
+    for blocked_from, blocked_until in spans:
+        is_delayed = (begin > blocked_from - WAIT_NS) & (begin < blocked_until) & (scope.end > blocked_from)
+        begin[is_delayed] = np.minimum(scope.end[is_delayed], blocked_until)
+        is_kept &= ~(is_delayed & ~scope.good & (scope.end <= blocked_until))
+    due = None if scope.due is None else scope.due[is_kept]
+    return replace(scope, begin=begin[is_kept], end=scope.end[is_kept], answer=scope.answer[is_kept], due=due)
 
 
 def _is_lone_last(scope: Scope, faults: Sequence[Window]) -> Mask:
@@ -299,25 +309,28 @@ def _any_within(instants: Int, after: Int, until: Int) -> Mask:
 
 
 def _first_rows(begin: Int, gap: Int, failed: Mask, gap_end: Int, injections: Int) -> Int:
-    """Return the rows with which outages begin, among the operations that failed or waited, in the order of `begin`.
+    """Return the index of the first operation of each outage, given the failed or waiting operations in time order.
 
-    Each gap begins an outage, unless it lies between two failures that follow each other within HOLD_NS of service and
-    without a new fault.
+    Each `gap` between two successes is a new outage, unless failures resume within `HOLD_NS` and without a new fault.
     """
     failures = np.flatnonzero(failed)
     earlier = failures[:-1]
     later = failures[1:]
-    back = gap_end[earlier]
-    is_relapse = (begin[later] - back < HOLD_NS) & ~_any_within(injections, back - 1, begin[later])
-    joined = np.zeros(len(begin) + 1, dtype=np.int64)
-    joined[earlier[is_relapse] + 1] += 1
-    joined[later[is_relapse] + 1] -= 1
-    return np.flatnonzero((np.diff(gap, prepend=-1) > 0) & (np.cumsum(joined[:-1]) == 0))
+    recovered_at = gap_end[earlier]
+    has_new_fault = _any_within(injections, recovered_at - 1, begin[later])
+    is_relapse = (begin[later] - recovered_at < HOLD_NS) & ~has_new_fault
+    # The running sum of these steps is 1 from the row after a failure up to its relapse, and 0 elsewhere.
+    steps = np.zeros(len(begin) + 1, dtype=np.int64)
+    steps[earlier[is_relapse] + 1] += 1
+    steps[later[is_relapse] + 1] -= 1
+    continues_outage = np.cumsum(steps[:-1]) != 0
+    begins_gap = np.diff(gap, prepend=-1) > 0
+    return np.flatnonzero(begins_gap & ~continues_outage)
 
 
 def outages_of(period: FaultPeriod, found: Sequence[Outage]) -> list[Outage]:
-    """Return the outages that belong to a fault: those that overlap it, and those that are noticed before the next
-    event. `found` is from `outages`."""
+    """Return the outages that belong to a fault: those that overlap its `period`, and those that are noticed before the
+    next injection or healing. `found` has all outages in time order; `certain` is their (begin, end)."""
     first = bisect_left(found, period.begin, key=lambda outage: outage.certain[1])
     last = bisect_left(found, period.next_event, key=lambda outage: outage.certain[0])
     return [

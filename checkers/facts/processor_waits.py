@@ -24,7 +24,8 @@ class Sample(NamedTuple):
 
 
 def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
-    """Return for each node of a group the share of a span in which it waited, where the polls enclose the span."""
+    """Return for each node of a group the share of a span in which it waited for a CPU. A node is left out unless it
+    was sampled both before and after the span."""
     shares: dict[str, float] = {}
     for (node, _), samples in _samples(facts, group).items():
         before = [sample for sample in samples if sample.time <= begin]
@@ -37,7 +38,7 @@ def starved(facts: Facts, group: str, begin: int, end: int) -> dict[str, float]:
 
 
 def longest_processor_wait(facts: Facts, begin: int, end: int) -> tuple[str, float]:
-    """Return the node that waited longest within a span while it was busy, and the seconds; no name if none waited."""
+    """Return the busy node that waited longest for a CPU within a span, and the seconds; ("", 0.0) if none waited."""
     waited_ns = {"": 0}
     for (node, _), samples in _samples(facts).items():
         within = sorted((sample for sample in samples if begin <= sample.time <= end), key=lambda sample: sample.time)

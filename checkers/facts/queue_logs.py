@@ -80,7 +80,8 @@ def _run_starts(*columns: Int) -> Mask:
 
 
 def _distinct(queue: Int, offset: Int, value: Int) -> tuple[Int, Int]:
-    """Return the index and the inverse that `np.unique` would give for the rows (queue, offset, value)."""
+    """Deduplicate the rows (queue, offset, value), like `np.unique`. Return the index of each distinct row in sorted
+    order, and for each given row its position among the distinct ones."""
     if not len(queue):
         return np.zeros(0, np.int64), np.zeros(0, np.int64)
     queue_count = int(queue.max()) + 1
@@ -174,34 +175,36 @@ def _quorum_lost(history: History, windows: tuple[Window, ...], name: str) -> bo
     for window in windows:
         if _takes_records(window, group):
             damaged.update(set(window.targets or group.electors) & set(group.electors))
-    is_outvoted = history.meta.elects(name) == "majority" and 2 * group.votes - len(damaged) > len(group.electors)
+    quorum_overlap = 2 * group.votes - len(group.electors)  # any two quorums have at least so many nodes in common
+    is_outvoted = history.meta.elects(name) == "majority" and quorum_overlap > len(damaged)
     return bool(damaged) and not is_outvoted
 
 
 def _sent_after_losses(history: History, windows: tuple[Window, ...], queue: Int, sender: Int) -> Mask:
-    """Where reads are committed, mark the rows that were sent after the last loss of a disk in their group, so that
-    nothing excuses their loss.
+    """Mark the messages that were sent after the last loss of a disk in their group, which cannot excuse their loss.
 
-    In other groups a replica that took over, or that lost the end of its log, may rightly drop what was sent to another
-    one at any time.
+    `queue` and `sender` have each message's queue and send (-1: none). Nothing is marked in a system that serves
+    uncommitted messages, since it may rightly drop those at any time.
     """
     if not history.meta.abilities.reads_committed:
         return np.zeros(len(queue), dtype=bool)
-    last = np.full(len(history.queues), -1, dtype=np.int64)
+    last_loss_by_queue = np.full(len(history.queues), -1, dtype=np.int64)
     for number, name in enumerate(history.queues):
         group = history.meta.groups.get(split_queue(name)[1])
         if group is not None:
             members = {*group.nodes, *group.electors}
-            last[number] = max(
-                (w.inject_end for w in windows if _takes_records(w, group) and w.touches(members)), default=-1
-            )
+            losses = [window for window in windows if _takes_records(window, group) and window.touches(members)]
+            last_loss_by_queue[number] = max((loss.inject_end for loss in losses), default=-1)
     begun = history.events.time[history.sends.invoked[sender]] if len(history.sends) else np.zeros(len(queue), np.int64)
-    after: Mask = (sender >= 0) & (begun > last[queue])
-    return after
+    is_sent_later: Mask = (sender >= 0) & (begun > last_loss_by_queue[queue])
+    return is_sent_later
 
 
 def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
-    """Number the distinct settled offsets of each queue from 0 upwards. Other rows get -1."""
+    """Number the distinct offsets of each queue from 0 upwards: 5, 5, 9 become 0, 0, 1.
+
+    The rows are sorted by queue and offset. Only those in the mask `settled` count, and the others get -1.
+    """
     settled_queues = queue[settled]
     overall_rank = np.cumsum(_run_starts(settled_queues, offset[settled])) - 1
     begins_queue = _run_starts(settled_queues)
@@ -238,8 +241,8 @@ class _Rows:
 
 
 def _reported_rows(history: History, entry_queue: Int, alias: Mask) -> _Rows:
-    """Collect each (queue, offset, value) that a read or an acknowledgement has reported. Reads of `alias` queues are
-    left out."""
+    """Return each distinct (queue, offset, value) that a read or an acknowledgement has reported. Reads of the queues
+    that hold second copies, such as retry queues (`alias`), are left out."""
     sends = history.sends
     entries = history.entries
     read = np.flatnonzero((entries.offset >= 0) & ~alias[entry_queue])
@@ -265,7 +268,8 @@ def _first_senders(history: History) -> npt.NDArray[np.int32]:
 
 
 def _drained_values(history: History, is_final_entry: Mask, entry_queue: Int, alias: Mask) -> Mask:
-    """Mark the values that the final drain has read. In an `alias` queue, only a value that was sent there counts."""
+    """Return a mask of the messages that the final read found. In a queue for second copies, such as a retry queue
+    (`alias`), a message counts only if it was sent to that queue."""
     sends = history.sends
     entries = history.entries
     send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
@@ -276,7 +280,10 @@ def _drained_values(history: History, is_final_entry: Mask, entry_queue: Int, al
 
 
 def _promised_rows(history: History, rows: _Rows, in_drain: Mask, promised: Mask, drained: Mask) -> Mask:
-    """Mark the rows that an acknowledgement has promised. `promised` and `drained` are masks of values."""
+    """Mark the `rows` (queue, offset, value) whose message must stay at that offset because it was acknowledged.
+
+    `promised` marks the acknowledged values. `drained` marks the values, and `in_drain` the rows, of the final read.
+    """
     sends = history.sends
     value_count = len(history.values)
     has_offset = sends.offset >= 0

@@ -29,8 +29,11 @@ class Recreation:
 
 
 def find_recreations(history: History, faults: Sequence[Window], drained: Mask) -> list[Recreation]:
-    """Return the new starts that the commands among the cluster's `faults` explain. `drained` marks the values that the
-    final read has found."""
+    """Return each case in which an operator's command deleted a queue, whose offsets then started again.
+
+    That is ruled out if the final read (`drained`) found an acknowledged message from before, or if another fault came
+    in between.
+    """
     commands = removing_commands(faults)
     if not commands:
         return []
@@ -42,10 +45,13 @@ def find_recreations(history: History, faults: Sequence[Window], drained: Mask) 
         rows = np.flatnonzero(send_queue == queue)
         for command in commands:
             restart = _restart_at(history, rows, command)
-            if restart is None or (drained[sends.value[restart.former]] & (sends.type[restart.former] == OK)).any():
+            if restart is None:
+                continue
+            has_survived = drained[sends.value[restart.former]] & (sends.type[restart.former] == OK)
+            if has_survived.any():
                 continue
             evidence = _first_sign(extents.get(name, ()), restart, command)
-            if not _has_rival(faults, command.inject_begin, history.time_of(evidence)):
+            if not _has_fault_event(faults, command.inject_begin, history.time_of(evidence)):
                 values = sends.value[restart.former].astype(np.int64)
                 recreations.append(Recreation(queue, command, values[~drained[values]], evidence))
                 rows = np.setdiff1d(rows, restart.former)
@@ -62,34 +68,46 @@ class _Restart:
 
 
 def _restart_at(history: History, rows: Int, command: Window) -> _Restart | None:
-    """Return where the positions of these sends to one queue go back, if they do so during a command or with the first
-    send after it."""
+    """Return where the offsets of the sends to one queue (`rows`) start again; None unless they do so during a command
+    or with the first acknowledged send after it."""
     sends = history.sends
     time = history.events.time
-    placed = rows[(sends.type[rows] == OK) & (sends.offset[rows] >= 0)]
-    placed = placed[np.argsort(sends.returned[placed], kind="stable")]
-    highest_so_far = np.append(-1, np.maximum.accumulate(sends.offset[placed]))
-    highest_before = highest_so_far[np.searchsorted(sends.returned[placed], sends.invoked[placed])]
-    goes_back = (sends.offset[placed] <= highest_before) & (time[sends.returned[placed]] >= command.inject_begin)
+    acknowledged = rows[(sends.type[rows] == OK) & (sends.offset[rows] >= 0)]
+    acknowledged = acknowledged[np.argsort(sends.returned[acknowledged], kind="stable")]
+    highest_before = _highest_earlier_offsets(history, acknowledged)
+    goes_back = (sends.offset[acknowledged] <= highest_before) & (
+        time[sends.returned[acknowledged]] >= command.inject_begin
+    )
     if not goes_back.any():
         return None
-    first_new = placed[goes_back][0]
+    first_new = acknowledged[goes_back][0]
     answer = int(sends.returned[first_new])
-    earlier = np.setdiff1d(rows[sends.invoked[rows] < answer], placed[goes_back])
+    earlier = np.setdiff1d(rows[sends.invoked[rows] < answer], acknowledged[goes_back])
     is_after_command = time[sends.invoked[earlier]] > command.inject_end
     if (is_after_command & (sends.type[earlier] == OK)).any():
         return None
     return _Restart(answer, int(highest_before[goes_back][0]), earlier[~is_after_command])
 
 
+def _highest_earlier_offsets(history: History, rows: Int) -> Int:
+    """Return for each send the highest offset that was acknowledged before it began; -1 if none was. `rows` are the
+    acknowledged sends to one queue, in the order of their answers."""
+    sends = history.sends
+    highest_by_answer_count = np.append(-1, np.maximum.accumulate(sends.offset[rows]))
+    earlier_answer_count = np.searchsorted(sends.returned[rows], sends.invoked[rows])
+    highest: Int = highest_by_answer_count[earlier_answer_count]
+    return highest
+
+
 def _first_sign(extents: Sequence[RecordedExtent], restart: _Restart, command: Window) -> int:
-    """Return the index of the first event after a command that shows a restart: an extent, or else a send's answer."""
+    """Return the index of the first event after a command which shows that a queue's offsets have started again: a
+    snapshot of the queue (extent) whose end has moved back, or the answer to a send."""
     for extent in extents:
         if extent.t_asked >= command.inject_end and extent.end is not None and extent.end <= restart.highest:
             return min(extent.index, restart.answer)
     return restart.answer
 
 
-def _has_rival(faults: Sequence[Window], begin: int, end: int) -> bool:
+def _has_fault_event(faults: Sequence[Window], begin: int, end: int) -> bool:
     """Tell whether a fault was injected or healed between two times."""
     return any(begin <= fault.inject_end or fault.heal_begin <= end for fault in faults_during(faults, begin, end))

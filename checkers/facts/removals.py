@@ -48,7 +48,8 @@ class Removals:
 
 
 def removable_by(queue: StoredMessages, step: Window) -> Mask:
-    """Mark the messages that a step is allowed to remove."""
+    """Mark the messages that an operator's command may delete: all that were sent by its end, or only the consumed
+    ones, as its `may_remove` says. Any other step may delete none."""
     if not removing_commands([step]):
         return np.zeros(len(queue.values), dtype=bool)
     return (queue.sent if recorded_command(step).may_remove == ALL else queue.consumed) <= step.inject_end
@@ -58,6 +59,7 @@ class QueueRemovals:
     """The commands that may have removed the messages of one queue. The arrays have the rows of `queue`."""
 
     def __init__(self, queue: StoredMessages, sightings: Sightings) -> None:
+        """Find for each message when a command was first allowed to delete it, and which command may have done so."""
         self._queue = queue
         self._sightings = sightings
         self._commands = removing_commands(queue.windows)
@@ -74,10 +76,10 @@ class QueueRemovals:
             self._command_end[is_suspect] = command.inject_end
 
     def explained(self, expired: Mask) -> Mask:
-        """Mark the missing messages that a command may have removed. It has not if they were gone before it.
+        """Mark the missing messages that an operator's command may have deleted, as they were not missed before it.
 
-        Brokers may carry out a removal later, from the oldest message on. So a message that has outlasted the command
-        is still explained, unless an older one has stayed, or a limit explains it (`expired`).
+        Brokers may delete with a delay, oldest first. So even a message that was seen after the command is marked,
+        unless an older one has stayed or a retention limit explains it (`expired`).
         """
         queue = self._queue
         is_missing = ~queue.logs.drained[queue.values]
@@ -92,11 +94,13 @@ class QueueRemovals:
         return explained
 
     def uncounted_before(self) -> Mask:
-        """Mark the messages among which a count has missed some before any command was allowed to remove one."""
+        """Mark the messages that may have been lost before the first deleting command began, since the queue's message
+        count was already too low."""
         return self._sightings.uncounted_by < min(command.inject_begin for command in self._commands) + LAUNCH_NS
 
     def rivals(self) -> Iterator[tuple[Window, Mask]]:
-        """Yield each step with the messages that it may have lost in place of their command."""
+        """Yield each fault or command with a mask of the messages that it may have lost, so that their absence cannot
+        be put down to an allowed deletion with certainty."""
         queue = self._queue
         for step in queue.windows:
             is_in_reach = (step.inject_begin <= self._sightings.gone_by) & (queue.sent <= end_of(step) + ONSET_NS)
@@ -107,7 +111,8 @@ class QueueRemovals:
                 yield step, is_in_reach & ~is_cleared & ~removable_by(queue, step) & ~self._is_interrupted_by(step)
 
     def fill(self, removals: Removals, explained: Mask, contested: Mask) -> None:
-        """Write the results for this queue into those of the run. The `contested` messages have a rival."""
+        """Copy this queue's results into the run's `removals`. `explained` marks the missing messages that a command
+        may have deleted, and `contested` those that something else may have lost instead."""
         queue = self._queue
         removals.allowed_from[queue.values] = self.allowed_from
         removals.command[queue.values] = np.where(explained, self._command, -1)
@@ -116,24 +121,29 @@ class QueueRemovals:
         removals.unowed[queue.values] = explained & (queue.skipped_by_consumers() >= self.allowed_from - OVERTAKING_NS)
 
     def _has_outlasted_command(self) -> Mask:
+        """Mark the messages that were still there after the command suspected of deleting them, or have no suspect."""
         return self._sightings.intact_until >= self._command_end
 
     def _is_counted_behind_survivor(self) -> Mask:
-        """Mark the messages that are newer than one in the final read. That needs extents with counts, since the two
-        ends alone do not show a removal between them."""
+        """Mark the messages that are newer than one which the final read found. Nothing is marked unless a snapshot of
+        the queue (extent) has a message count, since its first and last offset do not show a deletion between them."""
         has_counts = any(extent.count is not None for extent in self._sightings.extents)
         return self._queue.follows_survivor & has_counts
 
     def _may_have_been_dropped(self, fault: Window) -> Mask:
-        """Mark the messages that a fault of a client may have taken from a consumer before their command ended. The
-        queue does not show that."""
+        """Mark the unhandled messages that a consumer may have dropped because a fault hit it before the deleting
+        command ended. The queue does not show such a loss."""
         queue = self._queue
         is_unhandled: Mask = (queue.consumed == NEVER) & (fault.inject_begin <= self._command_end)
         return is_unhandled & hits_consumer(queue.history, fault)
 
     def _left_during_command(self, step: Window) -> Mask:
-        """Mark the messages that left between two close extents around their command, while a longer fault neither
-        began nor ended. Another command can act at any time, unless it is recorded to have been asleep."""
+        """Mark the messages that `step` cannot have lost, because they vanished right at the command that may delete
+        them.
+
+        They must have vanished between two close snapshots of the queue. Meanwhile `step` was a fault that neither
+        began nor ended, or another command that was asleep.
+        """
         intact_until = self._sightings.intact_until
         gone_by = self._sightings.gone_by
         is_close = ~self._has_outlasted_command() & (gone_by <= intact_until + ONSET_NS)
@@ -142,8 +152,8 @@ class QueueRemovals:
         return is_close & (step.inject_end <= intact_until) & (gone_by <= step.heal_begin)
 
     def _is_interrupted_by(self, fault: Window) -> Mask:
-        """Mark the consumed messages whose command has failed because this fault struck while it ran. Nobody needs them
-        any more, and no extent can lie between the two steps."""
+        """Mark the consumed messages whose deleting command failed because this fault struck while it ran. Nobody needs
+        them any more, and no snapshot of the queue could tell which of the two removed them."""
         interrupted = [
             number
             for number, command in enumerate(self._commands)
@@ -154,8 +164,8 @@ class QueueRemovals:
 
 
 def rivals_of_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> Iterator[tuple[Window, Mask]]:
-    """Yield each step after which nobody has looked at the queue, with the messages that it may have lost before a
-    limit allowed their removal (`due`)."""
+    """Yield each fault or command after which nobody looked at the queue, with a mask of the messages that it may have
+    lost unnoticed. `due` is the time from which a retention limit may delete each message."""
     for step in queue.windows:
         if hits_only_clients(queue.history, step) or not queue.is_hit_by(step):
             continue
@@ -165,10 +175,11 @@ def rivals_of_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> I
 
 
 def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Window) -> bool:
-    """Tell whether a loss by a step would have shown before the limits covered it.
+    """Tell whether the queue was looked at after a fault or command, before retention could hide a loss.
 
-    An extent shows that if it comes soon, or still has a message from before the step. A read of such a message is
-    enough after a fault, which takes the newest messages or all. A command may take just the oldest.
+    A snapshot of the queue (extent) counts if it comes soon, or still has a message from before the step. A read of
+    such a message counts only after a fault, which loses the newest messages or all; a command may delete just the
+    oldest.
     """
     is_older = queue.answered <= step.inject_begin
     last_seen = int(sightings.intact_until[is_older].max(initial=-1))

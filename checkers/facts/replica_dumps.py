@@ -101,18 +101,20 @@ class Replicas:
     queue_names: Sequence[str]
 
     def holders(self, group: str, count: int, *, in_any_topic: bool = False) -> Int:
-        """Return for each value number how many of the group's replicas hold the message. Copies in topics for second
-        copies, such as retry topics, count only with `in_any_topic`."""
+        """Return for each of the run's `count` messages how many of a group's replicas hold it. Copies in retry topics
+        and the like count only with `in_any_topic`."""
         copies = np.zeros(count, dtype=np.int64)
-        is_alias = np.array([name.startswith(ALIAS_TOPICS) for name in self.queue_names] + [False], dtype=bool)
+        holds_copies = [name.startswith(ALIAS_TOPICS) for name in self.queue_names]
+        is_copy_queue = np.array([*holds_copies, False], dtype=bool)  # the last element is for the queue -1 (none)
         for dump in self.final.get(group, ()):
-            copies += mask_of(dump.value[(dump.value >= 0) & (in_any_topic | ~is_alias[dump.queue])], count)
+            is_counted = (dump.value >= 0) & (in_any_topic | ~is_copy_queue[dump.queue])
+            copies += mask_of(dump.value[is_counted], count)
         return copies
 
 
 def _digest(text: str) -> int:
-    """Return a digest as a number. A text that is no hexadecimal number, as in filler records, is converted by its
-    bytes."""
+    """Return a record's hexadecimal digest as a number that fits into 64 bits. Any other text, as in filler records,
+    becomes a negative number made of its first 7 bytes, so that it equals no real digest."""
     try:
         return int(text[:_DIGEST_HEX], 16)
     except ValueError:
@@ -166,7 +168,7 @@ class _Records:
         for lines in read_lines(path, _LINE, self._take if self._reader is not None else None, folder):
             try:
                 self._add(lines)
-            except OverflowError:
+            except OverflowError:  # keep the lines before the one that is too large, which raises again
                 for line in lines:
                     self._add([line])
 
@@ -175,7 +177,8 @@ class _Records:
         before = len(self.buffer)
         assert self._reader is not None
         end = self._reader.take_records(block, at, self.buffer, self._queues, self._queues.names, self._values)
-        return (len(self.buffer) - before) // (8 * len(_COLUMNS)), end
+        record_bytes = 8 * len(_COLUMNS)  # each column is a 64-bit number
+        return (len(self.buffer) - before) // record_bytes, end
 
     def _add(self, lines: Sequence[DumpLine]) -> None:
         """Convert decoded lines to numbers, one column at a time, and append them to the buffer."""
@@ -183,11 +186,11 @@ class _Records:
         for key, column in zip(_COLUMNS, zip(*map(_FIELDS, lines), strict=True), strict=True):
             if key == "d":
                 numbers: Iterable[int] = map(_digest, column)
-            elif key == "q":
+            elif key == "q":  # queue name
                 numbers = map(self._queues.__getitem__, column)
-            elif key == "v":
+            elif key == "v":  # message value
                 numbers = [-1 if value is None else self._values.get(value, -1) for value in column]
-            elif key in "ost":
+            elif key in ("o", "s", "t"):  # log offset, size and term, which are never null
                 numbers = column
             else:
                 numbers = [-1 if entry is None else entry for entry in column]
@@ -269,7 +272,7 @@ def load_replicas(
     queues = NameTable()
     values = history.value_numbers
     for name in history.queues:
-        queues[name]
+        queues[name]  # a lookup assigns the next number, so these queues get the same numbers as in the history
     # Dumps make millions of short-lived tuples without reference cycles; the garbage collector would only cost time.
     collecting = gc.isenabled()
     gc.disable()

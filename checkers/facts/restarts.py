@@ -39,20 +39,26 @@ class FailedStart(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     @property
     def sentence(self) -> str:
         """Which node did not start, and with what."""
-        settings = (f"{key}={value}" for key, value in self.settings.items())
-        used = " and ".join(filter(None, (self.version, ", ".join(settings))))
-        started = f"with {used}" if self.previous or self.settings else f"again with {used}" if used else "again"
-        before = f" after it had run {self.previous}" if self.previous else ""
         if self.awaited:
             others = ", ".join(self.awaited)
             return f"{self.node} opened no port in {self.waited_s:.0f} s, and did once the lab had started {others}."
         if self.ending:
-            return f"{self.node} did not start {started}{before} ({self.ending})."
-        return f"{self.node} was started {started}{before}, and did not answer for {self.waited_s:.0f} s."
+            return f"{self.node} did not start {self._start_text()} ({self.ending})."
+        return f"{self.node} was started {self._start_text()}, and did not answer for {self.waited_s:.0f} s."
+
+    def _start_text(self) -> str:
+        """Return how the node was started, such as "again with 3.9" or "with 4.0 after it had run 3.9"."""
+        settings = ", ".join(f"{key}={value}" for key, value in self.settings.items())
+        version_and_settings = " and ".join(filter(None, (self.version, settings)))
+        if self.previous:
+            return f"with {version_and_settings} after it had run {self.previous}"
+        if self.settings:
+            return f"with {version_and_settings}"
+        return f"again with {self.version}" if self.version else "again"
 
     @property
     def quotation(self) -> str:
-        """The line of its log that tells why."""
+        """A sentence on why the node did not start: the line of its log, or advice if it waited for other nodes."""
         if self.awaited:
             return "A start in order is therefore deadlocked; start the nodes together (podManagementPolicy: Parallel)."
         return f"Its log says: {self.line}" if self.line else f"Its log tells no reason: nodes/{self.node}."
@@ -117,15 +123,13 @@ def failed_starts(history: History) -> list[FailedStart]:
 
 
 def rolls(history: History) -> list[Roll]:
-    """Return the rolls that have ended, in the order of time."""
+    """Return the rolling restarts that have ended, in the order of time."""
     return recorded_values(history, ROLL, Roll)
 
 
 def recorded_values(history: History, f: str, kind: type[Value]) -> list[Value]:
-    """Return the values of the lab's events ``f``, each with its index and time.
-
-    Events of another form are left out. A roll then counts as missing, and an exit as unexpected.
-    """
+    """Return the lab's events named ``f`` as instances of ``kind``, each with its index and time. Malformed events are
+    left out."""
     values = []
     for event in history.lab(f):
         try:

@@ -66,7 +66,7 @@ class Retention:
     sightings: list[tuple[Int, Sightings]]  # of each queue, with the values of their rows
 
     def events_showing(self, covered: Mask) -> list[int]:
-        """Return the indices of the extents which show when the marked values left their queues."""
+        """Return the event indices of the queue snapshots which show when the messages in a mask left their queues."""
         events = []
         for values, sightings in self.sightings:
             events += sightings.events_showing(covered[values])
@@ -89,50 +89,63 @@ class Retention:
 
 
 def judge_retention(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> Retention:
-    """Compare what is missing from each queue with the limits that the system has declared."""
+    """Return which missing messages were deleted by a retention limit or by an operator's command, and so are not
+    lost."""
     count = len(history.values)
-    never = np.full(count, NEVER, dtype=np.int64)
-    nothing = np.zeros(count, dtype=bool)
-    limits = history.meta.claims.limits
-    has_commands = bool(removing_commands(windows))
-    queues = []
-    if (limits or has_commands) and not history.meta.traits.from_programs:  # a test's topic is read whole or not at all
-        queues = [_Queue(history, windows, drain, logs, number) for number in np.flatnonzero(~logs.alias).tolist()]
-        queues = [queue for queue in queues if len(queue.values)]
-    result = Retention(
-        due=never,
-        limit=np.full(count, -1, dtype=np.int64),
-        perhaps_gone=never.copy(),
-        removed=nothing,
-        doubtful=nothing.copy(),
-        too_late=nothing.copy(),
-        perhaps_too_late=nothing.copy(),
-        by_commands=Removals.none(count),
-        contested=nothing.copy(),
-        rivals={},
-        sightings=[],
-    )
+    result = _empty_retention(count)
     extents = extents_by_queue(history)
     faults = cluster_faults(history, windows)
-    for queue in queues:
+    for queue in _queues_to_judge(history, windows, drain, logs):
         sightings = sightings_of(queue, extents.get(history.queues[queue.number], ()), faults, queue.earliest_expiry())
         result.sightings.append((queue.values, sightings))
-        if limits:
+        if history.meta.claims.limits:
             queue.judge(result, sightings)
-        if has_commands:
+        if removing_commands(windows):
             _judge_commands(result, queue, sightings)
-        is_expired = (result.removed & ~result.by_commands.excused)[queue.values]
-        if is_expired.any():
-            is_expired &= queue.consumed < NEVER  # a limit is no excuse for the others in any case
-            _contest(result, queue, is_expired, rivals_of_limits(queue, sightings, result.due[queue.values]))
+        _contest_expired(result, queue, sightings)
     np.minimum(result.due, result.by_commands.allowed_from, out=result.due)
     for step, at_stake in result.rivals.items():
         result.by_commands.hidden[step] = mask_of(at_stake, count) & (result.by_commands.command >= 0)
     return result
 
 
+def _empty_retention(count: int) -> Retention:
+    """Return the result for a run with `count` messages of which no limit and no command has deleted any."""
+    return Retention(
+        due=np.full(count, NEVER, dtype=np.int64),
+        limit=np.full(count, -1, dtype=np.int64),
+        perhaps_gone=np.full(count, NEVER, dtype=np.int64),
+        removed=np.zeros(count, dtype=bool),
+        doubtful=np.zeros(count, dtype=bool),
+        too_late=np.zeros(count, dtype=bool),
+        perhaps_too_late=np.zeros(count, dtype=bool),
+        by_commands=Removals.none(count),
+        contested=np.zeros(count, dtype=bool),
+        rivals={},
+        sightings=[],
+    )
+
+
+def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> list[_Queue]:
+    """Return the queues that stored messages, except retry queues and the like; none if nothing may delete any."""
+    may_delete = history.meta.claims.limits or removing_commands(windows)
+    if not may_delete or history.meta.traits.from_programs:  # a test's topic is read whole or not at all
+        return []
+    queues = [_Queue(history, windows, drain, logs, number) for number in np.flatnonzero(~logs.alias).tolist()]
+    return [queue for queue in queues if len(queue.values)]
+
+
+def _contest_expired(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
+    """Mark as undecided the consumed messages that seem to have expired, if a fault may have lost them earlier."""
+    is_expired = (result.removed & ~result.by_commands.excused)[queue.values]
+    if is_expired.any():
+        is_expired &= queue.consumed < NEVER  # a limit is no excuse for the others in any case
+        _contest(result, queue, is_expired, rivals_of_limits(queue, sightings, result.due[queue.values]))
+
+
 def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
-    """Let what commands have removed from a queue count like the removals of a limit."""
+    """Record in `result` which missing messages of a queue an operator's command has deleted. Those that something else
+    may have lost become undecided."""
     removals = QueueRemovals(queue, sightings)
     is_explained = removals.explained(expired=result.removed[queue.values])
     values = queue.values[is_explained]
@@ -145,7 +158,8 @@ def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightin
 
 
 def _contest(result: Retention, queue: StoredMessages, covered: Mask, rivals: Iterable[tuple[Window, Mask]]) -> None:
-    """Make those messages of a queue doubtful that an excuse covers, and that one of its rivals may have lost."""
+    """Mark as undecided the messages that seem rightly deleted (`covered`), but that a fault or command may have lost.
+    `rivals` has each such step with a mask of the messages that it may have lost."""
     for step, at_stake in rivals:
         values = queue.values[covered & at_stake]
         if len(values):
@@ -154,16 +168,32 @@ def _contest(result: Retention, queue: StoredMessages, covered: Mask, rivals: It
 
 
 def _withdraw_excuse(result: Retention, values: Int) -> None:
+    """Change these messages from rightly deleted to undecided, since something else may have lost them."""
     result.contested[values] = True
     result.doubtful[values] = True
     result.removed[values] = False
+
+
+def _times_at(times: Int, indices: Int) -> Int:
+    """Return `times[indices]`, with NEVER for an index past the end."""
+    selected: Int = np.append(times, NEVER)[np.minimum(indices, len(times))]
+    return selected
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Expiry:
+    """From when on some limit certainly allows the removal of each message of a queue, and from when on one may."""
+
+    certain: Int
+    possible: Int
+    possible_by_limit: Int  # with a row for each limit
 
 
 class _Queue(StoredMessages):
     """The messages of one queue, compared with the limits of its topic."""
 
     def judge(self, result: Retention, sightings: Sightings) -> None:
-        """Fill in what the limits say about this queue's messages."""
+        """Record in `result` when retention limits may delete each message of this queue, and which ones they did."""
         history = self.history
         values = self.values
         claims = self.history.meta.claims
@@ -174,45 +204,68 @@ class _Queue(StoredMessages):
         result.perhaps_gone[values] = earliest
         result.limit[values] = np.where(due < NEVER, certain.argmin(axis=0), possible.argmin(axis=0))
         reads = history.reads
-        final = np.flatnonzero(self.drain.final & (reads.queue == self.number) & (reads.complete == 1))
-        final = final[reads.type[final] == OK]
+        final_reads = np.flatnonzero(self.drain.final & (reads.queue == self.number) & (reads.complete == 1))
+        final_reads = final_reads[reads.type[final_reads] == OK]
         if earliest.min() > history.events.time[-1]:
             return
-        if not len(final):  # the replicas may still show what is missing
+        if not len(final_reads):  # the replicas may still show what is missing
             result.doubtful[values] = (earliest <= history.events.time[-1]) & ~self.logs.drained[values]
             return
-        last = final[reads.returned[final].argmax()]
-        has_stayed = np.isin(values, history.entries.value[reads.start[last] : reads.stop[last]])
+        self._judge_missing(result, sightings, final_reads, _Expiry(due, earliest, possible))
+
+    def _judge_missing(self, result: Retention, sightings: Sightings, final_reads: Int, expiry: _Expiry) -> None:
+        """Record which messages that the last read lacks were deleted by a retention limit, and which may have been.
+
+        A limit has deleted a message if no older one has stayed, and it had expired by the time it was gone.
+        """
+        values = self.values
+        has_stayed = self._is_in_last_read(final_reads)
         result.perhaps_gone[values[has_stayed]] = NEVER
         is_oldest = self.place <= self.last_place[has_stayed].min(initial=NEVER)
-        read_ns = history.events.time[reads.returned[final]]
+        read_ns = self.history.events.time[self.history.reads.returned[final_reads]]
         gone_ns = np.where(self.logs.drained[values], read_ns.max(), read_ns.min())
-
-        received = self.received
-        passed = self._first_of_newer(received)
+        overtaken_ns = self._first_of_newer(self.received)
         requeued = np.zeros(len(values), dtype=bool)
         missing = ~has_stayed
-        if claims.consuming_removes:  # only what waits counts towards a limit, and the group takes the oldest first
-            requeued = missing & self._may_drop_requeued(possible <= gone_ns, received, has_stayed)
-            missing &= received == NEVER
-            gone_ns = np.minimum(gone_ns, passed)
+        if self.history.meta.claims.consuming_removes:
+            # Only what waits counts towards a limit, and the group takes the oldest first.
+            requeued = missing & self._may_drop_requeued(expiry.possible_by_limit <= gone_ns, self.received, has_stayed)
+            missing &= self.received == NEVER
+            gone_ns = np.minimum(gone_ns, overtaken_ns)
         gone_ns = np.minimum(gone_ns, self.missed_by_readers())
-        expected = self.earliest_expiry()
-        gone_ns = np.where(sightings.gone_by < expected, sightings.gone_by, gone_ns)
+        expected_ns = self.earliest_expiry()
+        gone_ns = np.where(sightings.gone_by < expected_ns, sightings.gone_by, gone_ns)
         first_command = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
-        may_be_early = sightings.uncounted_by < np.minimum(expected, first_command)
-        removed = missing & is_oldest & (due <= gone_ns) & ~self._shares_position() & ~may_be_early
+        may_be_early = sightings.uncounted_by < np.minimum(expected_ns, first_command)
+        removed = missing & is_oldest & (expiry.certain <= gone_ns) & ~self._shares_position() & ~may_be_early
         result.removed[values] = removed
-        result.doubtful[values] = missing & ~removed & (is_oldest & (earliest <= gone_ns) | requeued)
-        is_received = received < NEVER
-        too_late = removed & ~is_received & (due <= passed)
-        is_open = removed & ~is_received & ~too_late
-        result.perhaps_too_late[values] = is_open & (earliest <= passed)
-        if not claims.to_acknowledge_late:  # what a fault takes from a member comes again, unless it expires before
-            is_overdue = earliest <= np.maximum(passed, self._redelivered_by(passed))
+        result.doubtful[values] = missing & ~removed & (is_oldest & (expiry.possible <= gone_ns) | requeued)
+        self._judge_consumers(result, expiry, overtaken_ns, removed=removed, requeued=requeued)
+
+    def _is_in_last_read(self, read_rows: Int) -> Mask:
+        """Mark the messages that were returned by the one of these reads that ended last."""
+        reads = self.history.reads
+        last = read_rows[reads.returned[read_rows].argmax()]
+        return np.isin(self.values, self.history.entries.value[reads.start[last] : reads.stop[last]])
+
+    def _judge_consumers(
+        self, result: Retention, expiry: _Expiry, overtaken_ns: Int, *, removed: Mask, requeued: Mask
+    ) -> None:
+        """Record which messages expired before the consumers came to them, as opposed to being skipped by them.
+
+        `overtaken_ns` is when a consumer first got a newer message. `removed` marks what a limit has deleted, and
+        `requeued` what it may have deleted after a fault had returned it to the queue.
+        """
+        is_received = self.received < NEVER
+        too_late = removed & ~is_received & (expiry.certain <= overtaken_ns)
+        is_unclear = removed & ~is_received & ~too_late
+        result.perhaps_too_late[self.values] = is_unclear & (expiry.possible <= overtaken_ns)
+        if not self.history.meta.claims.to_acknowledge_late:
+            # What a fault takes from a consumer comes again, unless it expires before.
+            is_overdue = expiry.possible <= np.maximum(overtaken_ns, self._redelivered_by())
             too_late |= is_received & (removed & is_overdue | requeued)
-            result.perhaps_too_late[values[is_open]] |= self._may_have_been_caught(self.rows[is_open])
-        result.too_late[values] = too_late
+            result.perhaps_too_late[self.values[is_unclear]] |= self._may_have_been_caught(self.rows[is_unclear])
+        result.too_late[self.values] = too_late
 
     def earliest_expiry(self) -> Int:
         """Return from when on a limit may remove each message if no clock is wrong. A wrong clock may explain an
@@ -226,41 +279,59 @@ class _Queue(StoredMessages):
     def _due(self, limit: Limit) -> tuple[Int, Int]:
         """Return from when on a limit certainly allows the removal of each message, and from when on it may."""
         if limit.messages is None:
-            due = self.sent + int(min(LONGEST_NS, LONGEST_NS if limit.age_s is None else limit.age_s * 1e9))
-            shifted = min((w.inject_begin for w in self.windows if w.has(Effect.SHIFTS_CLOCK)), default=NEVER)
-            by_wrong_clock = np.maximum(due - largest_clock_error_ns(self.windows), np.maximum(self.sent, shifted))
-            return due, np.minimum(due, by_wrong_clock)
-        newer = min(limit.messages, LONGEST_NS)
+            return self._due_by_age(limit.age_s)
+        max_messages = min(limit.messages, LONGEST_NS)  # capped, so that sums do not overflow
         if self.has_positions:
-            places, rank = np.unique(self.place, return_inverse=True)
-            began = np.full(len(places), NEVER, dtype=np.int64)
-            np.minimum.at(began, rank, self.sent)
-            began = np.maximum.accumulate(began)  # a position is filled after all earlier ones
+            certain, possible = self._displaced_by_position(max_messages)
         else:
-            began = np.sort(self.sent)
-            rank = np.searchsorted(np.sort(self.last_place), self.place)
-        least = rank + max(0, newer - self.unknown_sends)
-        if self.has_positions and not self.logs.rewound[self.number]:  # each unknown message needs a free position
-            by_position = np.searchsorted(places, self.place + newer, side="right") - 1
-            least = np.where(self.place + newer > places[-1], len(began), np.maximum(least, by_position))
-        began = np.append(began, NEVER)
-        certain, possible = (began[np.minimum(ranks, len(began) - 1)] for ranks in (rank + newer, least))
-        if self.has_positions and self.logs.rewound[self.number]:  # positions may be of two logs, so times count too
-            older = np.searchsorted(np.sort(self.answered), self.sent)
-            ranks = np.minimum(older + max(0, newer - self.unknown_sends), len(self.sent))
-            possible = np.minimum(possible, np.append(np.sort(self.sent), NEVER)[ranks])
+            certain, possible = self._displaced_by_time(max_messages)
         return np.maximum(certain, self.sent), np.maximum(possible, self.sent)
 
+    def _due_by_age(self, age_s: float | None) -> tuple[Int, Int]:
+        """Return when each message reaches an age, and the earliest time at which a shifted clock may say so."""
+        due = self.sent + int(min(LONGEST_NS, LONGEST_NS if age_s is None else age_s * 1e9))
+        shifts = (window.inject_begin for window in self.windows if window.has(Effect.SHIFTS_CLOCK))
+        first_shift = min(shifts, default=NEVER)
+        by_wrong_clock = np.maximum(due - largest_clock_error_ns(self.windows), np.maximum(self.sent, first_shift))
+        return due, np.minimum(due, by_wrong_clock)
+
+    def _displaced_by_time(self, max_messages: int) -> tuple[Int, Int]:
+        """Return when each message had `max_messages` newer ones, going by the times of the sends: first counting only
+        those known to be stored, and then also those with an unknown outcome."""
+        send_times = np.sort(self.sent)
+        older_count = np.searchsorted(np.sort(self.answered), self.sent)
+        fewest_known = max(0, max_messages - self.unknown_sends)
+        return _times_at(send_times, older_count + max_messages), _times_at(send_times, older_count + fewest_known)
+
+    def _displaced_by_position(self, max_messages: int) -> tuple[Int, Int]:
+        """Return when each message had `max_messages` newer ones, going by their positions in the log: first counting
+        only those known to be stored, and then also those with an unknown outcome."""
+        positions, rank = np.unique(self.place, return_inverse=True)
+        filled_at = np.full(len(positions), NEVER, dtype=np.int64)
+        np.minimum.at(filled_at, rank, self.sent)
+        filled_at = np.maximum.accumulate(filled_at)  # a position is filled after all earlier ones
+        certain = _times_at(filled_at, rank + max_messages)
+        lowest_rank = rank + max(0, max_messages - self.unknown_sends)
+        if self.logs.rewound[self.number]:  # positions may be of two logs, so times count too
+            _, possible_by_time = self._displaced_by_time(max_messages)
+            return certain, np.minimum(_times_at(filled_at, lowest_rank), possible_by_time)
+        needed_position = self.place + max_messages  # each unknown message needs a free position
+        needed_rank = np.searchsorted(positions, needed_position, side="right") - 1
+        possible = _times_at(filled_at, np.maximum(lowest_rank, needed_rank))
+        return certain, np.where(needed_position > positions[-1], NEVER, possible)
+
     def _shares_position(self) -> Mask:
-        """Mark the messages whose position another message may have taken from them."""
+        """Mark the messages that may have been overwritten: their offset was promised to another message, or it is
+        shared with one and no read returned them there."""
         logs = self.logs
         rows = self.log_rows
         if not self.has_positions:
             return np.zeros(len(self.values), dtype=bool)
-        slot = np.unique(logs.offset[rows], return_inverse=True)[1]
-        promises = logs.holds_promise[rows]
-        has_promised_rival = np.bincount(slot, weights=promises)[slot] > promises
-        is_contested = has_promised_rival | (np.bincount(slot)[slot] > 1) & ~logs.observed[rows]
+        _, offset_rank = np.unique(logs.offset[rows], return_inverse=True)
+        is_promised = logs.holds_promise[rows]
+        messages_at_offset = np.bincount(offset_rank)[offset_rank]
+        other_promises_at_offset = np.bincount(offset_rank, weights=is_promised)[offset_rank] - is_promised
+        is_contested = (other_promises_at_offset > 0) | ((messages_at_offset > 1) & ~logs.observed[rows])
         return np.isin(self.values, logs.value[rows[is_contested]])
 
     def _may_drop_requeued(self, is_due: Mask, received: Int, has_stayed: Mask) -> Mask:
@@ -268,15 +339,23 @@ class _Queue(StoredMessages):
 
         `is_due` has a row for each limit. A limit of the length needs a backlog of that length at some later time.
         """
-        waited = (received < NEVER) | has_stayed
-        sent = np.sort(self.sent[waited])
-        taken = np.sort(received[waited])
-        backlog = np.arange(1, len(sent) + 1) - np.searchsorted(taken, sent)
-        longest = np.append(np.maximum.accumulate(backlog[::-1])[::-1], 0)[np.searchsorted(sent, self.sent)]
-        lengths = np.array([min(limit.messages or 0, LONGEST_NS) for limit in self.history.meta.claims.limits])
-        is_reached = (is_due & (longest >= lengths[:, np.newaxis])).any(axis=0)
-        result: Mask = is_reached & (self.sent <= max((window.heal_end for window in self.windows), default=-1))
-        return result
+        longest_backlog = self._longest_later_backlog(received, has_stayed)
+        max_lengths = np.array([min(limit.messages or 0, LONGEST_NS) for limit in self.history.meta.claims.limits])
+        is_limit_reached = (is_due & (longest_backlog >= max_lengths[:, np.newaxis])).any(axis=0)
+        last_healing = max((window.heal_end for window in self.windows), default=-1)
+        may_be_dropped: Mask = is_limit_reached & (self.sent <= last_healing)
+        return may_be_dropped
+
+    def _longest_later_backlog(self, received: Int, has_stayed: Mask) -> Int:
+        """Return for each message the greatest length that the queue had from its send on. Only those messages count
+        that a consumer got (at the times `received`), or that stayed to the end."""
+        is_counted = (received < NEVER) | has_stayed
+        send_times = np.sort(self.sent[is_counted])
+        taken_counts = np.searchsorted(np.sort(received[is_counted]), send_times)
+        backlog_at_send = np.arange(1, len(send_times) + 1) - taken_counts
+        suffix_maximum = np.append(np.maximum.accumulate(backlog_at_send[::-1])[::-1], 0)
+        longest: Int = suffix_maximum[np.searchsorted(send_times, self.sent)]
+        return longest
 
     def _may_have_been_caught(self, rows: Int) -> Mask:
         """Mark the sends whose messages a fault may have caught on their way to a consumer."""
@@ -287,10 +366,10 @@ class _Queue(StoredMessages):
             caught |= mask
         return caught
 
-    def _redelivered_by(self, passed: Int) -> Int:
-        """Return until when the group may have waited for each message, because a member that a fault hit held it."""
+    def _redelivered_by(self) -> Int:
+        """Return by when each message would be redelivered if a fault hit the consumer that held it; 0 without one."""
         meta = self.history.meta
-        until = np.zeros(len(passed), dtype=np.int64)
+        until = np.zeros(len(self.values), dtype=np.int64)
         for window in self.windows:
             if window.touches(meta.clients):
                 again = window.heal_end + int((meta.claims.redelivery_s or 0) * 1e9)

@@ -118,9 +118,8 @@ class Facts:
     def begins(self) -> Int:
         """Return for each queue the first offset that must still be there: what retention has deleted is no loss.
 
-        It is 0 unless the lab reported that something may have been trimmed (drain rule D10), and no declared
-        limit explains that. Then it is the first offset that the final drain read; if it read none, no offset must be
-        there.
+        It is normally 0. If a queue may have been trimmed and no declared limit explains that, it is the first offset
+        that the final read returned, or NEVER if it returned none.
         """
         first_offsets = np.zeros(len(self.history.queues), dtype=np.int64)
         for queue in range(len(first_offsets)):

@@ -21,12 +21,15 @@ UNANSWERED: Final = 3
 
 
 def answers_of(outcome: Int) -> Int:
-    """Return the answers to operations that know no statuses, from their outcomes in the history."""
+    """Translate the outcomes of operations: OK becomes PROMISED, FAIL becomes REFUSED, and any other UNANSWERED."""
     return np.select([outcome == OK, outcome == FAIL], [PROMISED, REFUSED], UNANSWERED).astype(np.int64)
 
 
 def send_answers(facts: Facts) -> Int:
-    """Return the answer to each send, in the order of the rows of `Sends`."""
+    """Classify the answer to each send as PROMISED, WEAKER (ok, but not SEND_OK), REFUSED or UNANSWERED.
+
+    In a group that is configured never to answer SEND_OK, a weaker status counts as PROMISED.
+    """
     answers = answers_of(facts.history.sends.type)
     answers[served_writes(facts)] = PROMISED
     answers[facts.weak] = WEAKER
@@ -56,6 +59,6 @@ def has_slave(facts: Facts, group: str) -> bool:
 
 def sends_to(facts: Facts, group: str) -> Mask:
     """Mark the sends to the queues of a group."""
-    queues = [facts.group_of(number) == group for number in range(len(facts.history.queues))]
-    to_group: Mask = np.array([*queues, False])[facts.send_queue]
+    is_queue_of_group = [facts.group_of(number) == group for number in range(len(facts.history.queues))]
+    to_group: Mask = np.array([*is_queue_of_group, False])[facts.send_queue]  # False is for the queue -1 (unknown)
     return to_group

@@ -24,7 +24,7 @@ RECOVERY_NS: Final = 5_000_000_000
 
 
 def rejected_writes(history: History) -> Mask:
-    """Mark the rows of `Sends` that a server has answered with no."""
+    """Mark the writes that a server has processed and rejected, such as a compare-and-set that did not match."""
     failures = (event for event in history.lab(CALL) if event.type == "fail")
     return np.isin(history.sends.returned, [event.index for event in failures if is_rejection(event)])
 
@@ -41,6 +41,7 @@ def served_writes(facts: Facts) -> Mask:
     for node in np.unique(nodes[is_rejected]):
         rejections = np.flatnonzero(is_rejected & (nodes == node))
         others = np.flatnonzero(~is_rejected & (nodes == node))
+        # Padded at both ends for rejections without a neighbour. They count if the node had no other write at all.
         has_succeeded = np.concatenate([[not len(others)], facts.promised[others], [False]])
         previous = np.searchsorted(others, rejections)
         served[rejections] = has_succeeded[previous] | has_succeeded[previous + 1]
@@ -48,13 +49,14 @@ def served_writes(facts: Facts) -> Mask:
 
 
 def failed_beside_service(begin: Int, end: Int, is_served: Mask) -> Mask:
-    """Mark the writes that were not served while other nodes served theirs. `begin` and `end` are their times."""
+    """Mark the writes that failed although the cluster was up: they began in a gap of less than `SILENCE_NS` between
+    served writes. `begin` and `end` are the times of all writes."""
     if not is_served.any():
         return np.zeros(len(begin), dtype=bool)
     served_at = np.sort(end[is_served])
     edges = np.concatenate([[begin.min()], served_at, [begin.max()]])
-    silence = np.diff(edges)[np.searchsorted(served_at, begin, side="right")]
-    is_beside: Mask = ~is_served & (silence < SILENCE_NS)
+    gap_around_write = np.diff(edges)[np.searchsorted(served_at, begin, side="right")]
+    is_beside: Mask = ~is_served & (gap_around_write < SILENCE_NS)
     return is_beside
 
 
@@ -68,7 +70,8 @@ class FaultSuccesses:
         self._answered_at = np.sort(ended[facts.promised | rejected_writes(history)])
 
     def during(self, fault: Window) -> int:
-        """Return the count for one fault. If it was brief or kept the cluster down, that includes the recovery."""
+        """Return how many writes succeeded during a fault. If nodes answered for at most `ANSWERING_NS` of it, because
+        it was brief or kept the cluster down, the first `RECOVERY_NS` of service after it count too."""
         end = fault.heal_begin
         first, last = np.searchsorted(self._answered_at, [fault.inject_end, end]).tolist()
         intervals_with_answers = np.unique((self._answered_at[first:last] - fault.inject_end) // SILENCE_NS)

@@ -60,8 +60,8 @@ def _has_unknown_targets(window: Window) -> bool:
 
 
 def surely_down(facts: Facts, node: str) -> list[Span]:
-    """Return when a node certainly did not run. That ends with the healing of any fault that hit the node, since
-    healing starts it."""
+    """Return the spans in which a node certainly did not run. Each begins with a proven fault that stopped it, and ends
+    when any such fault of the node is healed or the node answers again."""
     node_faults = [window for window in facts.windows if is_process_fault(window) and node in window.targets]
     spans = []
     for window in node_faults:
@@ -171,11 +171,11 @@ def answers_across_cut(facts: Facts, window: Window) -> list[Route]:
         and route.source != SIDE_CHANNEL
         and window.inject_end < route.asked
         and route.time < window.heal_begin
-        and not window.cut.isdisjoint(_both(route.source, facts.history.meta.host_of(route.ns)))
+        and not window.cut.isdisjoint(_both_directions(route.source, facts.history.meta.host_of(route.ns)))
     ]
 
 
-def _both(a: str, b: str) -> tuple[tuple[str, str], tuple[str, str]]:
+def _both_directions(a: str, b: str) -> tuple[tuple[str, str], tuple[str, str]]:
     return (a, b), (b, a)
 
 
@@ -248,9 +248,8 @@ def _ready_at(statuses: Iterable[Status], latest: int) -> int:
 
 
 def restarts(facts: Facts) -> list[tuple[str, int, int]]:
-    """Return the nodes that were being started after the healing of a fault, each with the end of the healing and
-    the time at which it was ready, at most `Meta.start_s` later. A node that the lab does not poll is ready when the
-    healing is proven."""
+    """Return (node, started, ready) for each node that the healing of a fault started and that needed time to get
+    ready. That time is capped by `Meta.start_s`."""
     polls: dict[str, list[Status]] = {}
     for status in sorted((*facts.observed.statuses, *facts.observed.appointed), key=_ASKED):
         polls.setdefault(status.node, []).append(status)
@@ -263,16 +262,23 @@ def restarts(facts: Facts) -> list[tuple[str, int, int]]:
         since = window.heal_begin if was_killed else window.heal_end
         latest = _able_to_join(facts, window.heal_end) + round(facts.history.meta.start_s * 1e9)
         for node in window.targets if was_killed else _gave_up(window):
-            own = polls.get(node, [])
-            if (first := bisect_right(own, since, key=_ASKED)) < len(own):
-                end = _ready_at(own[first : bisect_right(own, latest, key=_ASKED)], latest)
-            elif window.healed is Proof.TRUE:
-                end = min(latest, facts.history.time_of(window.ops[-1]))
-            else:
-                continue
-            if end > window.heal_end:
-                starting.append((node, window.heal_end, end))
+            ready = _ready_after_healing(facts, window, polls.get(node, []), since, latest)
+            if ready is not None and ready > window.heal_end:
+                starting.append((node, window.heal_end, ready))
     return starting
+
+
+def _ready_after_healing(facts: Facts, fault: Window, polls: Sequence[Status], since: int, latest: int) -> int | None:
+    """Return when a node's `polls` after `since` first showed it ready, but no later than `latest`.
+
+    A node that was not polled any more is ready when the fault's healing is proven; without that proof, return None.
+    """
+    first = bisect_right(polls, since, key=_ASKED)
+    if first < len(polls):
+        return _ready_at(polls[first : bisect_right(polls, latest, key=_ASKED)], latest)
+    if fault.healed is Proof.TRUE:
+        return min(latest, facts.history.time_of(fault.ops[-1]))
+    return None
 
 
 def _able_to_join(facts: Facts, started: int) -> int:
@@ -293,7 +299,8 @@ def _gave_up(window: Window) -> list[str]:
 
 
 def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> list[FaultState]:
-    """Divide a span of time into parts during which nothing changes that concerns these nodes and hosts."""
+    """Divide a span of time wherever a fault of these nodes and hosts begins or ends. Return for each part which of
+    them may be down, degraded or cut off."""
     wanted = set(names) | {facts.history.meta.host_of(name) for name in names}
     windows = [window for window in facts.windows if _may_disturb(window, wanted)]
     outages = [(node, exited, ready) for node, exited, ready in exits(facts) if node in wanted]
@@ -301,12 +308,12 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
         if added := added_at(facts, name):
             outages += [(node, 0, added) for node in group.nodes if node in wanted]
     states = []
-    for low, high in pairwise(_instants_of_change(windows, outages, begin, end)):
-        active = [window for window in windows if window.inject_begin < high and last_effect(window) > low]
-        exited_nodes = {node for node, exited, ready in outages if exited < high and ready > low}
+    for since, until in pairwise(_instants_of_change(windows, outages, begin, end)):
+        active = [window for window in windows if window.inject_begin < until and last_effect(window) > since]
+        exited_nodes = {node for node, exited, ready in outages if exited < until and ready > since}
         down = _stopped_nodes(active) | exited_nodes
         degraded = _degraded_names(facts, active, wanted) - down
-        states.append(FaultState(low, high, down, _cut_pairs(active), _unclear_faults(active), degraded))
+        states.append(FaultState(since, until, down, _cut_pairs(active), _unclear_faults(active), degraded))
     return states
 
 
@@ -387,10 +394,11 @@ def _connected_sets(facts: Facts, state: FaultState, nodes: Iterable[str], size:
 def _reaches_needed_roles(facts: Facts, state: FaultState, participants: Participants, name: str) -> bool:
     """Tell whether a node or host reaches as many healthy and connected nodes of each other role as sends need."""
     host = facts.history.meta.host_of
-    return all(
-        any(_connected_sets(facts, state, [node for node in nodes if state.connected(host(name), host(node))], count))
-        for nodes, count in participants.needed_roles
-    )
+    for nodes, needed_count in participants.needed_roles:
+        reachable = [node for node in nodes if state.connected(host(name), host(node))]
+        if not any(_connected_sets(facts, state, reachable, needed_count)):
+            return False
+    return True
 
 
 def possible_leaders(facts: Facts, state: FaultState, participants: Participants) -> list[str]:
@@ -420,8 +428,11 @@ def stuck_voters(facts: Facts, state: FaultState, participants: Participants, el
     if elects in ("by-hand", "never"):
         return unable
     deciders = [node for nodes, _ in participants.needed_roles for node in nodes if node not in state.down]
-    heard = {node for node in unable - state.down if any(state.connected(host(node), host(one)) for one in deciders)}
-    return voters & state.degraded | heard
+    stuck = voters & state.degraded
+    for node in unable - state.down:
+        if any(state.connected(host(node), host(decider)) for decider in deciders):
+            stuck |= {node}
+    return stuck
 
 
 def must_serve(facts: Facts, state: FaultState, participants: Participants, *, every_client: bool = False) -> bool:
@@ -473,17 +484,17 @@ def after_restarts(
     *,
     every_client: bool = False,
 ) -> FaultState:
-    """Return the part of a state in which a group must make progress: it begins when enough of its nodes have started.
+    """Return `state` with its beginning postponed until enough nodes have finished starting for the group to serve.
 
-    A node that is being started excuses only a group that needs it for its quorum.
+    `starting` has (node, started, ready) for each start. A node that the group does not need postpones nothing.
     """
     begin = state.begin
-    waiting = sorted((until, node) for node, since, until in starting if since <= begin < until)
+    waiting = sorted((ready, node) for node, started, ready in starting if started <= begin < ready)
     while waiting:
-        without = replace(state, down=state.down.union(node for _, node in waiting))
-        if must_serve(facts, without, participants, every_client=every_client):
+        without_waiting = replace(state, down=state.down.union(node for _, node in waiting))
+        if must_serve(facts, without_waiting, participants, every_client=every_client):
             break
-        begin = waiting.pop(0)[0]
+        begin, _ = waiting.pop(0)  # the next node gets ready
     return replace(state, begin=min(begin, state.end))
 
 

@@ -32,7 +32,8 @@ class Sightings:
     uncounted_by: Int  # when a count first showed that it or another message between the ends was gone, or NEVER
 
     def events_showing(self, rows: Mask) -> list[int]:
-        """Return the indices of the last extents with these messages, and of the first ones without them."""
+        """Return the event indices of the last queue snapshots with the marked messages, and of the first without
+        them."""
         with_them = set(np.unique(self.intact_until[rows]).tolist())
         without_them = set(np.unique(self.gone_by[rows]).tolist())
         return [extent.index for extent in self.extents if extent.t_asked in with_them or extent.time in without_them]
@@ -50,20 +51,23 @@ class Sightings:
 def sightings_of(
     queue: StoredMessages, extents: Sequence[RecordedExtent], faults: Sequence[Window], expiry: Int
 ) -> Sightings:
-    """Compare the messages of a queue with its extents. `faults` are those of the cluster, and `expiry` says from when
-    on a limit may remove each message."""
+    """Return for each message of a queue until when it was certainly there, and by when it was gone.
+
+    The evidence is the lab's snapshots of the queue (`extents`) and the clients' reads. `faults` are those of the
+    cluster, and `expiry` says from when on a retention limit may delete each message.
+    """
     comparison = _Comparison(queue, extents, faults, expiry)
     for extent in extents:
-        comparison.add(extent, is_calm=not faults_during(faults, extent.t_asked, extent.time))
+        comparison.add(extent, is_fault_free=not faults_during(faults, extent.t_asked, extent.time))
     sightings = comparison.sightings
     # A consumer's library may deliver from its buffer what the queue no longer has, so extents are preferred.
-    read = queue.last_reads(with_consumers=not extents)
-    np.maximum(sightings.intact_until, np.where(read < sightings.gone_by, read, -1), out=sightings.intact_until)
+    read_at = queue.last_reads(with_consumers=not extents)
+    np.maximum(sightings.intact_until, np.where(read_at < sightings.gone_by, read_at, -1), out=sightings.intact_until)
     return sightings
 
 
 def _overlapped_by_later(extents: Sequence[RecordedExtent]) -> set[int]:
-    """Return the indices of the extents that were recorded while another reading was under way."""
+    """Return the event indices of the queue snapshots that ended after a later one had already been requested."""
     overlapped = set()
     next_asked = int(NEVER)
     for extent in reversed(extents):
@@ -79,6 +83,7 @@ class _Comparison:
     def __init__(
         self, queue: StoredMessages, extents: Sequence[RecordedExtent], faults: Sequence[Window], expiry: Int
     ) -> None:
+        """Prepare to compare a queue's messages with its snapshots (`extents`). At first no message counts as gone."""
         self._queue = queue
         self._expiry = expiry
         asked = np.array([-1, *sorted(extent.t_asked for extent in extents)], dtype=np.int64)
@@ -97,16 +102,18 @@ class _Comparison:
         self._rows = np.zeros(0, dtype=np.int64)  # of the messages that are sent, and not known to be trimmed
         self._sent_count = 0
         self._overlapped = _overlapped_by_later(extents)
-        self._calm: list[RecordedExtent] = []  # the extents with positions that no fault has met
+        self._fault_free_extents: list[RecordedExtent] = []  # the extents with positions that no fault has met
 
-    def add(self, extent: RecordedExtent, *, is_calm: bool) -> None:
-        """Take the next extent into account. Unless it `is_calm`, it may come from a node that is behind the others, so
-        a low end or count proves nothing."""
+    def add(self, extent: RecordedExtent, *, is_fault_free: bool) -> None:
+        """Note which messages the next snapshot of the queue shows as present or gone, by its offsets, values or count.
+
+        During a fault it may come from a node that is behind the others, so a low end or count proves nothing then.
+        """
         sent_count = int(np.searchsorted(self._queue.sent, extent.time))
         self._rows = np.append(self._rows, np.arange(self._sent_count, sent_count))
         self._sent_count = sent_count
         if self._queue.has_positions and extent.first is not None and extent.end is not None:
-            rows = self._between_ends(extent, extent.first, extent.end, is_calm=is_calm)
+            rows = self._between_ends(extent, extent.first, extent.end, is_fault_free=is_fault_free)
             if extent.count is None:  # the ends do not show when a message has left from between them
                 may_be_in_hole = self._queue.follows_survivor[rows] | (self._jumped[rows] <= extent.time)
                 rows = rows[~(self._is_missing[rows] & may_be_in_hole)]
@@ -119,20 +126,20 @@ class _Comparison:
                 self._rows = self._rows[self._expiry[self._rows] > extent.time]
             rows = self._rows
         if extent.values is not None:
-            self._compare_values(rows, extent, extent.values, is_calm=is_calm)
+            self._compare_values(rows, extent, extent.values, is_fault_free=is_fault_free)
         elif extent.count is not None:
             rows = rows[self.sightings.gone_by[rows] > extent.t_asked]
-            self._compare_count(rows, extent, extent.count, is_calm=is_calm)
+            self._compare_count(rows, extent, extent.count, is_fault_free=is_fault_free)
 
-    def _between_ends(self, extent: RecordedExtent, first: int, end: int, *, is_calm: bool) -> Int:
+    def _between_ends(self, extent: RecordedExtent, first: int, end: int, *, is_fault_free: bool) -> Int:
         """Note the messages that are gone from either end of the queue, and return the rows of those in between.
 
         The end may lag behind the acknowledgements, so it shows a removal only if it has moved back. If the
         beginning moves back, messages have become visible, for example those of a transaction that was open.
         """
         queue = self._queue
-        previous = next((other for other in reversed(self._calm) if other.time <= extent.t_asked), extent)
-        if is_calm and first < (previous.first or 0):
+        previous = next((other for other in reversed(self._fault_free_extents) if other.time <= extent.t_asked), extent)
+        if is_fault_free and first < (previous.first or 0):
             self._rows = np.arange(self._sent_count)
         is_trimmed = queue.place[self._rows] < first
         self._note_gone(self._rows[is_trimmed], extent)
@@ -140,42 +147,50 @@ class _Comparison:
         # A reading that overlaps this one may still count the trimmed messages.
         self._rows = self._rows[~is_trimmed | (extent.index in self._overlapped)]
         is_inside = (queue.place[rows] < end) & (self._replaced[rows] > extent.time)
-        if is_calm and end < (previous.end or 0):
+        if is_fault_free and end < (previous.end or 0):
             self._note_gone(rows[~is_inside & (queue.answered[rows] < extent.t_asked)], extent)
-        if is_calm:
-            self._calm.append(extent)
+        if is_fault_free:
+            self._fault_free_extents.append(extent)
         inside: Int = rows[is_inside]
         return inside
 
-    def _compare_values(self, rows: Int, extent: RecordedExtent, values: Sequence[str], *, is_calm: bool) -> None:
-        """Compare the values that a queue held with the messages in `rows`."""
+    def _compare_values(self, rows: Int, extent: RecordedExtent, values: Sequence[str], *, is_fault_free: bool) -> None:
+        """Note the messages in `rows` as present if a snapshot of the queue lists them in `values`. If no fault was
+        active, note the others as gone, provided that they were acknowledged before and are missing in the end."""
         queue = self._queue
         is_held = np.isin(queue.values[rows], [queue.history.value_numbers.get(value, -1) for value in values])
         self._note_present(rows[is_held], extent)
-        if is_calm:
+        if is_fault_free:
             is_owed = self._is_missing[rows] & (queue.answered[rows] < extent.t_asked)
             self._note_gone(rows[is_owed & ~is_held], extent)
 
-    def _compare_count(self, rows: Int, extent: RecordedExtent, count: int, *, is_calm: bool) -> None:
-        """Compare a count with the messages in `rows`, which the queue may have held."""
+    def _compare_count(self, rows: Int, extent: RecordedExtent, count: int, *, is_fault_free: bool) -> None:
+        """Note what the message `count` in a snapshot of the queue proves about the messages in `rows`.
+
+        A full count shows that all were present. Without a fault, a count that leaves no room for those missing in the
+        end shows that they were gone, and one in between only that some message was.
+        """
         queue = self._queue
         possible = rows[self._leaves_by[rows] >= extent.t_asked - ACKNOWLEDGING_NS]
-        owed = rows[(queue.answered[rows] < extent.t_asked) & (self._leaves_from[rows] > extent.time)]
+        expected = rows[(queue.answered[rows] < extent.t_asked) & (self._leaves_from[rows] > extent.time)]
         # A limit may remove a message from a work queue while a consumer is handling it.
-        may_have_expired = np.maximum(self._expiry[owed], queue.received[owed]) <= extent.time
-        owed = owed[~may_have_expired | (self._leaves_by[owed] == NEVER)]
+        may_have_expired = np.maximum(self._expiry[expected], queue.received[expected]) <= extent.time
+        expected = expected[~may_have_expired | (self._leaves_by[expected] == NEVER)]
         if count >= len(possible):
             self._note_present(possible, extent)
-        elif is_calm and count <= np.count_nonzero(~self._is_missing[owed]):
-            self._note_gone(owed[self._is_missing[owed]], extent)
-        elif is_calm and count < np.count_nonzero(queue.logs.promised[queue.values[owed]]):
-            np.minimum.at(self.sightings.uncounted_by, owed, extent.time)
+        elif is_fault_free and count <= np.count_nonzero(~self._is_missing[expected]):
+            self._note_gone(expected[self._is_missing[expected]], extent)
+        elif is_fault_free and count < np.count_nonzero(queue.logs.promised[queue.values[expected]]):
+            np.minimum.at(self.sightings.uncounted_by, expected, extent.time)
 
     def _note_present(self, rows: Int, extent: RecordedExtent) -> None:
+        """Note that a snapshot of the queue had these messages, which refutes earlier signs that they were gone."""
         np.maximum.at(self.sightings.intact_until, rows, extent.t_asked)
         for missed_at in (self.sightings.gone_by, self.sightings.uncounted_by):
             is_refuted = missed_at[rows] <= extent.t_asked
             missed_at[rows[is_refuted]] = NEVER
 
     def _note_gone(self, rows: Int, extent: RecordedExtent) -> None:
+        """Note that these messages were gone by the time of a snapshot of the queue, unless an earlier time is
+        known."""
         np.minimum.at(self.sightings.gone_by, rows, extent.time)

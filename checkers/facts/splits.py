@@ -26,8 +26,8 @@ class Overlap(NamedTuple):
 
 
 def possible_splits(facts: Facts, group: str) -> list[tuple[int, int]]:
-    """Return the spans in which the claims allow a group two leaders: from a fault that keeps its replicas apart until
-    shortly after that is over and only one leader is left."""
+    """Return the spans in which a group may have had two leaders, in a system that admits split brain: from a fault
+    that keeps its replicas apart until shortly after that is over and only one leader is left."""
     meta = facts.history.meta
     nodes = set(meta.groups[group].nodes)
     if not meta.claims.may_split or len(nodes) < 2:
@@ -36,11 +36,12 @@ def possible_splits(facts: Facts, group: str) -> list[tuple[int, int]]:
     for fault in facts.windows:
         if not (fault.injected.holds and fault.has(*SPLITTING, Effect.DEGRADES_NETWORK) and fault.touches(nodes)):
             continue
-        over = last_effect(fault)
-        ends = [one.end for one in leader_overlaps(facts, group) if fault.inject_begin <= one.begin <= over + GRACE_NS]
+        fault_end = last_effect(fault)
+        overlaps = leader_overlaps(facts, group)
+        overlap_ends = [one.end for one in overlaps if fault.inject_begin <= one.begin <= fault_end + GRACE_NS]
         separates = fault.has(Effect.FREEZES_PROCESS) or any(nodes.issuperset(pair) for pair in fault.cut or ())
-        if ends or separates:
-            spans.append((fault.inject_begin, max([over, *ends]) + SETTLING_NS))
+        if overlap_ends or separates:
+            spans.append((fault.inject_begin, max([fault_end, *overlap_ends]) + SETTLING_NS))
     return spans
 
 

@@ -27,6 +27,8 @@ class StoredMessages:
     """
 
     def __init__(self, history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs, number: int) -> None:
+        """Select the sends that the queue `number` is known to have stored, with their times and positions. Count in
+        `unknown_sends` how many further records it may hold."""
         self.history = history
         self.windows = windows
         self.drain = drain
@@ -40,10 +42,10 @@ class StoredMessages:
         offset = np.full(len(history.values), -1, dtype=np.int64)
         np.maximum.at(offset, logs.value[self.log_rows], logs.offset[self.log_rows])
         self.send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
-        mine = (self.send_queue == number) & (sends.type != FAIL)
+        may_be_stored = (self.send_queue == number) & (sends.type != FAIL)
         is_stored = offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.seen[sends.value]
-        self.rows = rows = np.flatnonzero(mine & is_stored)
-        self.unknown_sends = int(np.count_nonzero(mine & ~is_stored)) + self._further_copies()
+        self.rows = rows = np.flatnonzero(may_be_stored & is_stored)
+        self.unknown_sends = int(np.count_nonzero(may_be_stored & ~is_stored)) + self._further_copies()
         # Aborted messages, and the markers that end transactions, may count towards a limit as well.
         self.unknown_sends += sum(len(event.value["values"]) + 1 for event in history.lab("transaction"))
         self.values = sends.value[rows].astype(np.int64)
@@ -75,10 +77,11 @@ class StoredMessages:
         return first[self.values]
 
     def _first_of_newer(self, times: Int) -> Int:
-        """Return for each message the earliest of these times among the messages that are certainly newer."""
+        """Given a time for each message, such as that of its delivery, return for each the earliest time among the
+        messages that are certainly newer; NEVER if there is none."""
         order = np.argsort(self.place, kind="stable")
-        earliest = np.append(np.minimum.accumulate(times[order][::-1])[::-1], NEVER)
-        return earliest[np.searchsorted(self.place[order], self.last_place, side="right")]
+        suffix_minimum = np.append(np.minimum.accumulate(times[order][::-1])[::-1], NEVER)
+        return suffix_minimum[np.searchsorted(self.place[order], self.last_place, side="right")]
 
     def skipped_by_consumers(self) -> Int:
         """Return for each message that no consumer received when one got a newer message; NEVER for all others."""
@@ -91,13 +94,17 @@ class StoredMessages:
         return np.where(self.received == NEVER, passed, NEVER)
 
     def missed_by_readers(self) -> Int:
-        """Return for each message that nobody ever read when the lab's own readers, which read in order and had begun
-        before it, got a newer one. It is NEVER for all other messages."""
+        """Return when the lab's sequential readers skipped each message; NEVER if they did not.
+
+        They skipped it if they got an older and a newer message, and nobody ever read the message itself.
+        """
         reads = self.history.reads
-        read = self._first_reads((reads.group < 0) & (reads.kind == POLL) & (reads.gaps_allowed == 0))
-        is_missed = ~self.logs.seen[self.values] & (self.place > self.last_place[read < NEVER].min(initial=NEVER))
-        passed = self._first_of_newer(read)  # it may precede the send, if a deposed leader had been further ahead
-        return np.where(is_missed & (passed > self.sent), passed, NEVER)
+        is_sequential_read = (reads.group < 0) & (reads.kind == POLL) & (reads.gaps_allowed == 0)
+        read_at = self._first_reads(is_sequential_read)
+        oldest_read_place = self.last_place[read_at < NEVER].min(initial=NEVER)
+        is_missed = ~self.logs.seen[self.values] & (self.place > oldest_read_place)
+        newer_read_at = self._first_of_newer(read_at)  # may precede the send, if a deposed leader was further ahead
+        return np.where(is_missed & (newer_read_at > self.sent), newer_read_at, NEVER)
 
     def is_hit_by(self, fault: Window) -> bool:
         """Tell whether a fault of the cluster can have disturbed the group of this queue."""
@@ -109,7 +116,8 @@ class StoredMessages:
         """Return for each message when the last read began that returned it; -1 if none did."""
         history = self.history
         entries = history.entries
-        rows = np.flatnonzero(((history.reads.group < 0) | with_consumers)[entries.read] & (entries.value >= 0))
+        is_wanted_read = (history.reads.group < 0) | with_consumers  # the lab's own readers have no consumer group
+        rows = np.flatnonzero(is_wanted_read[entries.read] & (entries.value >= 0))
         last = np.full(len(history.values), -1, dtype=np.int64)
         np.maximum.at(last, entries.value[rows], history.events.time[history.reads.invoked[entries.read[rows]]])
         return last[self.values]
@@ -123,15 +131,20 @@ class StoredMessages:
         return replaced
 
     def rewound_at(self) -> Int:
-        """Return for each message when the first send after its acknowledgement began that got no higher position;
-        NEVER if none did. Where positions have gaps, a lost message's own position need not be used again."""
+        """Return for each message when the log was seen to be truncated below it; NEVER if it was not.
+
+        That is the beginning of the first send after its acknowledgement that got the same or a lower position.
+        """
         rewound = np.full_like(self.sent, NEVER)
         first_later = np.searchsorted(self.sent, self.answered, side="right")
         lowest_from = np.append(np.minimum.accumulate(self.place[::-1])[::-1], NEVER)
         affected = np.flatnonzero(lowest_from[first_later] <= self.place)
         unanswered = deque(affected[np.argsort(first_later[affected])].tolist())
         highest_first: list[tuple[int, int]] = []  # a heap of negated positions, each with its row
-        for later in range(len(self.sent) if unanswered else 0):
+        if not unanswered:
+            return rewound
+        # Go through the sends in order. Each rewinds the messages that are acknowledged at or above its position.
+        for later in range(len(self.sent)):
             while unanswered and first_later[unanswered[0]] <= later:
                 row = unanswered.popleft()
                 heapq.heappush(highest_first, (-int(self.place[row]), row))
@@ -141,9 +154,11 @@ class StoredMessages:
         return rewound
 
     def jumped_at(self, faults: Sequence[Window]) -> Int:
-        """Return for each message when the first fault began across which later positions jumped further than they ever
-        do without one; NEVER if there is none. Timestamps and sequences jump like this, and do not move back after a
-        loss."""
+        """Return for each message the beginning of the first fault during which later positions jumped; NEVER if none.
+
+        A jump is a larger step between two positions than any without a fault. Where positions are timestamps or
+        sequences, a loss looks like this, since they never move back.
+        """
         order = np.argsort(self.place, kind="stable")
         distances = np.diff(self.place[order])
         sent = self.sent[order][:-1]
@@ -209,7 +224,7 @@ def _consumed_at(history: History) -> Int:
     entries = history.entries
     by_group = []
     for group in history.meta.consumer_groups:
-        is_in_group = reads.group == (list(history.groups).index(group) if group in history.groups else -2)
+        is_in_group = np.isin(reads.group, [number for number, name in enumerate(history.groups) if name == group])
         has_handlers = history.meta.handling_ns is not None or bool((is_in_group & (reads.kind == HANDLE)).any())
         is_done = is_in_group & (reads.kind == (HANDLE if has_handlers else POLL)) & (reads.type == OK)
         rows = np.flatnonzero(is_done[entries.read] & (entries.value >= 0))

@@ -22,7 +22,7 @@ def queues_of_topic(history: History, topic: str) -> list[int]:
 
 
 def named_queues(history: History) -> Int:
-    """Return for each send the queue that its answer names, or else its request. Its topic decides the label."""
+    """Return for each send the number of the queue that its answer names, or else the one that its request names."""
     sends = history.sends
     return np.where(sends.queue >= 0, sends.queue, sends.requested_queue).astype(np.int64)
 
@@ -34,12 +34,17 @@ def unsubscribed_values(history: History, group: str) -> Mask:
 
 
 def forbidden_values(history: History, group: str) -> Mask:
-    """Mark those of the `unsubscribed_values` that the group must not get, since each of those filters rejects them."""
+    """Mark the messages that a consumer group must not get: they were sent to another topic than its own, or every
+    filter that it has had since their sends rejects them."""
     return _rejected_values(history, group, np.all)
 
 
 def _rejected_values(history: History, group: str, combine: Callable[..., Mask]) -> Mask:
-    """`combine` makes one decision of those of the filters."""
+    """Mark the messages that a consumer group has not subscribed to, by their topic or their label.
+
+    Its filter may change during the run. `combine` is `np.any` if one filter since the send must reject the message,
+    and `np.all` if all must.
+    """
     marked = np.zeros(len(history.values), dtype=bool)
     routes = history.meta.traits.routes
     if routes is None or group not in routes.groups:
@@ -81,8 +86,8 @@ def subscribed_sends(history: History, group: str) -> Mask:
 
 
 def are_between_filters(history: History, rows: Int) -> bool:
-    """Return whether no group had to get the messages of these sends, although one has their labels in the end: one
-    group has given a label up, and it was taken over only after they were sent."""
+    """Tell whether all these sends fell into a gap between subscriptions: one consumer group had dropped their label
+    from its filter, and another added it only later. So no group had to get them."""
     routes = history.meta.traits.routes
     if routes is None or any(subscribed_sends(history, group)[rows].any() for group in routes.groups):
         return False
@@ -114,8 +119,11 @@ def is_nearly_idle(meta: Meta, name: str) -> bool:
 
 
 def gate_for(meta: Meta, replica_group: str, gate: float) -> float:
-    """Return how many sends a gate demands of a replica group. If its topics get less than an even share of the sends,
-    that is less in proportion; of a nearly idle topic, nothing."""
+    """Return how many sends a replica group needs for the run to count, given the general minimum `gate`.
+
+    The minimum is scaled down if the group's topics get less than an even share of the sends; 0 if they are nearly
+    idle.
+    """
     routes = meta.traits.routes
     if routes is None:
         return gate

@@ -114,7 +114,7 @@ def acknowledgements(facts: Facts) -> Acks:
 
 
 def _ack_claims(facts: Facts, acks: Acks) -> list[Claim]:
-    """Return one claim for each group, node and term in which sends were acknowledged."""
+    """Return evidence of leadership (a claim) for each group, node and term in which sends were acknowledged."""
     known = np.flatnonzero((acks.node >= 0) & (acks.term >= 0))
     if not len(known):
         return []
@@ -126,7 +126,8 @@ def _ack_claims(facts: Facts, acks: Acks) -> list[Claim]:
 
 
 def _ack_claim(facts: Facts, acks: Acks, rows: Int) -> Claim:
-    """Return the claim for the `rows` of `acks`, which have one group, node and term, and are sorted by their end."""
+    """Return the evidence that a node led a term, from the sends that it acknowledged in that term. `rows` are their
+    positions in `acks`, sorted by the time of the answer."""
     sends = facts.history.sends
     first_answered = int(rows[0])
     last_begun = int(rows[np.argmax(acks.begin[rows])])
@@ -158,7 +159,8 @@ def claims(facts: Facts, acks: Acks) -> list[Claim]:
 
 
 def _combined(old: Claim, new: Claim) -> Claim:
-    """Merge two claims of one kind. `first` is the interval that ends first, and `last` the one that begins last."""
+    """Merge two pieces of evidence that a node led a term. Of their (begin, end) intervals, `first` keeps the one that
+    ends first, and `last` the one that begins last."""
     firsts = [claim.first for claim in (old, new) if claim.first is not None]
     lasts = [claim.last for claim in (old, new) if claim.last is not None]
     first = min(firsts, key=lambda interval: interval[1], default=None)
@@ -176,7 +178,16 @@ def _status_claims(facts: Facts, acks: Acks) -> Iterator[Claim]:
         if status.leads and status.term is not None:
             interval = (status.asked, status.time)
             kind = SERVING if status.serving else STATUS
-            yield Claim(status.group, status.term, status.node, kind, interval, interval, 1, (status.index,))
+            yield Claim(
+                status.group,
+                status.term,
+                status.node,
+                kind,
+                first=interval,
+                last=interval,
+                count=1,
+                ops=(status.index,),
+            )
 
 
 def _election_claims(facts: Facts) -> Iterator[Claim]:
@@ -184,7 +195,16 @@ def _election_claims(facts: Facts) -> Iterator[Claim]:
     for ballot in facts.observed.ballots:
         if ballot.event == "elected":
             instant = None if ballot.time is None else (ballot.time, ballot.time)
-            yield Claim(ballot.group, ballot.term, ballot.node, ELECTION, instant, instant, 1, (ballot.index,))
+            yield Claim(
+                ballot.group,
+                ballot.term,
+                ballot.node,
+                ELECTION,
+                first=instant,
+                last=instant,
+                count=1,
+                ops=(ballot.index,),
+            )
 
 
 def _log_claims(facts: Facts) -> Iterator[Claim]:
@@ -195,7 +215,7 @@ def _log_claims(facts: Facts) -> Iterator[Claim]:
     for dump in facts.replicas.dumps:
         for epoch in dump.epochs:
             if meta.group_of_node(epoch.id) == dump.group:
-                yield Claim(dump.group, epoch.number, epoch.id, LOG, None, None, 1, (dump.index,))
+                yield Claim(dump.group, epoch.number, epoch.id, LOG, first=None, last=None, count=1, ops=(dump.index,))
 
 
 @dataclass(frozen=True, slots=True)
@@ -252,17 +272,17 @@ def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
 
 
 def _possibly_from(evidence: Sequence[Claim]) -> int | None:
-    """Return the earliest beginning of the claims' first intervals."""
+    """Return the earliest time at which the evidence may have seen a node lead; None if it has no times."""
     return min((claim.first[0] for claim in evidence if claim.first), default=None)
 
 
 def _certainly_from(evidence: Sequence[Claim]) -> int | None:
-    """Return the earliest end of the claims' first intervals."""
+    """Return the earliest time by which a node had certainly led; None if the evidence has no times."""
     return min((claim.first[1] for claim in evidence if claim.first), default=None)
 
 
 def _certainly_until(evidence: Sequence[Claim]) -> int | None:
-    """Return the latest beginning of the claims' last intervals."""
+    """Return the latest time up to which a node certainly still led; None if the evidence has no times."""
     return max((claim.last[0] for claim in evidence if claim.last), default=None)
 
 

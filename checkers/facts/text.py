@@ -51,6 +51,7 @@ def send_text(history: History, row: int) -> str:
 
 
 def _request_text(history: History, row: int) -> str:
+    """Return the request of a send as "VALUE to QUEUE", or only its value if it named no queue."""
     sends = history.sends
     queue = int(sends.requested_queue[row])
     queue_text = f" to {history.queues[queue]}" if queue >= 0 else ""
@@ -58,18 +59,20 @@ def _request_text(history: History, row: int) -> str:
 
 
 def _answer_text(history: History, row: int) -> str:
+    """Describe the answer to a send, such as "SEND_OK from n1 at offset 7, epoch 2 after 1.5 ms". Parts that were not
+    recorded (-1) are left out."""
     sends = history.sends
-    took = (history.time_of(int(sends.returned[row])) - history.time_of(int(sends.invoked[row]))) / 1e6
+    latency_ms = (history.time_of(int(sends.returned[row])) - history.time_of(int(sends.invoked[row]))) / 1e6
     status = int(sends.status[row])
-    word = history.statuses[status] if status >= 0 else _OUTCOMES[TYPES[int(sends.type[row])]]
-    if word in (SEND_OK, "ok") and not history.meta.words.acknowledgement:
-        word = history.meta.words.an_acknowledgement
+    outcome = history.statuses[status] if status >= 0 else _OUTCOMES[TYPES[int(sends.type[row])]]
+    if outcome in (SEND_OK, "ok") and not history.meta.words.acknowledgement:
+        outcome = history.meta.words.an_acknowledgement
     node, offset, epoch, error = (int(column[row]) for column in (sends.node, sends.offset, sends.epoch, sends.error))
     by = f" from {history.nodes[node]}" if node >= 0 else ""
     place = f" at {history.meta.words.position} {offset}" if offset >= 0 else ""
     term = f", epoch {term_text(epoch)}" if epoch >= 0 else ""
     cause = f" ({history.errors[error]})" if error >= 0 else ""
-    return f"{word}{by}{place}{term}{cause} after {took:.1f} ms"
+    return f"{outcome}{by}{place}{term}{cause} after {latency_ms:.1f} ms"
 
 
 def describe_event(history: History, index: int) -> dict[str, Any]:

@@ -15,6 +15,7 @@ class BestBefore(Generic[T]):
     """Values, each with a time. Finds the one of the highest `rank` among those before a given time."""
 
     def __init__(self, timed: Iterable[tuple[int, T]], rank: Callable[[T], int]) -> None:
+        """Sort (time, value) pairs by time, and keep for each the value of the highest `rank` up to it."""
         ordered = sorted(timed, key=itemgetter(0))
         self._times = [time for time, _ in ordered]
         self._best: list[T] = []
@@ -31,8 +32,9 @@ class FirstAnswers:
     """Requests, each as the times at which it was sent and answered."""
 
     def __init__(self, requests: Iterable[tuple[int, int]]) -> None:
+        # With both times negated, "the highest before a time" becomes "the earliest answer to a later request".
         self._earliest = BestBefore(((-asked, answered) for asked, answered in requests), lambda answered: -answered)
 
     def since(self, time: int) -> int | None:
         """Return the time of the first answer to a request that was sent at `time` or later; None without one."""
-        return self._earliest.before(1 - time)
+        return self._earliest.before(-time + 1)  # the index holds negated times; + 1 includes `time` itself

@@ -16,7 +16,8 @@ from checkers.history.columns import DRAIN, OK, History, Int
 
 
 def judge_readings(history: History) -> Drain:
-    """Return what the readings of an application's topics establish, in the form of a drain."""
+    """Return for each queue of a user's program what the lab read from it, and whether a message that is missing there
+    is proven lost. If not, `doubts` says why. The result has the form of a run's final read."""
     reads = history.reads
     steps = read_steps(history)
     is_reading = reads.kind == DRAIN
@@ -27,7 +28,7 @@ def judge_readings(history: History) -> Drain:
         rows_by_topic.setdefault(topics[reads.queue[row]], []).append(row)
     count = len(history.queues)
     decided = np.zeros(count, dtype=bool)
-    asked = np.full(count, -1, dtype=np.int64)
+    first_reading = np.full(count, -1, dtype=np.int64)
     entries: dict[int, Int] = {}
     doubts: dict[int, tuple[Doubt, ...]] = {}
     for queue, topic in enumerate(topics):
@@ -39,8 +40,18 @@ def judge_readings(history: History) -> Drain:
         else:
             decided[queue] = True
         rows = rows_by_topic.get(topic, [])
-        asked[queue] = min((int(reads.invoked[row]) for row in rows), default=-1)
-        places = [np.arange(reads.start[row], reads.stop[row]) for row in rows if reads.queue[row] == queue]
-        entries[queue] = np.concatenate(places) if places else np.zeros(0, dtype=np.int64)
-    none = np.full(count, -1, dtype=np.int64)
-    return Drain(steps, decided, doubts, entries, none, asked, (), frozenset(), is_reading)
+        first_reading[queue] = min((int(reads.invoked[row]) for row in rows), default=-1)
+        entry_rows = [np.arange(reads.start[row], reads.stop[row]) for row in rows if reads.queue[row] == queue]
+        entries[queue] = np.concatenate(entry_rows) if entry_rows else np.zeros(0, dtype=np.int64)
+    no_end_markers = np.full(count, -1, dtype=np.int64)
+    return Drain(
+        steps=steps,
+        decided=decided,
+        doubts=doubts,
+        entries=entries,
+        sentinel=no_end_markers,
+        asked=first_reading,
+        unstable=(),
+        excluded=frozenset(),
+        final=is_reading,
+    )

@@ -51,7 +51,8 @@ def transactions_of(facts: Facts) -> list[Transaction]:
             number = history.value_numbers.get(value)
             if number is not None and (row := int(logs.sender[number])) >= 0:
                 is_missing = bool(missing[row])
-                parts.append(Part(value, row, position, bool(logs.seen[number]) and not is_missing, is_missing))
+                is_there = bool(logs.seen[number]) and not is_missing
+                parts.append(Part(value, row, position, is_there, is_missing))
         if parts:
             outcome = {OK: "committed", FAIL: "failed"}.get(int(history.sends.type[parts[-1].row]), "unknown")
             transactions.append(Transaction(event.value["name"], event.time, outcome, tuple(parts)))
@@ -68,8 +69,11 @@ def _missing(facts: Facts) -> Mask:
     values = sends.value.astype(np.int64)
     has_stayed = facts.logs.drained[values]
     is_beyond_limits = facts.retention.beyond_limits(values)
-    missing: Mask = np.append(facts.drain.decided, False)[queue] & ~has_stayed & is_beyond_limits
-    for number in np.unique(queue[~is_beyond_limits]).tolist():
-        answers = sends.returned[(queue == number) & has_stayed & (sends.type == OK)].astype(np.int64)
-        missing[(queue == number) & (sends.type != OK) & (sends.invoked < answers.min(initial=NEVER))] = False
+    is_fully_read = np.append(facts.drain.decided, False)[queue]  # False is for the queue -1 (unknown)
+    missing: Mask = is_fully_read & ~has_stayed & is_beyond_limits
+    for trimmed_queue in np.unique(queue[~is_beyond_limits]).tolist():
+        in_queue = queue == trimmed_queue
+        answers_of_survivors = sends.returned[in_queue & has_stayed & (sends.type == OK)].astype(np.int64)
+        may_precede_survivors = sends.invoked < answers_of_survivors.min(initial=NEVER)
+        missing[in_queue & (sends.type != OK) & may_precede_survivors] = False
     return missing

@@ -11,7 +11,8 @@ from checkers.summary import WeakerPromise
 
 
 def weaker_promises(facts: Facts) -> list[WeakerPromise]:
-    """Return the weakest promise of each such group; the fewest copies come first, and then the earliest."""
+    """Return the weakest promise of each group whose acknowledgements came to guarantee fewer copies than at the start
+    of the run. The fewest copies come first, and then the earliest."""
     found = (_single_copy(facts, group) or _smallest_majority(facts, group) for group in facts.history.meta.groups)
     return sorted(filter(None, found), key=lambda promise: (promise.copies, promise.since_s))
 

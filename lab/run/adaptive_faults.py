@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -55,6 +55,15 @@ class _Progress:
     nodes: tuple[str, ...] = ()
 
 
+class _Trigger(NamedTuple):
+    """The event from which the delay of a fault counts: the healing of the fault ``after``, or the beginning of the
+    fault ``during``. Without either id it is the start of the load."""
+
+    at_ns: int
+    after: str = ""
+    during: str = ""
+
+
 class AdaptiveFaults:
     """The adaptive faults of one run. ``acknowledged`` returns how many sends were acknowledged so far, and ``gates``
     has the run's gates that differ from the defaults."""
@@ -85,7 +94,7 @@ class AdaptiveFaults:
         self._injected: list[InjectedFault] = []
         self._played: list[list[FaultStep]] = []  # the episodes of situations
         self._lasting: list[tuple[InjectedFault, int]] = []  # those that last to the end, with their beginnings
-        self._last_over = ("after", "", 0)  # the key and the id by which a plan names that event, and its time
+        self._last_trigger = _Trigger(at_ns=0)  # for the first faults of the next episode
         self._first_leader = ""
         self._tails: list[tuple[str, LogTails]] = []  # of nodes that have returned, with the kinds of their faults
         self._log_lines: dict[str, list[str]] = {}
@@ -111,20 +120,23 @@ class AdaptiveFaults:
         return schedule_plan(plan, self._injected, self._first_leader, self._clock.now() / 1e9)
 
     async def _run_situations(self) -> None:
-        """Play the episode of each of the plan's situations, for as long as the cluster recovers between them."""
+        """Inject the predefined faults of each scenario (situation) that the plan names, one scenario after the other.
+        Stop if the cluster does not recover between two."""
         plan = self._cluster.plan
         for name in plan.nemesis.situations:
             if not await self._await_safety():
                 return
             outset = self._outset()
-            first, *others = numbered(BY_ID[name].steps(outset), 1 + sum(map(len, self._played)))
+            next_fault_number = 1 + sum(map(len, self._played))
+            first, *others = numbered(BY_ID[name].steps(outset), next_fault_number)
             steps = [replace(first, episode_leader=outset.leader), *others]
             self._played.append(steps)
             await self._scheduler.run_episode(fault_schedule(replace(plan, fault=tuple(steps)), 0), self._clock)
             self._state.forget_answers(self._cluster.topology.brokers)
 
     def _outset(self) -> Outset:
-        """Return the roles in a random group. Of partitions that share their nodes, it is always the first."""
+        """Choose a random replica group for the next faults, and return its leader, its shuffled followers and a spare
+        node. Of partitions that share their nodes, the first is always chosen."""
         topology = self._cluster.topology
         group = topology.group_of(self._rng.choice(topology.aimed_groups).nodes[0])
         assert group is not None
@@ -137,28 +149,37 @@ class AdaptiveFaults:
         return Outset(self._envelope, self._cluster.plan.load, leader, tuple(followers), spare, name)
 
     async def _run_episodes(self) -> None:
-        goal = self._warm_sends
-        needs_level = False
-        is_hasty = True
+        """Draw and run episodes (sets of related faults) until time runs out or the cluster does not recover; then
+        finish with the last faults and operations. An episode normally waits until sends are acknowledged again."""
+        send_goal = self._warm_sends
+        must_catch_up = False
+        skips_wait = True
         while (episode := self._episodes.next(self._clock.now() / 1e9, self._log_lines)) is not None:
             if effects_of(episode.steps[0].word.kind).has(Effect.CORRUPTS_STORE):
-                goal = max(goal, DAMAGE_BYTES // self._cluster.plan.load.message_bytes)
-            is_hasty = not (is_hasty and self._acknowledged() < goal) and not episode.needs_service  # never twice
-            if not await self._await_start(episode, 0 if is_hasty else goal, needs_level or episode.needs_level):
+                send_goal = max(send_goal, DAMAGE_BYTES // self._cluster.plan.load.message_bytes)
+            # The wait is not skipped twice in a row, unless enough sends were acknowledged in between.
+            is_service_unproven = skips_wait and self._acknowledged() < send_goal
+            skips_wait = not (is_service_unproven or episode.needs_service)
+            awaited_sends = 0 if skips_wait else send_goal
+            if not await self._await_start(episode, awaited_sends, must_catch_up or episode.needs_level):
                 break
             steps = await self._run_episode(self._operations.accompanied(episode))
-            if needs_level or episode.needs_level:
+            if must_catch_up or episode.needs_level:
                 self._note_awaited_recovery(steps)
-            goal = max(self._warm_sends, self._acknowledged() + SERVED)
-            needs_level = episode.needs_level and episode.steps[0].word.family in self._envelope.alone
+            send_goal = max(self._warm_sends, self._acknowledged() + SERVED)
+            must_catch_up = episode.needs_level and episode.steps[0].word.family in self._envelope.alone
+        await self._heal_lasting_faults()
+        await self._run_last_episodes()
+        await self._run_closing_operations()
+
+    async def _heal_lasting_faults(self) -> None:
+        """Wait for the time limit, and heal the faults that were to last until then, unless the load has stopped."""
         for fault, begun_ns in self._lasting:
             if await self._clock.until(self._cluster.plan.time_limit.ns):
                 fault.lasting_s = (self._clock.now() - begun_ns) / 1e9
                 await self._scheduler.heal_now(fault.id)
-                self._last_over = ("after", fault.id, self._clock.now())
+                self._last_trigger = _Trigger(self._clock.now(), after=fault.id)
                 self._state.forget_answers(fault.fault.nodes)
-        await self._run_last_episodes()
-        await self._run_closing_operations()
 
     async def _run_crash_episodes(self) -> None:
         """Crash nodes at their file operations, each time as soon as the cluster serves again."""
@@ -174,12 +195,14 @@ class AdaptiveFaults:
         await self._run_last_episodes()
 
     async def _run_last_episodes(self) -> None:
+        """Inject the faults that are kept for the end of the run, each only if all replicas catch up before it."""
         for last in self._episodes.last():
             if await self._await(self._state.is_level, max(self._envelope.election_s, LEVEL_S)):
                 self._note_awaited_recovery(await self._run_episode(last))
 
     async def _run_closing_operations(self) -> None:
-        """Carry out the last operations in one group. They end if the cluster does not become safe for the next."""
+        """Carry out the run's last administrative operations in one random group. Before each, the cluster must
+        acknowledge sends and all replicas must catch up; otherwise the rest is left out."""
         episodes = self._operations.closing()
         group = self._rng.choice(self._cluster.topology.aimed_groups) if episodes else None
         for episode in episodes:
@@ -189,7 +212,8 @@ class AdaptiveFaults:
             self._note_awaited_recovery(await self._run_episode(episode, group))
 
     def _note_awaited_recovery(self, steps: Sequence[_Progress]) -> None:
-        """Let the first faults of this episode wait for the recovery in the recorded plan, too."""
+        """Note that these steps began only after the cluster had recovered, so that a replay waits for that too. It
+        concerns the faults that follow one outside of these steps."""
         ids = {step.fault_id for step in steps}
         for fault in self._injected:
             awaited = fault.after or fault.during
@@ -197,7 +221,7 @@ class AdaptiveFaults:
                 fault.awaited_recovery = True
 
     async def _await_safety(self) -> bool:
-        """Wait until sends are acknowledged and all replicas are level; return whether that came in time."""
+        """Wait until new sends are acknowledged and all replicas have caught up; return whether that came in time."""
         await self._clock.rest(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
         goal = max(self._warm_sends, self._acknowledged() + SERVED)
         longest_s = max(self._recover_s, LEVEL_S)
@@ -220,6 +244,7 @@ class AdaptiveFaults:
         limit_ns = self._cluster.plan.time_limit.ns
 
         def is_wait_over() -> bool:
+            """Tell whether the cluster is ready for the next faults, or the time for further ones has run out."""
             if self._injected and self._clock.now() >= limit_ns:
                 return True
             if self._acknowledged() < sends:
@@ -244,25 +269,34 @@ class AdaptiveFaults:
         return False
 
     async def _run_step(self, step: Step, progress: _Progress, steps: Sequence[_Progress], group: Group) -> None:
-        """Wait for the step of the episode on which this `step` depends, if any; then inject and heal its fault."""
+        """Wait until one step of an episode is due; then inject and heal its fault. `steps` has the progress of all."""
         outlasted = [steps[position].course for position in step.outlasts]
+        awaited_position = step.after if step.during is None else step.during
         try:
-            if step.after is None and step.during is None:
-                key, fault_id, since_ns = self._last_over
+            if awaited_position is None:
+                trigger = self._last_trigger
                 if step.provokes is not None and await _begins_within(steps[step.provokes].course, step.delay_s):
-                    return
-                await self._inject_and_heal(step, progress, outlasted, group, (), key, fault_id, since_ns)
-                return
-            key, position = ("after", step.after) if step.during is None else ("during", step.during)
-            earlier = steps[position or 0]
-            stage = earlier.course.over if key == "after" else earlier.course.begun
-            await stage.reached.wait()
-            if earlier.fault_id and await stage.then(int(step.delay_s * 1e9), self._clock):
-                await self._inject_and_heal(
-                    step, progress, outlasted, group, earlier.nodes, key, earlier.fault_id, stage.at_ns
-                )
+                    return  # the fault that this step was to provoke no longer waits for it
+                await self._inject_and_heal(step, progress, outlasted, group, trigger)
+            else:
+                earlier = steps[awaited_position]
+                if (reached := await self._await_earlier_step(step, earlier)) is not None:
+                    await self._inject_and_heal(step, progress, outlasted, group, reached, earlier.nodes)
         finally:
             progress.course.end(self._clock.now())
+
+    async def _await_earlier_step(self, step: Step, earlier: _Progress) -> _Trigger | None:
+        """Wait until an earlier fault is over or has begun, as `step` demands, and then for the step's delay.
+
+        Return the awaited event; None if the earlier fault was never injected or the load has stopped.
+        """
+        stage = earlier.course.over if step.during is None else earlier.course.begun
+        await stage.reached.wait()
+        if not earlier.fault_id or not await stage.then(int(step.delay_s * 1e9), self._clock):
+            return None
+        if step.during is None:
+            return _Trigger(stage.at_ns, after=earlier.fault_id)
+        return _Trigger(stage.at_ns, during=earlier.fault_id)
 
     async def _inject_and_heal(
         self,
@@ -270,18 +304,18 @@ class AdaptiveFaults:
         progress: _Progress,
         outlasted: Sequence[Course],
         group: Group,
-        earlier: Sequence[str],
-        key: str,
-        of: str,
-        since_ns: int,
+        trigger: _Trigger,
+        earlier_targets: Sequence[str] = (),
     ) -> None:
-        """Carry out a step that is due; ``key`` and ``of`` name the event at ``since_ns`` that it has waited for."""
+        """Choose the targets of a step that is due, inject its fault, and heal it once its duration has passed and the
+        `outlasted` faults are over. The fault is noted for a replay, with its delay since the `trigger`."""
         clock = self._clock
         state = self._state
-        if (fault := self._aiming.aimed(step, present := state.of(group), earlier)) is None:
+        present = state.of(group)
+        if (fault := self._aiming.aimed(step, present, earlier_targets)) is None:
             return
-        after, during = (of, "") if key == "after" else ("", of)
-        injected = InjectedFault(f"f{len(self._injected) + 1}", fault, after, during, (clock.now() - since_ns) / 1e9)
+        delay_s = (clock.now() - trigger.at_ns) / 1e9
+        injected = InjectedFault(f"f{len(self._injected) + 1}", fault, trigger.after, trigger.during, delay_s)
         self._injected.append(injected)
         led = state.led_by(fault.nodes) if step.outlasts_failover and self._envelope.fails_over else []
         effects = effects_of(fault.spec)
@@ -290,6 +324,7 @@ class AdaptiveFaults:
         state.hold(injected.id, fault.nodes if holds_nodes else ())
 
         def note_begin(record: Record) -> int:
+            """Note that the fault is injected, which wakes the steps that wait for it; return the time."""
             progress.fault_id = injected.id
             progress.nodes = fault.nodes or record.targets
             progress.course.begun.reach(begun_ns := self._scheduler.done_ns(record, clock))
@@ -305,9 +340,9 @@ class AdaptiveFaults:
             begun_ns = note_begin(record)
             if step.lasting_s is None or record.permanent:
                 self._lasting += [] if record.permanent else [(injected, begun_ns)]
-                self._last_over = ("during", injected.id, begun_ns)
-                if effects.has(Effect.RESTARTS_PROCESS):  # a roll is over by now
-                    self._last_over = ("after", injected.id, clock.now())
+                self._last_trigger = _Trigger(begun_ns, during=injected.id)
+                if effects.has(Effect.RESTARTS_PROCESS):  # a rolling restart is over by now
+                    self._last_trigger = _Trigger(clock.now(), after=injected.id)
                 state.forget_answers(group.nodes)  # they may name another leader by now
                 return
             if holds_nodes and step.aim is not Aim.AS_WRITTEN:
@@ -326,7 +361,7 @@ class AdaptiveFaults:
                 injected.lasting_s = (clock.now() - begun_ns) / 1e9
                 self._follow_logs(step.word.kind, progress.nodes)
                 await self._scheduler.heal_now(injected.id)
-                self._last_over = ("after", injected.id, clock.now())
+                self._last_trigger = _Trigger(clock.now(), after=injected.id)
         finally:
             state.release(injected.id)
 
@@ -338,6 +373,7 @@ class AdaptiveFaults:
         state = self._state
 
         def is_decided() -> bool:
+            """Tell whether each group has a leader again, or overlapping faults have left no majority to elect one."""
             present = state.of(group)
             has_quorum = 2 * len(present.free & set(present.replicas)) > len(present.replicas)
             return all(map(state.leader, led)) or (not is_alone and not has_quorum)
@@ -349,6 +385,8 @@ class AdaptiveFaults:
         self._waits.end()
 
     def _failover_limit_s(self, step: Step) -> float:
+        """Return how long to wait for a new leader: one election, or a whole recovery for a fault that the system
+        tolerates only alone."""
         return self._recover_s if step.word.family in self._envelope.alone else self._envelope.election_s
 
     def _follow_logs(self, kind: str, nodes: Sequence[str]) -> None:

@@ -122,6 +122,7 @@ async def serve_posts(sock: socket.socket, take: Callable[[bytes], None]) -> asy
     slots = asyncio.Semaphore(POSTS_MAX)
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Answer one connection, or refuse it if too many requests are being read."""
         if slots.locked():
             await respond(writer, b"503 Service Unavailable")
             return
@@ -129,6 +130,7 @@ async def serve_posts(sock: socket.socket, take: Callable[[bytes], None]) -> asy
             await respond(writer, await read(reader))
 
     async def read(reader: asyncio.StreamReader) -> bytes:
+        """Read one HTTP request, pass the body of a POST to `take`, and return the status for the response."""
         answer = b"400 Bad Request"
         with contextlib.suppress(OSError, ValueError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
             async with asyncio.timeout(READ_S):

@@ -23,21 +23,21 @@ class GroupOperator:
         self._calls = calls
 
     def nodes(self, group: str) -> Sequence[str]:
-        """See `BrokerGroups`."""
+        """Return the brokers of a group."""
         return self._roles.members(self._group(group))
 
     def is_used(self, group: str) -> bool:
-        """See `BrokerGroups`."""
+        """Tell whether a group has the load's topic and was not closed."""
         return self._group(group).name not in self._roles.unused_groups
 
     async def routes(self, group: str) -> Mapping[str, str]:
-        """See `BrokerGroups`."""
+        """Return what each name server that answers says about access to a group's queues."""
         names = self._cluster.topology.namesrvs
         answers = await asyncio.gather(*(self._calls.access(namesrv, group) for namesrv in names))
         return {namesrv: answer for namesrv, answer in zip(names, answers, strict=True) if answer is not None}
 
     async def open(self, group: str) -> str:
-        """See `BrokerGroups`."""
+        """Create the load's topic on a group, and return what was done. Raises LeverError if all retries fail."""
         cluster = self._cluster
         load = self._cluster.plan.load
         deadline = cluster.clock.monotonic() + cluster.system.declaration.start_s + cluster.plan.cluster.ready_within.s
@@ -52,7 +52,8 @@ class GroupOperator:
             await asyncio.sleep(POLL_S)
 
     async def close(self, group: str) -> str:
-        """See `BrokerGroups`."""
+        """Have the name servers route no more sends to a group, and return what was done. Raises LeverError for the
+        last group in use."""
         names = {one.name for one in self._cluster.topology.groups}
         if not names - {group, *self._roles.unused_groups}:
             raise LeverError(f"{group} is the last group in use")
@@ -62,20 +63,23 @@ class GroupOperator:
         return f"took the write permission from {group}"
 
     async def await_consumed(self, group: str) -> str:
-        """See `BrokerGroups`. All producers have new routes once the queues have not grown for `route_poll`."""
+        """Wait until a closed group gets no more messages and all are consumed; return a text with their number.
+
+        All producers have new routes once the queues have not grown for `route_poll`. Raises LeverError on a timeout.
+        """
         plan = self._cluster.plan
         clock = self._cluster.clock
         quiet_s = plan.load.route_poll.s + MARGIN_S
         deadline = clock.monotonic() + 2 * quiet_s + plan.drain.consume_within.s
         stored = -1
-        since = clock.monotonic()
+        unchanged_since = clock.monotonic()
         while True:
             leader = await self._leader(group)
             now_stored, waiting = await self._calls.counts(leader) if leader else (-1, 0)
             if now_stored != stored or leader is None:
                 stored = now_stored
-                since = clock.monotonic()
-            is_quiet = clock.monotonic() - since >= quiet_s
+                unchanged_since = clock.monotonic()
+            is_quiet = clock.monotonic() - unchanged_since >= quiet_s
             if is_quiet and not waiting:
                 consumed = ", and all are consumed" if plan.load.consumes else ""
                 return f"it stays at {stored} messages{consumed}"
@@ -85,6 +89,7 @@ class GroupOperator:
             await asyncio.sleep(POLL_S)
 
     async def _leader(self, group: str) -> View | None:
+        """Ask all nodes, and return the status of a group's leader; None unless exactly one node says that it leads."""
         leaders = [view for view in (await self._roles.ask_all())[group].values() if view.leads]
         return leaders[0] if len(leaders) == 1 else None
 

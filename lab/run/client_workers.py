@@ -38,7 +38,8 @@ class ClientWorkers:
         self._ended = False
 
     async def stop_load(self) -> tuple[bool, str]:
-        """Rule D1: stop the load, and wait until no operation is outstanding."""
+        """Stop the load, and wait until no operation is outstanding. Return whether that succeeded, and a
+        description."""
         self._pool.send(StopLoad())
         try:
             await self._pool.collect(LoadEnded, self._operation_max_s())
@@ -49,7 +50,8 @@ class ClientWorkers:
     async def place_sentinels(
         self, queues: Sequence[Queue], deadline_ns: int, first_counter: int
     ) -> tuple[tuple[Sentinel, ...], tuple[Queue, ...]]:
-        """Rule D5: append a last message to each queue."""
+        """Append an end marker (sentinel) to each queue. Return the acknowledged markers, and the queues without
+        one."""
         self._pool.send(PlaceSentinels(tuple(queues), deadline_ns, first_counter))
         answers = await self._collect(SentinelsPlaced, deadline_ns)
         placed = tuple(sentinel for answer in answers for sentinel in answer.placed)
@@ -58,14 +60,16 @@ class ClientWorkers:
     async def drain(
         self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int
     ) -> tuple[tuple[Queue, ...], tuple[Queue, ...]]:
-        """Rule D6: read each queue up to its last message."""
+        """Read each queue up to its end marker (sentinel). Return the queues that were read that far, and the
+        others."""
         self._pool.send(DrainQueues(round_number, tuple(sentinels), deadline_ns))
         answers = await self._collect(Drained, deadline_ns)
         complete = tuple(queue for answer in answers for queue in answer.complete)
         return complete, tuple(sentinel.queue for sentinel in sentinels if sentinel.queue not in complete)
 
     async def read_keys(self, reads: FinalReads) -> Unread:
-        """Rule D6 without messages: return the answer of the worker that makes the final reads."""
+        """Have the final reads of a workload without messages made; return how many did not succeed, and why. Only one
+        worker makes them."""
         self._pool.send(reads)
         answers = await self._collect(Unread, reads.deadline_ns)
         if len(answers) < len(self._pool.hosts):
@@ -82,7 +86,8 @@ class ClientWorkers:
         self._pool.send(ResumeConsumers())
 
     async def consume_until(self, goal: Mapping[Queue, int], deadline_ns: int) -> Mapping[str, int]:
-        """Rule D9: wait until the consumer group has reached these offsets."""
+        """Wait until the consumer group has reached these offsets, or the deadline. Return its remaining lag by
+        queue."""
         self._pool.send(ConsumeUntil(dict(goal), deadline_ns))
         answers = await self._collect(Consumed, deadline_ns)
         return {name: lag for answer in answers for name, lag in answer.behind.items()}
@@ -101,8 +106,12 @@ class ClientWorkers:
         """Return after how long an operation proves that its worker is stuck. The gRPC client gives each request the
         whole timeout in whole seconds: a route, three attempts and the end of a transaction."""
         load = self._plan.load
-        return GRACE_S + (5 * (load.operation_timeout.s + 1) if load.client == GRPC else 2 * load.operation_timeout.s)
+        if load.client == GRPC:
+            request_count = 5
+            return GRACE_S + request_count * (load.operation_timeout.s + 1)
+        return GRACE_S + 2 * load.operation_timeout.s
 
     def _timeout(self, deadline_ns: int) -> float:
+        """Return how many seconds to wait for a worker: until the deadline, plus the time for one last operation."""
         limit = self._operation_max_s()
         return max(0.0, (deadline_ns - self._pool.clock.monotonic_ns()) / 1e9) + limit

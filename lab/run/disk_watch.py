@@ -36,7 +36,8 @@ class DiskWatch:
         self._has_outlasted_blocks = False
 
     async def begin(self) -> None:
-        """Begin to count, and have the nodes write what they would write only after minutes."""
+        """Begin to count the nodes' disk requests, and trigger a checkpoint so that they write now and not in
+        minutes."""
         self._use_before = await self._total_use()
         await self._begin_checkpoints()
 
@@ -46,21 +47,25 @@ class DiskWatch:
             await self._begin_checkpoints()
 
     async def _begin_checkpoints(self) -> None:
+        """Ask each node to write a checkpoint to its disk, if the system can do that, and keep the description."""
         if (checkpoint := self._cluster.system.abilities.checkpoint) is not None:
             for node in self._nodes:
                 with contextlib.suppress(LeverError):  # the fault may have ended the node
                     self._checkpoint = await checkpoint(node)
 
     async def await_use(self, clock: LoadClock, deadline_ns: int) -> None:
-        """Wait until `DISK_IN_USE` after the first write or fsync."""
+        """Wait for the nodes' first write or fsync, and then for the time `DISK_IN_USE`; at most until the deadline."""
         while await self._use() == DiskUse():
             if clock.now() >= deadline_ns or not await clock.rest(POLL_S):
                 return
         await clock.until(min(deadline_ns, clock.now() + DISK_IN_USE.ns))
 
     async def await_lack_of_room(self, clock: LoadClock, is_disturbed: Callable[[], bool], deadline_ns: int) -> bool:
-        """Return True as soon as the service is disturbed, and False when it has gone on without room or without
-        needing any. The first refused write is not enough, since it may be one to an unimportant file."""
+        """Wait until a full disk disturbs the service, and return whether it did.
+
+        Give up at the deadline, if the nodes do not use the disk, or if they acknowledge many messages despite refused
+        writes. One refused write proves nothing, since its file may be unimportant.
+        """
         idle_ns = clock.now() + IDLE_NS
         while not is_disturbed():
             use = await self._use()
@@ -79,14 +84,16 @@ class DiskWatch:
         return {**requests, "checkpoint": self._checkpoint, "served_without_room": self._has_outlasted_blocks}
 
     def _fewest_new_messages(self) -> int:
+        """Return the smallest number of messages acknowledged since the watch began, among the queues that got any."""
         return min((self._acknowledged() - self._acknowledged_before).values(), default=0)
 
     async def _use(self) -> DiskUse:
-        """A power cut during the fault resets the counts."""
+        """Return the disk requests since `begin`. A power cut resets the counters; a negative difference is 0."""
         counts = zip(await self._total_use(), self._use_before, strict=True)
         return DiskUse(*(max(0, now - before) for now, before in counts))
 
     async def _total_use(self) -> DiskUse:
+        """Return the disk requests of all watched nodes, summed by kind; zeros if the disks do not count them."""
         disks: object = self._cluster.infrastructure.failing_disks
         if not isinstance(disks, CountingDisks):
             return DiskUse()

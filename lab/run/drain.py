@@ -67,8 +67,8 @@ def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
 
 
 def brief_bounds(bounds: Bounds, election_s: float) -> Bounds:
-    """Return the time limits for a run whose violation is certain. They allow for one election, since only a final
-    read shows the size of the loss and its cause."""
+    """Return shortened time limits for the last phase of a run that is already known to be invalid. They still allow
+    for one election, since only a final read shows the size of the loss and its cause."""
     limit = Duration.seconds(math.ceil(max(LEAST_WAIT_S, election_s, BRIEF_SHARE * bounds.recover_within.s)))
     return msgspec.structs.replace(
         bounds,
@@ -133,8 +133,10 @@ class DrainPhase:
         self._is_catching_up = False  # whether a replica made progress when the last wait for readiness ended
 
     async def run(self) -> Outcome:
-        """Carry out all rules in order. This never raises for a cluster that does not recover: the recorded steps then
-        say which rules were not kept."""
+        """Stop the load, heal all faults, read all messages back, and wait for the consumers.
+
+        Each step is recorded with its success, so a cluster that does not recover raises no exception.
+        """
         outcome = Outcome()
         self._step(DrainRule.LOAD_STOPPED, *await self._clients.stop_load())
         is_healed, healing = await self._cluster.heal_all()
@@ -209,8 +211,8 @@ class DrainPhase:
         return None if queues <= outcome.sentinels.keys() else HangSign.NO_END_MARKER
 
     async def _suspend_late_consumers(self) -> bool:
-        """Wait longer for consumers that have broken rule D9, since only the final read can prove a loss; return
-        whether they have left."""
+        """Give consumers that have missed their deadline more time to finish and leave their group; return whether they
+        did. The final read, which alone can prove a loss, has to wait for that."""
         deadline_ns = self._clock.monotonic_ns() + EXTENSION * self._bounds.consume_within.ns
         self._waits.note("the consumers have not handled everything", deadline_ns)
         have_left = await self._clients.suspend_consumers(deadline_ns)
@@ -218,14 +220,18 @@ class DrainPhase:
         return have_left
 
     async def _read_back(self, outcome: Outcome, limits_s: Mapping[str, float]) -> None:
-        """Carry out D4 to D7. Each group has its limit to become Ready, and as long again for its sentinels."""
+        """Wait until the groups are ready, append an end marker to each queue, read up to it, and dump the replicas'
+        logs.
+
+        `limits_s` has each group's time to get ready. A workload without messages only reads its keys after the wait.
+        """
         self._turn += 1
         recovered_by_s = self._clock.monotonic() + max(limits_s.values())
         outcome.ready = await self._wait_until_ready(limits_s)
         if self._turn == 1 and self._is_whole and self._record_vanished is not None:
             await self._record_vanished(recovered_by_s)
-        is_gone = not any(outcome.ready.values()) and self._lacks_topic(await self._cluster.views())
-        budget = min(self._bounds.budget, LAST_TRY) if is_gone else self._bounds.budget
+        is_topic_gone = not any(outcome.ready.values()) and self._lacks_topic(await self._cluster.views())
+        budget = min(self._bounds.budget, LAST_TRY) if is_topic_gone else self._bounds.budget
         now_ns = self._clock.monotonic_ns()
         budget_ns = now_ns + budget.ns
         if self._read_keys is not None:
@@ -308,8 +314,10 @@ class DrainPhase:
     def _report_readiness(
         self, reasons_by_group: Mapping[str, Sequence[str]], amounts: Mapping[str, list[int]], steady: set[str]
     ) -> dict[str, bool]:
-        """Record rule D4 from the last poll, and return for each group whether it is Ready. The `steady` groups have
-        been so for long enough, and keep the rule even if another group has not recovered."""
+        """Record the result of the wait for each group, and return whether each was ready at the last poll.
+
+        The wait has succeeded only for the `steady` groups, which were ready for long enough without a break.
+        """
         ready = {}
         for group in self._topology.groups:
             if group.name in self._without_leader:
@@ -319,9 +327,9 @@ class DrainPhase:
                 continue
             reasons = reasons_by_group[group.name]
             ready[group.name] = not reasons
-            problem = "; ".join(reasons) or (
-                "" if group.name in steady else f"was not ready for {self._bounds.ready_for} without a break"
-            )
+            problem = "; ".join(reasons)
+            if not problem and group.name not in steady:
+                problem = f"was not ready for {self._bounds.ready_for} without a break"
             detail = problem or f"ready for {self._bounds.ready_for}"
             if not problem and group.name in amounts:
                 detail += f"; its replicas report the ends {amounts[group.name]}, which alone proves nothing"
@@ -360,7 +368,7 @@ class DrainPhase:
     # --- D5 to D7
 
     async def _sentinels(self, outcome: Outcome, deadline_ns: int) -> None:
-        """Carry out rule D5: send an end marker to each queue, and record which ones were acknowledged."""
+        """Send an end marker (sentinel) to each queue, and record which ones were acknowledged."""
         # A group that never became Ready may still accept sentinels, but must not use up the time of the others.
         ready_queues = [queue for queue in self._topology.queues if outcome.ready.get(queue.group)]
         unserved_queues = [queue for queue in self._topology.queues if queue.group in self._without_leader]
@@ -384,7 +392,8 @@ class DrainPhase:
             self._record.step(DrainRule.END_MARKER, str(queue), False, detail, self._cluster.excluded())
 
     def _note_placed(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
-        self._counter += 1_000_000
+        """Add acknowledged end markers to the `outcome`, and record each in the history."""
+        self._counter += 1_000_000  # so that later end markers get other values
         for sentinel in placed:
             outcome.sentinels[sentinel.queue] = sentinel
             place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
@@ -392,20 +401,26 @@ class DrainPhase:
             self._record.step(DrainRule.END_MARKER, str(sentinel.queue), True, detail, self._cluster.excluded())
 
     async def _unread(self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int) -> set[Queue]:
-        """Read the queues of these sentinels, and return those in which the sentinel was not reached."""
-        return set((await self._clients.drain(round_number, sentinels, deadline_ns))[1]) if sentinels else set()
+        """Read the queues of these end markers, and return those in which the marker was not reached."""
+        if not sentinels:
+            return set()
+        _, incomplete = await self._clients.drain(round_number, sentinels, deadline_ns)
+        return set(incomplete)
 
     async def _drain(self, outcome: Outcome, deadline_ns: int, turn: int) -> None:
-        """Read each queue twice. A broker that loses messages may lose a sentinel too, so a queue of a Ready group gets
-        a second one if the first is not found."""
-        failed = await self._unread(2 * turn - 1, tuple(outcome.sentinels.values()), deadline_ns)
+        """Read each queue twice up to its end marker (sentinel), and record whether that succeeded.
+
+        A broker may lose a marker too, so a queue of a ready group gets a second one if the first is not found.
+        """
+        first_round = 2 * turn - 1  # turn 1 has the rounds 1 and 2; a turn after a restart has the next two
+        failed = await self._unread(first_round, tuple(outcome.sentinels.values()), deadline_ns)
         if again := [queue for queue in outcome.sentinels if queue in failed and outcome.ready.get(queue.group)]:
             deadline_ns = self._clock.monotonic_ns() + min(self._bounds.budget, LAST_TRY).ns
             placed, _ = await self._clients.place_sentinels(again, deadline_ns, self._counter)
             self._note_placed(outcome, placed)
             failed -= {sentinel.queue for sentinel in placed}
-            failed |= await self._unread(2 * turn - 1, placed, deadline_ns)
-        failed |= await self._unread(2 * turn, tuple(outcome.sentinels.values()), deadline_ns)
+            failed |= await self._unread(first_round, placed, deadline_ns)
+        failed |= await self._unread(first_round + 1, tuple(outcome.sentinels.values()), deadline_ns)
         failed |= set(self._topology.queues) - set(outcome.sentinels)
         for queue in self._topology.queues:
             ok = queue not in failed
@@ -413,33 +428,20 @@ class DrainPhase:
             self._record.step(DrainRule.READ_BACK, str(queue), ok, detail, self._cluster.excluded())
 
     async def _caught_up_views(self, outcome: Outcome, deadline_ns: int) -> Mapping[str, Views]:
-        """Wait until every replica of a Ready group has reached the highest log end that any of them reported in the
-        first poll; return the newest views.
+        """Wait until the replicas have copied and indexed the end markers; return the last status of all nodes, by
+        group.
 
-        A follower for which the leader does not wait copies the sentinels a moment after they were acknowledged, and
-        one that syncs indexes them only after that. A follower in a group that elects its leader learns with
-        the leader's next heartbeat that they are committed, and indexes them only then. A replica that does not answer
-        is polled again, because the goal needs the answers of all. The replicas get as long as for becoming Ready,
-        however little time the drain has left; after that they are dumped as they are. So are those of a group that
-        has acknowledged no sentinel.
+        Followers may do so only after the acknowledgement. They get at least `recover_within`, even past the deadline.
+        Only ready groups that have acknowledged a marker are awaited.
         """
         deadline_ns = max(deadline_ns, self._clock.monotonic_ns() + self._bounds.recover_within.ns)
         with_sentinel = {queue.group for queue in outcome.sentinels}
         ready = [g for g in self._topology.groups if outcome.ready.get(g.name) and g.name in with_sentinel]
-        first_ends: dict[str, int] = {}
+        goals: dict[str, int] = {}
         while True:
             views = await self._cluster.views()
-            any_behind = False
-            for group in ready:
-                members = self._cluster.members(group)
-                answers = views[group.name]
-                if not answers.keys() >= set(members):
-                    any_behind = True
-                    continue
-                highest = max((_final_end(answers[node]) for node in members), default=0)
-                lowest = min((_final_end(_up_to_index(answers[node])) for node in members), default=0)
-                any_behind |= lowest < first_ends.setdefault(group.name, highest)
-            if not any_behind:
+            lagging = [group for group in ready if self._has_lagging_replica(group, views[group.name], goals)]
+            if not lagging:
                 indexed = {g.name: {node: _up_to_index(view) for node, view in views[g.name].items()} for g in ready}
                 return {**views, **indexed}
             if self._clock.monotonic_ns() >= deadline_ns:
@@ -447,8 +449,20 @@ class DrainPhase:
             self._waits.note("a replica does not answer, or lacks the last messages", deadline_ns)
             await asyncio.sleep(READY_POLL_S)
 
+    def _has_lagging_replica(self, group: Group, answers: Views, goals: dict[str, int]) -> bool:
+        """Tell whether a replica does not answer, or has not indexed its log up to the group's goal.
+
+        The first call in which all replicas answer stores that goal in `goals`: the highest log end among them.
+        """
+        members = self._cluster.members(group)
+        if not answers.keys() >= set(members):
+            return True
+        highest_end = max((_final_end(answers[node]) for node in members), default=0)
+        lowest_indexed_end = min((_final_end(_up_to_index(answers[node])) for node in members), default=0)
+        return lowest_indexed_end < goals.setdefault(group.name, highest_end)
+
     async def _dumps(self, views: Mapping[str, Views], outcome: Outcome, turn: int) -> None:
-        """Carry out rule D7: dump the log of each replica, and record for each group whether all are complete."""
+        """Dump the log of each replica, and record for each group whether all its dumps are complete."""
         for group in self._topology.groups:
             sentinels = [sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name]
             if self._is_brief and not outcome.ready.get(group.name):
@@ -473,7 +487,8 @@ class DrainPhase:
     # --- D9, D10
 
     async def _consume(self, outcome: Outcome, *, is_late: bool) -> None:
-        """Carry out rule D9: wait until the consumers have passed the end markers, and record the result by queue."""
+        """Wait until the consumers have passed the end markers, and record the result for each queue. `is_late` says
+        that they have already missed an earlier deadline."""
         if not self._consumes:
             return
         is_in_vain = not outcome.sentinels and await self._has_nothing_to_consume()
@@ -487,7 +502,8 @@ class DrainPhase:
         for queue in self._topology.queues:
             lag = outcome.behind.get(str(queue), 0)
             ok = lag == 0 and queue in goal
-            detail = "consumed and committed" if ok else f"the consumer group lacks {lag}" if lag else "no end marker"
+            problem = f"the consumer group lacks {lag}" if lag else "no end marker"
+            detail = "consumed and committed" if ok else problem
             self._record.step(DrainRule.CONSUMED, str(queue), ok, detail, self._cluster.excluded())
 
     async def _has_nothing_to_consume(self) -> bool:
@@ -499,7 +515,8 @@ class DrainPhase:
         return (bool(failed) and members.issubset(failed)) or self._lacks_topic(await self._cluster.views())
 
     def _retention(self, views: Mapping[str, Views]) -> None:
-        """Record rule D10: no replica has deleted the beginning of a queue, and each group has one that says so."""
+        """Record whether all queues still have their oldest messages: no replica reports a trimmed queue, and at least
+        one replica of each group has answered."""
         if self._read_keys is not None:
             return
         problems: list[str] = []
@@ -518,6 +535,7 @@ class DrainPhase:
         self._step(DrainRule.RETAINED, not problems, detail)
 
     def _step(self, rule: str, ok: bool, detail: str) -> None:
+        """Record in the history whether a step of the drain has succeeded for the cluster as a whole."""
         self._record.step(rule, EVERYTHING, ok, detail, self._cluster.excluded())
 
 
