@@ -49,6 +49,9 @@ RATE: Final = 25
 CLIENTS: Final = 12
 CLIENTS_FOR_TAIL: Final = 36
 """A leader that is cut off stores only one send of each client in each timeout."""
+SEND_TIMEOUT: Final = Duration.seconds(3)
+REJOINING_TIMEOUT: Final = Duration.seconds(8)
+"""After its restart, a fixed leader takes sends before its follower is back, and answers them late."""
 CALL_RATE: Final = 60
 CALLERS_PER_NODE: Final = 4
 BYTES_PER_S: Final = 1_500_000
@@ -89,7 +92,7 @@ def search_plan(base: Plan, envelope: Envelope, seed: int, signs: AgingSigns = N
         Load(),
         rate=rate_for(load.message_bytes),
         clients=CLIENTS_FOR_TAIL if promotion else CLIENTS,
-        operation_timeout=Duration.seconds(3),
+        operation_timeout=send_timeout(envelope, restarts_leader=restarts and promotion is None),
         bodies=Load().bodies if load.client == "java" else NOISE,
         **({"route_poll": Duration.seconds(1)} if topology_of(base).namesrvs else {}),
     )
@@ -127,6 +130,13 @@ def _drawn_faults(
     corrupts = any(effects_of(fault).has(Effect.CORRUPTS_STORE) for fault in families)
     fitting = (operation for operation in operations if not (corrupts and operation.needs_sound_stores))
     return (*families, *(word for operation in fitting for word in operation.words))
+
+
+def send_timeout(envelope: Envelope, *, restarts_leader: bool) -> Duration:
+    """Return how long the clients of a run wait for an answer, given whether a leader may restart and lead again."""
+    has_fixed_leader = envelope.claims.successor == "by-hand"
+    waits_for_follower = has_fixed_leader and envelope.claims.copies > 1
+    return REJOINING_TIMEOUT if restarts_leader and waits_for_follower else SEND_TIMEOUT
 
 
 def largest_bytes(load: Load) -> int:

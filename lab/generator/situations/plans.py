@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.generator.admin_operations import PROMOTE, WITH_STORE, promoting_cluster
-from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, rate_for, search_plan, with_unset
+from lab.generator.search_plans import MESSAGE_BYTES, largest_bytes, rate_for, search_plan, send_timeout, with_unset
 from lab.generator.situations.catalogue import SITUATIONS
 from lab.generator.situations.declaration import LoadNeed, Situation
 from lab.generator.situations.steps import sends_until_compaction
@@ -19,8 +19,6 @@ CLIENTS: Final = 36
 """So many producers keep up the rate behind a slow link."""
 RETRYING_TIMEOUT: Final = Duration.seconds(8)
 """A send with its retries must outlast a transfer of the leadership, and each attempt a slow link."""
-REJOINING_TIMEOUT: Final = Duration.seconds(8)
-"""After a restart of all nodes, a fixed leader takes sends before its follower is back, and answers them late."""
 BUSY_SHARE: Final = 0.95  # of a consumer's time
 _SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_MESSAGES, LoadNeed.REJECTIONS})
 
@@ -51,8 +49,9 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
     words = fault_words(chosen, envelope)
     loaded = replace(base, load=_load_for(base.load, needs)) if base.load.sends_messages else base
     restarts_leader = any(PROMOTE not in situation.kinds(envelope) for situation in chosen)
-    if envelope.claims.successor == "by-hand" and envelope.claims.copies > 1 and restarts_leader:
-        loaded = replace(loaded, load=with_unset(loaded.load, Load(), operation_timeout=REJOINING_TIMEOUT))
+    if base.load.sends_messages:
+        timeout = send_timeout(envelope, restarts_leader=restarts_leader)
+        loaded = replace(loaded, load=with_unset(loaded.load, Load(), operation_timeout=timeout))
     plan = replace(
         search_plan(loaded, envelope, seed),
         cluster=base.cluster,

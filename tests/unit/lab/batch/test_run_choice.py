@@ -143,11 +143,15 @@ def test_clients_that_read_by_position_get_messages_of_which_many_fit_into_an_an
     assert max(plan.load.message_bytes for plan in plans) <= 4000
 
 
-def test_sends_wait_for_a_restarted_pair_also_in_a_run_that_ends_with_a_promotion():
+def test_sends_wait_for_a_restarted_pair_in_every_kind_of_run():
     chooser = RunChooser(loads_of({"master": {"brokerRole": "SYNC_MASTER"}}), CrashSeeds.SOME, first=1)
-    both = {"consumers-hold-messages", "promotion-during-lag"}
-    (run,) = [run for run in side_by_side(chooser, 2) if both <= set(run.choice.situations)]
-    assert run.plan.load.operation_timeout.s > 5  # syncFlushTimeout
+    restarting = []
+    for run in side_by_side(chooser, 20):
+        kinds = set(map(kind_of, run.plan.nemesis.faults))
+        if "consumers-hold-messages" in run.choice.situations or ("kill" in kinds and "promote" not in kinds):
+            restarting.append(run.plan)
+    assert any(not plan.nemesis.situations for plan in restarting)
+    assert all(plan.load.operation_timeout.s > 5 for plan in restarting)  # syncFlushTimeout
 
 
 def test_a_new_workload_is_drawn_unless_the_plan_names_one(monkeypatch):
