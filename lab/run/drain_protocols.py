@@ -57,7 +57,7 @@ class DrainedCluster(Protocol):
         ...
 
     async def restart_all(self) -> tuple[bool, str]:
-        """Kill and start every node (D8)."""
+        """Kill and start every node; return whether all of them answer again, with a description."""
         ...
 
     async def restart_after(self, hangs: Sequence[Hang]) -> tuple[bool, str]:
@@ -65,12 +65,12 @@ class DrainedCluster(Protocol):
         ...
 
     async def dump(self, group: Group, view: View, sentinels: Collection[str], turn: int) -> tuple[bool, str]:
-        """Dump one replica (D7); return whether it was read completely, with a description."""
+        """Write all that one replica stores to a file; return whether it was read completely, with a description."""
         ...
 
     async def settle(self, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
-        """Rule D9: wait, while consumers continue, until every message that they sent back was delivered again; return
-        whether this was so before the deadline, with a description."""
+        """Wait, while consumers continue, until every message that they rejected was delivered again; return whether
+        this was so before the deadline, with a description."""
         ...
 
 
@@ -78,19 +78,20 @@ class Clients(Protocol):
     """The operations that the drain needs of the client workers."""
 
     async def stop_load(self) -> tuple[bool, str]:
-        """Rule D1: stop the generators and wait until no operation is outstanding."""
+        """Stop the load and wait until no operation is outstanding; return whether that succeeded, with a
+        description."""
         ...
 
     async def place_sentinels(
         self, queues: Sequence[Queue], deadline_ns: int, first_counter: int
     ) -> tuple[tuple[Sentinel, ...], tuple[Queue, ...]]:
-        """Rule D5: append a last message (sentinel) to each queue; return the sentinels, and the queues without one."""
+        """Append a last message (sentinel) to each queue; return the sentinels, and the queues without one."""
         ...
 
     async def drain(
         self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int
     ) -> tuple[tuple[Queue, ...], tuple[Queue, ...]]:
-        """Rule D6: return the queues that were read up to their sentinel, and those that were not."""
+        """Read all queues back; return those that were read up to their last message (sentinel), and the others."""
         ...
 
     async def suspend_consumers(self, deadline_ns: int) -> bool:
@@ -102,8 +103,8 @@ class Clients(Protocol):
         ...
 
     async def consume_until(self, goal: Mapping[Queue, int], deadline_ns: int) -> Mapping[str, int]:
-        """Rule D9: return by queue how many messages the consumers have not consumed; empty if they have consumed
-        all."""
+        """Wait until the consumers reach the ``goal`` of each queue, or until the deadline. Return by queue how many
+        messages they have not consumed; empty if they have consumed all."""
         ...
 
 
@@ -116,7 +117,7 @@ class Recovery(Protocol):
         ...
 
     def waited_s(self, group: str) -> float:
-        """Return for how long the group has had no reason not to serve."""
+        """Return how long the lab has waited for a group: since the last healing, node start or acknowledgement."""
         ...
 
     def remaining_s(self, group: str) -> float:

@@ -37,7 +37,11 @@ class ReadinessWait:
         amounts: Mapping[str, list[int]],
         lags: Mapping[str, int | None],
     ) -> None:
-        """Update the state with the results of one poll, which are all by group."""
+        """Store the results of one poll, and note since when each group is ready and when replication last advanced.
+
+        By group, ``reasons`` says why it is not ready, ``amounts`` how much each replica holds, and ``lags`` how far
+        the replicas are behind their leader.
+        """
         if amounts != self.amounts:
             self._amounts_changed_at = now
         self.now = now
@@ -64,7 +68,7 @@ class ReadinessWait:
         return steady
 
     def has_succeeded(self) -> bool:
-        """Return whether all groups are steady."""
+        """Return whether all groups have been ready for long enough, and no replica is still copying."""
         return self.steady_groups() == set(self.reasons)
 
     def is_catching_up(self) -> bool:
@@ -96,4 +100,5 @@ class ReadinessWait:
         return max(self._limits_s[group] for group in groups)
 
     def _is_stalled(self) -> bool:
+        """Return whether no group's replication lag has shrunk for the share `STALLED` of the time limit."""
         return self.now - self._lag_shrank_at >= STALLED * self._limit_s()

@@ -21,7 +21,8 @@ class PhaseRecordingWorkers(ClientWorkers):
         self._record = record
 
     async def stop_load(self) -> tuple[bool, str]:
-        """Carry out rule D1, then record the phases."""
+        """Stop the load, and record its end and the beginning of the drain. Return whether all operations have ended,
+        with a description."""
         done = await super().stop_load()
         self._record.phase("load-end")
         self._record.phase("drain-begin")
@@ -38,8 +39,13 @@ class ShownSteps:
     _is_ready: dict[str, bool] = field(default_factory=dict)
 
     def step(self, rule: str, scope: str, ok: bool, detail: str, excluded: Sequence[str]) -> None:
+        """Record the result of a step of the drain, and print it.
+
+        A step for a single queue is printed only if it has failed although the queue's group was ready.
+        """
         self.record.step(rule, scope, ok, detail, excluded)
         if rule == DrainRule.READY:
             self._is_ready[scope] = ok
-        if "/" not in scope or (not ok and self._is_ready.get(Queue.parse(scope).group, True)):
+        is_of_one_queue = "/" in scope  # only the name of a queue has a slash
+        if not is_of_one_queue or (not ok and self._is_ready.get(Queue.parse(scope).group, True)):
             self.show.line(render_step(rule, scope, ok, detail[:160]))

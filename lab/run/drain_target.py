@@ -41,7 +41,10 @@ class DrainTarget:
         self._waits = waits or Waits()
 
     async def heal_all(self) -> tuple[bool, str]:
-        """Rule D2: heal the newest fault first. After that the packet filter rules must be those of the start."""
+        """Heal all active faults, newest first. Return whether that succeeded, with a description.
+
+        Each healing must be proven, and the packet filter rules must be those of the start again.
+        """
         healed = await self._schedule.heal_all()
         unproven = [record for record in healed if record.verified is not Verified.TRUE]
         problems = [f"{record.id} ({record.kind}) is not proven healed" for record in unproven]
@@ -51,8 +54,8 @@ class DrainTarget:
         return not problems, "; ".join(problems) or (summary if healed else "no fault was still open")
 
     async def revive(self) -> tuple[bool, str]:
-        """Rule D3: resume, restart or replace nodes. Destroyed nodes stay out of the cluster; all others must
-        answer."""
+        """Resume, restart or replace the nodes that do not run. Return whether all nodes answer now, with a
+        description. Destroyed and removed nodes stay out of the cluster."""
         cluster = self._cluster
         supervisor = self._cluster.supervisor
         done = []
@@ -72,16 +75,26 @@ class DrainTarget:
         done += await cluster.operator.replace_destroyed()
         failed += cluster.operator.unreplaced.values()
         done += await cluster.operator.demote_strays()
-        silent = [node for node in cluster.running_nodes() if not await self._answers(node)]
-        silent += [node for node in started if node not in silent and not await self._answers(node)]
-        is_alone = len(silent) == 1 and not failed and not self.excluded()  # it waits for no other node
-        for node in silent:
-            is_final = is_alone and cluster.restarts.has_crashed(node) and await self._exits_again(node)
-            failed.append(self._why_silent(node, is_final=is_final))
+        failed += await self._describe_silent_nodes(started, has_other_failures=bool(failed))
         for node in self.excluded():
             fate = "removed" if node in cluster.roles.left else "destroyed"
             done.append(f"{node} was {fate}, so it is not restarted")
         return not failed, "; ".join([*failed, *done]) or "everything runs"
+
+    async def _describe_silent_nodes(self, started: Sequence[str], *, has_other_failures: bool) -> list[str]:
+        """Wait for the nodes that run or were just ``started``; return a message for each that does not answer.
+
+        A crashed node has failed for good if it keeps exiting although no other node is missing.
+        """
+        cluster = self._cluster
+        silent = [node for node in cluster.running_nodes() if not await self._answers_in_time(node)]
+        silent += [node for node in started if node not in silent and not await self._answers_in_time(node)]
+        is_only_failure = len(silent) == 1 and not has_other_failures and not self.excluded()
+        messages = []
+        for node in silent:
+            is_final = is_only_failure and cluster.restarts.has_crashed(node) and await self._exits_again(node)
+            messages.append(self._why_silent(node, is_final=is_final))
+        return messages
 
     def excluded(self) -> tuple[str, ...]:
         """Return the nodes that the plan destroyed or removed."""
@@ -108,25 +121,28 @@ class DrainTarget:
         return self._cluster.roles.reasons_not_ready(group, views, routed)
 
     def cannot_get_leader(self, group: Group) -> bool:
-        """See `DrainedCluster`."""
+        """Return whether the nodes' newest answers show that a group will get no leader without an operator."""
         return lost_leader(self._cluster, self._cluster.roles, group) is not None
 
     def report_lost_leader(self, group: Group) -> str:
-        """See `DrainedCluster`."""
+        """Record in the history why a group cannot get a leader, and return that reason as text."""
         lost = lost_leader(self._cluster, self._cluster.roles, group)
         assert lost is not None, "the caller has just asked cannot_get_leader"
         self._record.note(LOST_LEADER, msgspec.to_builtins(lost))
         return lost.reason(self._cluster.system.declaration.words.follower)
 
     async def restart_all(self) -> tuple[bool, str]:
-        """Rule D8: SIGKILL all nodes at once, then start them again."""
+        """SIGKILL all nodes at once and start them again. Return whether all answer again, with a description."""
         nodes = [*self._cluster.running_nodes(), *self._exited_nodes()]
         _, failed = await self._restart(nodes, lambda node: self._cluster.supervisor.kill(node, DrainRule.RESTARTED))
         return not failed, "; ".join(failed) or f"killed and started {len(nodes)} nodes"
 
     async def restart_after(self, hangs: Sequence[Hang]) -> tuple[bool, str]:
-        """Record the hangs, and restart all nodes as an operator would: with their stop signal, and with SIGKILL for
-        those that do not end."""
+        """Record which groups have not recovered (``hangs``), and restart all nodes. Return whether all run again, with
+        a description.
+
+        Nodes are stopped as an operator would do it: with their stop signal, and with SIGKILL if they do not end.
+        """
         cluster = self._cluster
         for hang in hangs:
             self._record.note(HANG, msgspec.to_builtins(hang))
@@ -169,23 +185,26 @@ class DrainTarget:
         for node in nodes:
             await change(node, supervisor.start, NodeState.RUNNING)
         failed += [
-            f"after all were restarted, {self._why_silent(node)}" for node in nodes if not await self._answers(node)
+            f"after all were restarted, {self._why_silent(node)}"
+            for node in nodes
+            if not await self._answers_in_time(node)
         ]
         return done, failed
 
     async def dump(self, group: Group, view: View, sentinels: Collection[str], turn: int) -> tuple[bool, str]:
-        """Rule D7 for one replica: write everything it stores to a file.
+        """Write all that one replica stores to a file. Return whether it was read completely, with a description.
 
-        A node that answers that it does not have the topic holds nothing. If all nodes do, the messages are proven
-        lost.
+        ``view`` is the replica's status, ``sentinels`` are the last messages of the queues, and ``turn`` numbers the
+        dumps of a run. A node that answers that it does not have the topic gets an empty file; if all nodes do, the
+        messages are proven lost.
         """
         cluster = self._cluster
         node = view.node
-        name = self._dump_file_name(group, node, turn)
+        file_name = self._dump_file_name(group, node, turn)
         if view.lacks_topic:
-            dump = write_messages((), "", 0, cluster.folder.replicas / name)
+            dump = write_messages((), "", 0, cluster.folder.replicas / file_name)
         elif (replicas := cluster.system.abilities.replicas) is not None:
-            dump = await replicas.dump(group, view, sentinels, cluster.folder.replicas / name)
+            dump = await replicas.dump(group, view, sentinels, cluster.folder.replicas / file_name)
         else:
             return True, f"{node}: skipped, no replica()"
         self._record.note(
@@ -194,7 +213,7 @@ class DrainTarget:
                 "group": group.name,
                 "node": node,
                 "incarnation": cluster.supervisor.incarnation(node),
-                "file": f"replicas/{name}",
+                "file": f"replicas/{file_name}",
                 "digest": dump.digest,
                 "begin": dump.begin,
                 "end": dump.end,
@@ -219,7 +238,8 @@ class DrainTarget:
         return f"{stem}.jsonl.zst"
 
     async def settle(self, goal: Mapping[Queue, int], deadline_ns: int) -> tuple[bool, str]:
-        """Rule D9 for messages that consumers sent back."""
+        """Wait until each consumer group has received its rejected messages again. Return whether all have before the
+        deadline, with a description."""
         groups = self._cluster.system.abilities.consumer_groups
         assert groups, "only a load with consumers waits for them"
         results = [await group.settle(self._cluster, goal, deadline_ns) for group in groups]
@@ -227,8 +247,8 @@ class DrainTarget:
         return all(is_settled for is_settled, _ in results), "; ".join(descriptions)
 
     async def _exits_again(self, node: str) -> bool:
-        """Return whether a silent node that its supervisor has started several times ends once more without an answer.
-        It is dead then."""
+        """Return whether a node is in a crash loop: its last `FINAL_EXITS` exits were unexpected, and its present
+        process also exits before it answers. Waits for that until the time limit of a start."""
         cluster = self._cluster
         supervisor = self._cluster.supervisor
         exits = [ended for ended in supervisor.exits if ended.node == node][-FINAL_EXITS:]
@@ -242,10 +262,15 @@ class DrainTarget:
         return supervisor.state(node) is NodeState.DEAD
 
     def _why_silent(self, node: str, *, is_final: bool = False) -> str:
-        """Return that a node does not answer. If it has had a restart, record that as a failed start."""
-        if self._cluster.supervisor.incarnation(node) < 2:
+        """Return the message for a node that does not answer. If it was restarted, also record a failed start.
+
+        ``is_final`` says that further starts will not help.
+        """
+        if self._cluster.supervisor.incarnation(node) < 2:  # it was never restarted
             return f"{node} does not answer"
-        return f"{node} does not answer: {self._cluster.restarts.report_failed_start(node, '', is_final=is_final)}"
+        no_fault_id = ""
+        failure = self._cluster.restarts.report_failed_start(node, no_fault_id, is_final=is_final)
+        return f"{node} does not answer: {failure}"
 
     async def _survives_recovery(self, node: str, deadline: float) -> bool:
         """Return False if a node exits while it recovers from a crash. Waits until it reports its state, or until
@@ -263,7 +288,7 @@ class DrainTarget:
         state = self._cluster.supervisor.state(node)
         return state is NodeState.RUNNING or (state is NodeState.DEAD and self._cluster.restarts.is_supervised(node))
 
-    async def _answers(self, node: str) -> bool:
+    async def _answers_in_time(self, node: str) -> bool:
         """Return whether the node answers within its time limit. It is asked at least once, even if the lab itself was
         paused past the limit. A supervised node may exit once more after the healing."""
         supervisor = self._cluster.supervisor

@@ -36,8 +36,8 @@ COUNTING_PAUSE_S: Final = 0.03
 
 
 def reading_pause_s(limits: Iterable[Limit], queue_rate: float) -> float:
-    """Return the pause between two readings of a topic with these limits, each of whose queues gets ``queue_rate``
-    messages a second. It is infinite without a limit."""
+    """Return the pause between two readings of a topic's size: a fraction of the shortest time for which its retention
+    ``limits`` keep a message, or infinity without a limit. Each queue gets ``queue_rate`` messages a second."""
     lifetime_s = math.inf
     for limit in limits:
         if limit.messages is not None:
@@ -48,7 +48,8 @@ def reading_pause_s(limits: Iterable[Limit], queue_rate: float) -> float:
 
 
 def _recorded_fields(extent: Extent) -> dict[str, object]:
-    """Return an extent for the history, with the values of the load's messages in place of their bodies."""
+    """Return the fields of the history for what a queue holds: its range of positions, its message count and, for a
+    short queue, the value that identifies each message."""
     fields: dict[str, object] = {"first": extent.first, "end": extent.end, "count": extent.count}
     if extent.bodies is not None and len(extent.bodies) <= LISTED_VALUES:
         fields["values"] = [value for value in map(value_in, extent.bodies) if value is not None]
@@ -71,14 +72,17 @@ class ExtentWatch:
         self._asleep_since: dict[tuple[str, SleepState], int] = {}  # by the id and the state of a command
 
     def start(self) -> None:
-        """Begin the periodic readings, if the topic has a limit. Where consuming removes messages, a limit excuses
-        nothing, since it takes only those that nobody has handled."""
+        """Start to record periodically what the topic holds, if it has a retention limit.
+
+        The checks use this to tell expired messages from lost ones. It is skipped where consuming removes messages,
+        since a limit there deletes only unconsumed messages, which count as lost.
+        """
         cluster = self._cluster
         cluster.at_close.append(self._cancel)
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
         pause_s = reading_pause_s(claims.limits, cluster.plan.load.rate / len(cluster.topology.queues))
         if math.isfinite(pause_s) and not claims.consuming_removes:
-            self._begin(self._read_after(itertools.repeat(pause_s)))
+            self._start_task(self._read_after(itertools.repeat(pause_s)))
 
     async def stop(self) -> None:
         """End all readings. Raises the error that has ended one of them before, such as that of a full disk."""
@@ -88,19 +92,21 @@ class ExtentWatch:
                 task.result()
 
     async def before_removal(self) -> None:
-        """See `TopicWatch`."""
-        await asyncio.wait([self._begin(self._read_after_last_step())], timeout=PATIENCE_S)
+        """Record what the topic holds before a command that may remove messages, and keep recording in the background
+        while the command runs."""
+        await asyncio.wait([self._start_task(self._read_after_last_step())], timeout=PATIENCE_S)
         self._running_removals += 1
-        self._begin(self._read_while_removing())
+        self._start_task(self._read_while_removing())
 
     async def after_removal(self) -> None:
-        """See `TopicWatch`."""
+        """Record what a command has left in the topic. Repeat that a few times in the background, since the brokers may
+        remove the messages later."""
         self._running_removals -= 1
-        await asyncio.wait([self._begin(self._read_conclusively())], timeout=PATIENCE_S)
-        self._begin(self._read_after(LATER_PAUSES_S))
+        await asyncio.wait([self._start_task(self._read_conclusively())], timeout=PATIENCE_S)
+        self._start_task(self._read_after(LATER_PAUSES_S))
 
     def note_step(self) -> None:
-        """See `TopicWatch`."""
+        """Count an injection or a healing of a fault, which may outdate a reading of the topic that is under way."""
         self._step_count += 1
 
     async def _cancel(self) -> None:
@@ -108,19 +114,19 @@ class ExtentWatch:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
 
-    def _begin(self, readings: Coroutine[None, None, None]) -> asyncio.Task[None]:
+    def _start_task(self, readings: Coroutine[None, None, None]) -> asyncio.Task[None]:
         task = asyncio.create_task(readings)
         self._tasks.append(task)
         return task
 
     async def _read_after(self, pauses_s: Iterable[float]) -> None:
-        """Record one reading after each pause."""
+        """Record what the topic holds after each of the pauses."""
         for pause_s in pauses_s:
             await asyncio.sleep(pause_s)
             await self._read()
 
     async def _read_after_last_step(self) -> None:
-        """Record readings until no step has acted during one. Only that one shows what the steps have left."""
+        """Record what the topic holds, and repeat that if a fault was injected or healed during the reading."""
         earlier_steps = None
         while earlier_steps != self._step_count:
             earlier_steps = self._step_count
@@ -135,24 +141,24 @@ class ExtentWatch:
             await self._read()
 
     async def _read_conclusively(self) -> None:
-        """Record one reading, and some more if it has failed or has no positions."""
+        """Record what the topic holds. Try up to `COUNTINGS` times, until the brokers report a queue's end position."""
         for _ in range(COUNTINGS):
             if any(extent.end is not None for extent in (await self._read()).values()):
                 return
             await asyncio.sleep(COUNTING_PAUSE_S)
 
     async def _read(self) -> Mapping[Queue, Extent]:
-        """Record and return the extent of each queue; nothing if the brokers do not tell."""
+        """Ask the brokers what each queue holds (its extent), record that, and return it; empty if they do not tell.
+
+        The events also say since when each running command has been asleep, and so cannot have removed anything.
+        """
         read = self._cluster.system.abilities.extents
         self._observe_commands()
         asked_ns = self._now_ns()
         try:
             extents = {} if read is None else await read()
         except TopicUnreadError:
-            queues = self._cluster.topology.queues
-            topics = dict.fromkeys(queue.topic for queue in queues)
-            deleted = [topic for topic in topics if await self._is_deleted(topic)]
-            extents = {queue: NO_TOPIC for queue in queues if queue.topic in deleted}
+            extents = await self._extents_of_deleted_topics()
         self._observe_commands()
         times: dict[str, object] = {"t_asked": asked_ns}
         if self._asleep_since:
@@ -161,12 +167,22 @@ class ExtentWatch:
             self._record(EXTENT, {"queue": str(queue), **times, **_recorded_fields(extent)})
         return extents
 
+    async def _extents_of_deleted_topics(self) -> Mapping[Queue, Extent]:
+        """Return an empty range of messages for each queue of a topic that no broker has any more."""
+        queues = self._cluster.topology.queues
+        topics = dict.fromkeys(queue.topic for queue in queues)
+        deleted = [topic for topic in topics if await self._is_deleted(topic)]
+        return {queue: NO_TOPIC for queue in queues if queue.topic in deleted}
+
     def _observe_commands(self) -> None:
-        """Note which commands are asleep, and since when each has not run."""
+        """Update since when the process of each running command has been asleep. If its state has changed, it has run
+        meanwhile, and its time starts again."""
         commands = self._cluster.commands
         states = {} if commands is None else commands.sleep_states()
         now_ns = self._now_ns()
-        self._asleep_since = {sleep: self._asleep_since.get(sleep, now_ns) for sleep in states.items()}
+        self._asleep_since = {
+            step_and_state: self._asleep_since.get(step_and_state, now_ns) for step_and_state in states.items()
+        }
 
     async def _is_deleted(self, topic: str) -> bool:
         """Return whether every broker answers that it does not have the topic."""

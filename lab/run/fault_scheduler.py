@@ -35,20 +35,22 @@ class Service(Protocol):
         """Wait until the cluster serves. If no other fault is open (``is_first``), wait for consumers, too."""
 
     async def recovery(self, clock: LoadClock) -> bool:
-        """Wait until all clients are served and all replicas are level; return whether that came in time."""
+        """Wait until all clients are served and all replicas have caught up; return whether that came in time."""
 
     def leaders(self) -> frozenset[tuple[str, str]]:
-        """Return each group and role with the nodes that lead it."""
+        """Return a pair (group or role, node) for each present leader."""
 
     async def reaction(
         self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
     ) -> Mapping[str, object]:
-        """Wait until the cluster has reacted to a fault; ``leaders`` are those from before it."""
+        """Wait until the cluster has reacted to a fault as ``until`` says, for example with a failover; return what was
+        seen. ``leaders`` has each (group, leader) from before the fault."""
 
     async def takeover(
         self, clock: LoadClock, sends: int, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
     ) -> Mapping[str, object]:
-        """Wait until other nodes lead the groups that a fault's targets led, and then for so many acknowledgements."""
+        """Wait until other nodes lead the groups that a fault's targets led, and then until ``sends`` more sends are
+        acknowledged; return what was seen. ``leaders`` has each (group, leader) from before the fault."""
 
     def leader_beside(self, node: str) -> str:
         """Return the leader of this node's first group; empty if it has none."""
@@ -73,10 +75,13 @@ class FaultRecorder:
         self.records: list[Record] = []
 
     async def half(self, incident: FaultRun, action: Action, notes: Mapping[str, object] | None = None) -> Record:
-        """Inject or heal one fault, and record it, with ``notes`` in its evidence."""
-        process = (
-            f"{NEMESIS}/{incident.id}"  # each fault has a process of its own in the history, because faults may overlap
-        )
+        """Carry out one half of a fault, its injection or its healing, and return the record of it.
+
+        The journal gets one event before and one after it, and faults.jsonl gets the record. ``notes`` are added to the
+        record's evidence.
+        """
+        # Each fault has a process of its own in the history, because faults may overlap.
+        process = f"{NEMESIS}/{incident.id}"
         kind = incident.fault.kind
         begin = start_value(incident.id, action, kind, incident.fault.asked)
         self._journal.write(process, "info", kind, begin)
@@ -91,7 +96,7 @@ class FaultRecorder:
         return record
 
     def roll(self, record: Record) -> None:
-        """Record the end of a roll. It is no fault of its own, since each of its steps is one."""
+        """Record the outcome of a rolling restart as an event of the lab. Only its single restarts count as faults."""
         head = {"id": record.id, "kind": record.kind, "asked": record.asked}
         outcome = {"verified": record.verified.value, "skipped": record.skipped}
         self._journal.write(LAB, "info", ROLL, {**head, **outcome, **record.evidence})
@@ -99,19 +104,19 @@ class FaultRecorder:
 
 @dataclass(slots=True)
 class Stage:
-    """A point in the course of a fault for which others may wait, with its time on the load's clock."""
+    """A point in the progress of a fault for which others may wait, with its time on the load's clock."""
 
     reached: asyncio.Event = field(default_factory=asyncio.Event)
     at_ns: int = 0
 
     def reach(self, at_ns: int) -> None:
-        """Take note that the fault has come so far; only the first call counts."""
+        """Note that the fault has reached this stage at ``at_ns``, and wake the waiters. Only the first call counts."""
         if not self.reached.is_set():
             self.at_ns = at_ns
             self.reached.set()
 
     async def then(self, delay_ns: int, load_clock: LoadClock) -> bool:
-        """Wait until so long after this point; return whether the load goes on."""
+        """Wait until ``delay_ns`` after the fault has reached this stage; return False if the load has stopped."""
         await self.reached.wait()
         return await load_clock.until(self.at_ns + delay_ns)
 
@@ -122,7 +127,7 @@ class Course:
 
     is_postponed: bool = False  # it was due, and had to wait for a late healing
     is_abandoned: bool = False  # it is a roll that has stopped, or was to come after one
-    released: Stage = field(default_factory=Stage)
+    unblocked: Stage = field(default_factory=Stage)  # its time has come, and no earlier fault holds it back
     begun: Stage = field(default_factory=Stage)
     healing: Stage = field(default_factory=Stage)
     over: Stage = field(default_factory=Stage)
@@ -135,8 +140,8 @@ class Course:
                 await self.over.reached.wait()
 
     def end(self, at_ns: int) -> None:
-        """Let all go on that wait for this fault, however far it has come."""
-        for stage in (self.released, self.begun, self.healing, self.over):
+        """Mark all stages of this fault as reached, so that no other fault waits for it any longer."""
+        for stage in (self.unblocked, self.begun, self.healing, self.over):
             stage.reach(at_ns)
 
 
@@ -169,7 +174,7 @@ class FaultScheduler:
         self._open: list[FaultRun] = []
         self._open_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
         self._is_stopped: Callable[[], bool] = lambda: False
-        self._courses = {fault.id: Course() for fault in faults}
+        self._progress_by_id = {fault.id: Course() for fault in faults}
         self._episode_leaders = ("", "")  # of the present episode: as the plan names it, and in this run
         self._has_given_up = False  # the cluster has not recovered for a step of an episode
         self.has_begun = False  # whether the injection of any fault has begun; an idle step is none
@@ -178,7 +183,7 @@ class FaultScheduler:
     @property
     def open(self) -> tuple[str, ...]:
         """The ids of the faults that are injected and not healed, oldest first."""
-        return tuple(incident.id for incident in self._open)
+        return tuple(fault_run.id for fault_run in self._open)
 
     @property
     def open_specs(self) -> tuple[str, ...]:
@@ -186,15 +191,16 @@ class FaultScheduler:
         return tuple(_spec_text(active.fault) for active in (*self._open, *self._open_steps))
 
     def _has_open_faults(self) -> bool:
-        """Return whether a fault is injected and not healed. An idle step is none."""
-        return any(not catalogue.effects_of(incident.fault.kind).has(Effect.STOPS_LOAD) for incident in self._open)
+        """Return whether a fault is injected and not healed. A step that only pauses the load does not count."""
+        return any(not catalogue.effects_of(fault_run.fault.kind).has(Effect.STOPS_LOAD) for fault_run in self._open)
 
     def _note_healing(self, record: Record) -> None:
         self.healed_ns = self._world.now_ns()
         self._after_healing(record)
 
     def use_world(self, world: World) -> None:
-        """Let later faults act on this world, which adds to the present one. Open faults are healed in their own."""
+        """Replace the object through which later faults act on the cluster. Active faults are healed through the one
+        that injected them."""
         self._world = world
 
     async def run(self, load_clock: LoadClock) -> None:
@@ -207,11 +213,12 @@ class FaultScheduler:
     async def run_episode(self, faults: tuple[FaultPlan, ...], load_clock: LoadClock) -> None:
         """Carry out further faults, whose times count from now, and return when all are over."""
         now_ns = load_clock.now()
-        self._courses |= {fault.id: Course() for fault in faults}
+        self._progress_by_id |= {fault.id: Course() for fault in faults}
         await asyncio.gather(*(self._carry_out(fault, load_clock, now_ns) for fault in faults))
 
     async def while_loaded(self, faults: Awaitable[object], load_clock: LoadClock) -> None:
-        """Await the work of faults. If they may be skipped, none waits for its moment once the load is stopped."""
+        """Await ``faults``. If the load stops meanwhile and the plan allows skipping, faults that still wait for their
+        trigger, such as an election, are told to give up."""
 
         async def end_waiting() -> None:
             await load_clock.stopped.wait()
@@ -231,34 +238,41 @@ class FaultScheduler:
         notes: Mapping[str, object] | None = None,
         on_step: Callable[[Record], object] = lambda _: None,
     ) -> Record:
-        """Inject one fault at once, independently of the schedule. A roll returns only at its end, and calls
-        ``on_step`` whenever it has stopped a node."""
+        """Inject one fault at once, print the result, and return its record, with ``notes`` in the evidence.
+
+        A rolling restart returns only at its end, and calls ``on_step`` whenever it has stopped a node.
+        """
         self.has_begun |= not fault.effects.has(Effect.STOPS_LOAD)
-        incident = FaultRun(fault.id, self._make(fault), self._world)
-        if isinstance(incident.fault, Roll):
-            return await self._roll(incident, incident.fault, notes, on_step)
-        if not incident.fault.permanent:
-            self._open.append(incident)
+        fault_run = FaultRun(fault.id, self._make(fault), self._world)
+        if isinstance(fault_run.fault, Roll):
+            return await self._roll(fault_run, fault_run.fault, notes, on_step)
+        if not fault_run.fault.permanent:
+            self._open.append(fault_run)
         asked_ns = self._world.now_ns()  # the beginning of the fault in reports; its proof takes longer
-        record = await self._recorder.half(incident, Action.INJECT, notes)
+        record = await self._recorder.half(fault_run, Action.INJECT, notes)
         if record.skipped:
-            self._open = [other for other in self._open if other is not incident]
+            self._open = [other for other in self._open if other is not fault_run]
             self._say(f"{fault.id} {fault.spec} at {asked_ns / 1e9:.1f} s: skipped ({record.evidence['reason']})")
             return record
-        self._say(f"{fault.id} {fault.spec} at {asked_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
-        if incident.fault.permanent:
+        self._say(f"{fault.id} {fault.spec} at {asked_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
+        if fault_run.fault.permanent:
             self._note_healing(record)
             if self._after_permanent is not None:
                 await self._after_permanent(record)
         return record
 
     async def _roll(
-        self, incident: FaultRun, roll: Roll, notes: Mapping[str, object] | None, on_step: Callable[[Record], object]
+        self, fault_run: FaultRun, roll: Roll, notes: Mapping[str, object] | None, on_step: Callable[[Record], object]
     ) -> Record:
-        """Carry out a roll, and record each step as a fault; the first one gets the ``notes``."""
+        """Carry out a rolling restart, and return its record.
+
+        Each restart is recorded as a fault of its own, the first one with the ``notes``. ``on_step`` is called whenever
+        a node was stopped.
+        """
         unused_notes = [notes]
 
-        async def half(step: FaultRun, action: Action) -> Record:
+        async def run_step(step: FaultRun, action: Action) -> Record:
+            """Stop (inject) or start (heal) a node of the rolling restart; print and return the record."""
             title = f"{step.id} {step.fault.kind}:{step.fault.asked}"
             if action is Action.INJECT:
                 self._open_steps.append(step)
@@ -268,99 +282,114 @@ class FaultScheduler:
                 record = await self._recorder.half(step, action)
                 self._open_steps.remove(step)
                 self._note_healing(record)
-            self._say(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
+            self._say(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
             return record
 
-        roll.surroundings = Surroundings(half, self._has_open_faults, lambda: self._is_stopped())
-        self._recorder.roll(record := await incident.inject())
+        roll.surroundings = Surroundings(run_step, self._has_open_faults, lambda: self._is_stopped())
+        record = await fault_run.inject()
+        self._recorder.roll(record)
         if record.verified is not Verified.TRUE:
-            self._say(f"{incident.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
+            self._say(f"{fault_run.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
         return record
 
     async def heal_now(self, fault_id: str, notes: Mapping[str, object] | None = None) -> Record | None:
         """Heal one active fault, with ``notes`` in its evidence; return None if there is none with this id."""
-        incident = next((incident for incident in self._open if incident.id == fault_id), None)
-        if incident is None:
+        fault_run = next((fault_run for fault_run in self._open if fault_run.id == fault_id), None)
+        if fault_run is None:
             return None
-        self._open.remove(incident)
-        record = await self._recorder.half(incident, Action.HEAL, notes)
+        self._open.remove(fault_run)
+        record = await self._recorder.half(fault_run, Action.HEAL, notes)
         self._note_healing(record)
-        spec = _spec_text(incident.fault)
-        self._say(f"{fault_id} {spec} healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof(record)})")
+        spec = _spec_text(fault_run.fault)
+        self._say(f"{fault_id} {spec} healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
         return record
 
     async def heal_all(self) -> list[Record]:
-        """Heal every active fault, newest first (rule D2)."""
+        """Heal every active fault, newest first, and return the records of the healings."""
         healed = []
-        for incident in list(reversed(self._open)):
-            record = await self.heal_now(incident.id)
+        for fault_run in list(reversed(self._open)):
+            record = await self.heal_now(fault_run.id)
             if record is not None:
                 healed.append(record)
         return healed
 
     def done_ns(self, record: Record, load_clock: LoadClock) -> int:
         """Return when an injection or a healing took effect, on the load's clock; its proof ends later."""
-        return load_clock.now() - (0 if record.skipped else self._world.now_ns() - record.t_done_ns)
+        now_ns = load_clock.now()
+        if record.skipped:
+            return now_ns
+        elapsed_ns = self._world.now_ns() - record.t_done_ns
+        return now_ns - elapsed_ns
 
     async def _carry_out(self, fault: FaultPlan, load_clock: LoadClock, zero_ns: int = 0) -> None:
-        course = self._courses[fault.id]
+        """Wait until a fault is due and no earlier one blocks it, then inject and heal it. Its planned time counts from
+        ``zero_ns``. However this ends, the faults that wait for it go on."""
+        progress = self._progress_by_id[fault.id]
         try:
-            if await self._await_time(fault, load_clock, zero_ns) and await self._await_overdue(fault, load_clock):
-                course.released.reach(load_clock.now())
+            is_due = await self._await_time(fault, load_clock, zero_ns)
+            if is_due and await self._await_blocking_faults(fault, load_clock):
+                progress.unblocked.reach(load_clock.now())
                 if self._may_begin is None or await self._may_begin(fault):
                     await self._inject_and_heal(fault, load_clock)
         finally:
-            course.end(load_clock.now())
+            progress.end(load_clock.now())
 
     async def _await_time(self, fault: FaultPlan, load_clock: LoadClock, zero_ns: int) -> bool:
+        """Wait until a fault is due: after another one, during another one, or at its own time from ``zero_ns``.
+
+        Return False if it must be left out, because the load has stopped or its predecessor was abandoned.
+        """
         if fault.after:
-            await (awaited := self._courses[fault.after]).over.reached.wait()
-            self._courses[fault.id].is_abandoned = awaited.is_abandoned
-            return not awaited.is_abandoned and await awaited.over.then(fault.delay_ns, load_clock)
+            predecessor = self._progress_by_id[fault.after]
+            await predecessor.over.reached.wait()
+            self._progress_by_id[fault.id].is_abandoned = predecessor.is_abandoned
+            return not predecessor.is_abandoned and await predecessor.over.then(fault.delay_ns, load_clock)
         if fault.during:
-            return await self._courses[fault.during].begun.then(fault.delay_ns, load_clock)
+            return await self._progress_by_id[fault.during].begun.then(fault.delay_ns, load_clock)
         return await load_clock.until(zero_ns + fault.at_ns)
 
-    async def _await_overdue(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
-        """Wait for the faults that were to be healed before this one and may still have taken its target away; return
-        whether the load goes on.
+    async def _await_blocking_faults(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
+        """Postpone a fault until the late faults that block it are over; return False if the load has stopped.
 
-        Proofs, restarts and changes of members take time, so a fault may end later than planned. The next one would
-        then meet a node that is not running, or a group of another size: two brokers have no minority. Faults that wait
-        for the same healing keep their planned distances.
+        Proofs, restarts and changes of members may take longer than planned. The next fault would then meet a node that
+        is not running, or a group of another size.
         """
-        if fault.during or not self._overdue(fault):  # a fault with `during` is meant to meet others
+        if fault.during or not self._blocking_faults(fault):  # a fault with `during` is meant to meet others
             return not load_clock.stopped.is_set()
-        self._courses[fault.id].is_postponed = True
-        ahead = [
-            (course, fault.at_ns - earlier.at_ns)
-            for earlier in self._faults
-            if earlier.at_ns < fault.at_ns and (course := self._courses[earlier.id]).is_postponed
-        ]
-        for course, distance_ns in [pair for pair in ahead if not pair[0].released.reached.is_set()]:
-            await course.released.then(distance_ns, load_clock)
-        while overdue := self._overdue(fault):
-            await overdue[0].over.reached.wait()
+        self._progress_by_id[fault.id].is_postponed = True
+        await self._keep_planned_distances(fault, load_clock)
+        while blocking := self._blocking_faults(fault):
+            await blocking[0].over.reached.wait()
         return not load_clock.stopped.is_set()
 
-    def _overdue(self, fault: FaultPlan) -> list[Course]:
-        overdue = []
+    async def _keep_planned_distances(self, fault: FaultPlan, load_clock: LoadClock) -> None:
+        """Wait until each earlier fault that is still postponed may begin, plus the planned time between the two."""
+        postponed = []
         for earlier in self._faults:
-            course = self._courses[earlier.id]
-            is_under_way = course.released.reached.is_set() and not course.over.reached.is_set()
-            if is_under_way and _needs_outcome_of(fault, earlier):
-                overdue.append(course)
-            if earlier.outlasts or earlier.heal_ns is None or not earlier.at_ns < earlier.heal_ns <= fault.at_ns:
+            progress = self._progress_by_id[earlier.id]
+            if earlier.at_ns < fault.at_ns and progress.is_postponed and not progress.unblocked.reached.is_set():
+                postponed.append((progress, fault.at_ns - earlier.at_ns))
+        for progress, distance_ns in postponed:
+            await progress.unblocked.then(distance_ns, load_clock)
+
+    def _blocking_faults(self, fault: FaultPlan) -> list[Course]:
+        """Return the progress of the unfinished faults that must be over before this one may begin."""
+        blocking = []
+        for earlier in self._faults:
+            progress = self._progress_by_id[earlier.id]
+            if progress.over.reached.is_set():
                 continue
-            ends_nodes = restarts_nodes(earlier.effects) and course.begun.reached.is_set()
-            changes_members = earlier.effects.has(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
-            takes_target = changes_members or (ends_nodes and fault.effects.has(Need.RUNNING_TARGET))
-            if takes_target and not course.over.reached.is_set():
-                overdue.append(course)
-        return overdue
+            needs_outcome = progress.unblocked.reached.is_set() and _needs_outcome_of(fault, earlier)
+            if needs_outcome or _needs_healing_of(fault, earlier, has_begun=progress.begun.reached.is_set()):
+                blocking.append(progress)
+        return blocking
 
     async def _await_cluster(self, fault: FaultPlan, load_clock: LoadClock) -> Mapping[str, object]:
-        """Wait for the state of the cluster in which a fault is to begin; return the notes for its injection."""
+        """Wait until the cluster has recovered or serves, if the fault asks for that; return what was seen.
+
+        An episode is a series of faults that was written for a certain leader. Its first fault looks up the actual
+        leader. If the cluster does not recover for an episode, all later faults are left out.
+        """
         service = self._service
         notes: dict[str, object] = {}
         if service is None or self._has_given_up:
@@ -379,30 +408,48 @@ class FaultScheduler:
         return notes
 
     async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
+        """Wait until the cluster is ready for a fault, inject it, and heal it when its end is due."""
         service = self._service
         notes = await self._await_cluster(fault, load_clock)
         if self._has_given_up or (notes and load_clock.stopped.is_set()):
             return
+        # If another node leads than the plan assumes, the two swap their names in the fault.
         (fault,) = with_leader((fault,), *self._episode_leaders)
         leaders = service.leaders() if service is not None and fault.until else frozenset()
-        course = self._courses[fault.id]
-        record = await self.inject_now(fault, notes, lambda step: course.begun.reach(self.done_ns(step, load_clock)))
-        since_ns = self.done_ns(record, load_clock)
+        progress = self._progress_by_id[fault.id]
+        record = await self.inject_now(fault, notes, lambda step: progress.begun.reach(self.done_ns(step, load_clock)))
+        injected_ns = self.done_ns(record, load_clock)
         # After a slow proof, the steps of an episode would otherwise all be due at once.
-        course.begun.reach(load_clock.now() if any(self._episode_leaders) else since_ns)
-        is_done = record.skipped or record.verified is Verified.TRUE
-        course.is_abandoned = fault.effects.has(Effect.RESTARTS_PROCESS) and not is_done
-        if fault.id not in self.open or not fault.has_end:
-            return
-        for name in fault.outlasts:
-            await self._courses[name].await_healing()
+        progress.begun.reach(load_clock.now() if any(self._episode_leaders) else injected_ns)
+        has_failed = not record.skipped and record.verified is not Verified.TRUE
+        progress.is_abandoned = fault.effects.has(Effect.RESTARTS_PROCESS) and has_failed
+        if fault.id in self.open and fault.has_end:
+            await self._heal_when_due(fault, record, leaders, injected_ns, load_clock)
+
+    async def _heal_when_due(
+        self,
+        fault: FaultPlan,
+        record: Record,
+        leaders: frozenset[tuple[str, str]],
+        since_ns: int,
+        load_clock: LoadClock,
+    ) -> None:
+        """Wait for the end of an injected fault and heal it, unless the load stops first.
+
+        Its duration counts from ``since_ns``, or from the healing of the faults that it must outlast. ``record`` is
+        that of its injection, and ``leaders`` has each (group, leader) from before it.
+        """
+        service = self._service
+        progress = self._progress_by_id[fault.id]
+        for other_id in fault.outlasts:
+            await self._progress_by_id[other_id].await_healing()
             since_ns = load_clock.now()
         # A fault that had to wait for its condition lasts as long as planned, too; a shorter one would show nothing.
         end_ns = None if fault.heal_ns is None else since_ns + fault.heal_ns - fault.at_ns
-        seen = await self._await_end(fault, record, leaders, end_ns, load_clock)
+        notes = await self._await_end(fault, record, leaders, end_ns, load_clock)
         if not load_clock.stopped.is_set():
-            course.healing.reach(load_clock.now())
-            await self.heal_now(fault.id, seen)
+            progress.healing.reach(load_clock.now())
+            await self.heal_now(fault.id, notes)
             if service is not None and not fault.effects.has(Effect.STOPS_LOAD):
                 await service.after_fault(record)
 
@@ -414,11 +461,15 @@ class FaultScheduler:
         end_ns: int | None,
         load_clock: LoadClock,
     ) -> Mapping[str, object] | None:
-        """Wait until a fault is to be healed, at the latest until ``end_ns``; return the notes for its healing."""
+        """Wait until a fault is to be healed, at the latest until ``end_ns``; return the notes for its healing.
+
+        The fault's `until` is the id of another fault that must begin, or a reaction of the cluster such as an
+        election. ``record`` is that of the injection, and ``leaders`` has each (group, leader) from before it.
+        """
         if fault.until and fault.until not in REACTIONS:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(None if end_ns is None else (end_ns - load_clock.now()) / 1e9):
-                    await self._courses[fault.until].begun.reached.wait()
+                    await self._progress_by_id[fault.until].begun.reached.wait()
             return None
         if end_ns is None:  # it has only outlasted other faults
             return None
@@ -432,10 +483,24 @@ class FaultScheduler:
 
 
 def _needs_outcome_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
-    """Return whether a fault is a removal that must wait for a lasting change of members, which may stay half done."""
+    """Return whether ``fault`` removes a member or a group, and so must wait for ``earlier``, a permanent change of
+    members that may stay half done. Faults planned less than `OVERLAP_NS` apart are meant to overlap."""
     removes = fault.effects.has(Effect.REMOVES_MEMBER, Effect.REMOVES_GROUP)
     is_lasting_change = not earlier.has_end and earlier.effects.has(*CHANGES_MEMBERS)
     return removes and is_lasting_change and earlier.at_ns + OVERLAP_NS <= fault.at_ns
+
+
+def _needs_healing_of(fault: FaultPlan, earlier: FaultPlan, *, has_begun: bool) -> bool:
+    """Return whether ``earlier`` was planned to be healed before ``fault``, and may take its target away until then.
+
+    ``has_begun`` says whether the earlier fault was injected.
+    """
+    is_healed_before = earlier.heal_ns is not None and earlier.at_ns < earlier.heal_ns <= fault.at_ns
+    if earlier.outlasts or not is_healed_before:  # a fault that outlasts others has no fixed end
+        return False
+    has_stopped_nodes = restarts_nodes(earlier.effects) and has_begun
+    changes_members = earlier.effects.has(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
+    return changes_members or (has_stopped_nodes and fault.effects.has(Need.RUNNING_TARGET))
 
 
 def make_fault(fault: FaultPlan) -> Fault:
@@ -447,7 +512,8 @@ def _spec_text(fault: Fault) -> str:
     return f"{fault.kind}:{fault.asked}" if fault.asked else fault.kind
 
 
-def _proof(record: Record) -> str:
+def _proof_text(record: Record) -> str:
+    """Return a few words for the screen on whether an injection or a healing was proven to have taken effect."""
     if record.no_effect:
         return f"without effect: {record.no_effect}"
     if record.has_unknown_outcome:

@@ -14,19 +14,27 @@ from lab.systems import product_of
 
 
 def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
-    """Return one sentence for each such program or port. Without ``watched`` (for a cluster that is only started) the
-    plan's monitoring is left out, because it will not run."""
+    """Return one sentence for each program of its own that a plan runs, and for each port that it opens.
+
+    Without ``watched`` (for a cluster that is only started), monitoring and client are left out, since they will not
+    run.
+    """
     return [visible_line(sentence) for sentence in _sentences(plan, watched=watched)]
 
 
 def render_before_batch(plan: Plan) -> list[str]:
-    """Return the same, and the images and services of a compose file, for runs whose own output nobody sees. Raises
-    PlanError and SetupError."""
+    """Return sentences about the programs, ports and compose services that a plan brings along. A batch prints them
+    once, since nobody sees the output of its runs. Raises PlanError and SetupError."""
     about_services = check_plan(plan).about_services if product_of(plan).survey is not None else ()
     return [*render_foreign_programs(plan), *about_services]
 
 
 def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
+    """Yield a sentence for each command, file of code and open port that a plan brings along.
+
+    Passwords are masked, unless the mask could hide a shell command. Monitoring and client count only if the cluster is
+    ``watched``, as in a run.
+    """
     monitor = plan.monitor
     load = plan.load
     if watched and monitor.command not in ("", OWN_MONITOR):
@@ -48,5 +56,5 @@ def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
 
 
 def _has_inner_command(text: str) -> bool:
-    """Return whether a shell would run a part of this text, which no mask may hide."""
+    """Return whether a text has a shell's command substitution, which the masking of passwords must not hide."""
     return "$(" in text or "`" in text

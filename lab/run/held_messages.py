@@ -27,28 +27,33 @@ class HeldMessages:
         self._within_s = within_s
         self._note = note
         self._last_healthy: dict[str, float] = {}
-        self._since: dict[str, float] = {}
+        self._holding_since: dict[str, float] = {}
 
     async def reasons(self, group: str, views: Views, others: Sequence[str], now: float) -> tuple[str, ...]:
-        """Return what the group's leaders hold back. ``others`` are its other reasons not to be Ready."""
+        """Return a description of the delayed or uncommitted messages that a group's leaders have not yet published.
+
+        Also track since when these are the only reason why the group is not ready. ``others`` are its other reasons;
+        they reset that time only if they last longer than `REPLICATION_S`.
+        """
         held: list[str] = []
         for view in views.values():
             if view.leads:
                 held += await self._ask(view)
         if held and not others:
-            self._since.setdefault(group, now)
+            self._holding_since.setdefault(group, now)
             self._last_healthy[group] = now
         elif not held or now - self._last_healthy.get(group, now) > REPLICATION_S:
-            self._since.pop(group, None)
+            self._holding_since.pop(group, None)
         return tuple(held)
 
     def may_release(self, deadline: float, now: float) -> bool:
-        """Return whether a group that became healthy before the deadline still has time for the release."""
-        return any(since <= deadline and now < since + self._within_s for since in self._since.values())
+        """Return whether to keep waiting for delayed or uncommitted messages: some group became healthy before the
+        deadline, and its time to publish them is not over."""
+        return any(since <= deadline and now < since + self._within_s for since in self._holding_since.values())
 
     def record_overdue(self, now: float) -> None:
         """End a wait, and record each group that was healthy and has held messages back for too long."""
-        for group, since in self._since.items():
+        for group, since in self._holding_since.items():
             if now - since >= self._within_s:
                 self._note(STILL_HELD, {"group": group, "waited_s": round(now - since, 1)})
-        self._since.clear()
+        self._holding_since.clear()

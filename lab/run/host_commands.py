@@ -110,7 +110,8 @@ class HostCommands:
             del self._pids[step_id]
 
     def sleep_states(self) -> dict[str, SleepState]:
-        """Return the state of each running command that is asleep and has no socket, by the id of its step."""
+        """Return the state of each running command whose process sleeps and has no socket, so that it cannot be acting
+        on the cluster. The keys are the ids of the plan's steps."""
         states = {step_id: sleep_state(pid) for step_id, pid in self._pids.items()}
         return {step_id: state for step_id, state in states.items() if state is not None}
 

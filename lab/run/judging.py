@@ -19,10 +19,10 @@ from lab.recording.rundir import RunDir
 
 
 def judge_run(folder: RunDir, without: Sequence[str] = (), model: Any = None) -> Verdict:
-    """Judge the run's history; write verdict.json and report.html to its folder.
+    """Judge the run's history, write verdict.json and report.html to its folder, and return the verdict.
 
-    ``without`` names checkers that the plan removed. If a required checker is among them, the verdict is at most
-    unknown. So it is without ``model``, if the run's workload has a model of the user's own.
+    ``without`` names checkers to leave out, and ``model`` is the user's own model of the workload. The verdict cannot
+    be valid if a required checker or a needed model is missing.
     """
     history = load_history(folder.history, folder=folder.path)
     verdict = judge(history, folder.path, without=without, model=model, recognize=recognizer_for(history.meta))

@@ -2,6 +2,7 @@
 states."""
 
 import json
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from itertools import groupby
@@ -37,7 +38,8 @@ def started(clock_ns: int, clock: Clock = MACHINE_CLOCK) -> dict[str, Any]:
 
 
 def with_start(meta: Mapping[str, Any], journal: Journal) -> dict[str, Any]:
-    """Return the value of a meta event with the result of `started` for this journal. Its own entries stay."""
+    """Return a copy of a history's first event (``meta``) with the run's start time and command line under "started".
+    Entries that are already there take precedence."""
     start = started(journal.start_ns, journal.clock)
     if meta.get("simulated"):  # the virtual calendar is the same in every run
         start["utc"] = datetime.now(UTC).isoformat(timespec="milliseconds")
@@ -56,15 +58,16 @@ class LabJournal:
         has started, so events are held back until then."""
         held_back = self._before_meta or []
         self._before_meta = None
-        for f, event_value in (("meta", with_start(value, self.journal)), *held_back):
-            self._write(f, event_value)
+        for event_name, event_value in (("meta", with_start(value, self.journal)), *held_back):
+            self._write(event_name, event_value)
 
     def phase(self, name: str) -> None:
         """Write the beginning of a phase: load-begin, load-end, drain-begin, drain-end or interrupted."""
         self._write("phase", name)
 
     def differences(self, sentences: Sequence[str]) -> None:
-        """Write why the cluster is not the user's, if it is not. A job may fail after the first event was written."""
+        """Record how the tested cluster differs from the user's deployment, if it does. This is a separate event, since
+        a setup job may fail after the first event was written."""
         if sentences:
             self._write("differences", list(sentences))
 
@@ -135,8 +138,8 @@ class LabJournal:
     def patterns(
         self, folder: RunDir, nodes: Sequence[str], patterns: Sequence[LogPattern], files: Sequence[str]
     ) -> None:
-        """Search the nodes' own log files for lines that must not be there; ``files`` are patterns as in
-        `Declaration.log_files`."""
+        """Record each line of the nodes' logs that contains one of the forbidden ``patterns``, with passwords masked.
+        ``files`` are glob patterns for the logs in a node's folder."""
         secrets = secrets_of_run(folder.path)
         for node in nodes:
             for pattern, line in _matches(folder.node(node), patterns, files):
@@ -153,16 +156,17 @@ class LabJournal:
         the plan asks for."""
         self._write("log-pattern", {"node": node, "pattern": ODD_SETTING, "line": difference, "severity": "unknown"})
 
-    def _write(self, f: str, value: object) -> None:
+    def _write(self, event_name: str, value: object) -> None:
+        """Write an event of the lab, or hold it back if the history's first event (meta) is not written yet."""
         if self._before_meta is None:
-            self.journal.write(LAB, "info", f, value)
+            self.journal.write(LAB, "info", event_name, value)
         else:
-            self._before_meta.append((f, value))
+            self._before_meta.append((event_name, value))
 
 
 def _matches(folder: Path, patterns: Sequence[LogPattern], files: Sequence[str]) -> Iterator[tuple[LogPattern, str]]:
-    """Yield the lines that contain a pattern. The line of a traceback is extended by its last line, which names the
-    exception."""
+    """Yield each line of a node's logs that contains a pattern, with that pattern; at most `PATTERN_LINES_MAX` lines
+    for each. ``files`` are glob patterns for the logs in ``folder``."""
     counts: dict[str, int] = {}
     for path in [path for name in files for path in sorted(folder.glob(name))]:
         with path.open(encoding="utf-8", errors="replace") as lines:
@@ -170,21 +174,23 @@ def _matches(folder: Path, patterns: Sequence[LogPattern], files: Sequence[str])
                 for pattern in patterns:
                     if pattern.needle in line and counts.get(pattern.name, 0) < PATTERN_LINES_MAX:
                         counts[pattern.name] = counts.get(pattern.name, 0) + 1
-                        matching_line = line.strip()
-                        if matching_line.endswith(_TRACEBACK):
-                            matching_line += " " + next(
-                                (end.strip() for end in lines if not end.startswith((" ", "\t"))), ""
-                            )
-                        yield pattern, matching_line.strip()
+                        yield pattern, _with_exception(line.strip(), lines)
+
+
+def _with_exception(line: str, following_lines: Iterator[str]) -> str:
+    """Return a log line. If it begins a Python traceback, read past the indented frames and append the exception."""
+    if not line.endswith(_TRACEBACK):
+        return line
+    unindented = (following for following in following_lines if not following.startswith((" ", "\t")))
+    exception = next(unindented, "").strip()
+    return f"{line} {exception}".strip()
 
 
 def thinned(path: Path, start_ns: int) -> Iterator[dict[str, Any]]:
-    """Yield the values of the ``node-samples`` events: one for each incarnation of each node, with a list for each
-    figure.
+    """Read the samples of the nodes' resource use from a file, and yield a ``node-samples`` event for each process.
 
-    Checkers judge only the history, so it contains what the nodes used of the machine; the samples are thinned out,
-    because a trend needs no more points. Times are relative to ``start_ns``, as in the history. A value that a sample
-    lacks is None; a figure that all samples lack is left out.
+    An event has one list for each figure, thinned out to `SAMPLES_KEPT` samples, which is enough for a trend. Times
+    count from ``start_ns``. A value that a sample lacks is None; a figure that all samples lack is left out.
     """
     if not path.exists():
         return
@@ -192,11 +198,16 @@ def thinned(path: Path, start_ns: int) -> Iterator[dict[str, Any]]:
         rows = sorted(map(json.loads, lines), key=_incarnation)
     for (node, incarnation, pid), incarnation_rows in groupby(rows, _incarnation):
         samples = list(incarnation_rows)
-        step = -(-len(samples) // SAMPLES_KEPT)
-        kept = samples[::-1][::step][::-1]  # the newest sample is always kept
+        step = math.ceil(len(samples) / SAMPLES_KEPT)
+        kept = samples[::-step]  # from the end, so that the newest sample is always kept
+        kept.reverse()
         value = {"node": node, "incarnation": incarnation, "pid": pid, "t": [row["t_ns"] - start_ns for row in kept]}
-        yield value | {name: [row.get(name) for row in kept] for name in FIGURES if any(name in row for row in kept)}
+        for figure in FIGURES:
+            if any(figure in row for row in kept):
+                value[figure] = [row.get(figure) for row in kept]
+        yield value
 
 
 def _incarnation(row: dict[str, Any]) -> tuple[str, int, int]:
+    """Return what identifies the process of a sample: its node, the number of the node's start, and its pid."""
     return str(row["node"]), int(row["incarnation"]), int(row["pid"])

@@ -6,11 +6,17 @@ import stat
 from collections.abc import Iterator
 from itertools import islice
 from pathlib import Path, PurePath
-from typing import Final
+from typing import Final, NamedTuple
 
 FILES_KEPT: Final = 8
 FILES_READ: Final = 20_000
 """Larger stores are searched only in part, so that the start of the node is not delayed."""
+
+
+class _File(NamedTuple):
+    path: str  # inside the store
+    size: int
+    changed_ns: int
 
 
 def left_files(store: Path, near: str = "") -> tuple[tuple[str, int], ...]:
@@ -19,19 +25,22 @@ def left_files(store: Path, near: str = "") -> tuple[tuple[str, int], ...]:
     With ``near``, the path in the store of an operation's file, they are its neighbours by name in the same folder.
     Otherwise, and if that folder has no file, they are those that were changed last.
     """
-    if near and (beside := sorted(_files_below(store, PurePath(near).parent, is_deep=False))):
-        before = sum(path < near for path, _, _ in beside)
-        first = max(0, min(before - FILES_KEPT // 2, len(beside) - FILES_KEPT))
-        kept = beside[first : first + FILES_KEPT]
+    if near and (neighbours := sorted(_files_below(store, PurePath(near).parent, is_deep=False))):
+        near_index = sum(file.path < near for file in neighbours)
+        first_index = max(0, min(near_index - FILES_KEPT // 2, len(neighbours) - FILES_KEPT))
+        kept = neighbours[first_index : first_index + FILES_KEPT]
     else:
-        kept = sorted(_files_below(store, PurePath(), is_deep=True), key=lambda file: file[2])[-FILES_KEPT:]
-    return tuple(sorted((path, size) for path, size, _ in kept))
+        kept = sorted(_files_below(store, PurePath(), is_deep=True), key=lambda file: file.changed_ns)[-FILES_KEPT:]
+    return tuple(sorted((file.path, file.size) for file in kept))
 
 
-def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[tuple[str, int, int]]:
-    """Yield path, size and time of the last change of each regular file. No link of the node is followed."""
-    steps = [store / step for step in (folder, *folder.parents) if step.parts]
-    if folder.is_absolute() or ".." in folder.parts or any(step.is_symlink() for step in steps):
+def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[_File]:
+    """Yield the regular files in a folder of a store, and with ``is_deep`` those in its subfolders, too.
+
+    Yield nothing if the folder could lead out of the store: by an absolute path, by "..", or by a symbolic link.
+    """
+    ancestors = [store / ancestor for ancestor in (folder, *folder.parents) if ancestor.parts]
+    if folder.is_absolute() or ".." in folder.parts or any(ancestor.is_symlink() for ancestor in ancestors):
         return
     folders = islice(os.walk(store / folder), None if is_deep else 1)
     paths = (Path(parent, name) for parent, _, names in folders for name in names)
@@ -39,4 +48,4 @@ def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[tu
         with contextlib.suppress(OSError):
             if stat.S_ISREG((status := path.lstat()).st_mode):
                 name = os.fsencode(path.relative_to(store)).decode(errors="replace")
-                yield name, status.st_size, status.st_mtime_ns
+                yield _File(name, status.st_size, status.st_mtime_ns)

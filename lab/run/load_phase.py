@@ -69,13 +69,17 @@ def worker_specs(
 
 
 def acknowledged_sends(progress: Mapping[str, Progress]) -> int:
-    """Return how many sends were acknowledged, by the newest report of each worker. Weak answers do not count."""
+    """Return how many sends were acknowledged, by the newest report of each worker. Answers that promise less than the
+    configured guarantee (weak) do not count."""
     return sum(worker.ok - worker.weak for worker in progress.values())
 
 
 def _watches_positions(plan: Plan) -> bool:
-    """Return whether a run stops at a reused position. That is no violation if a command has created the topic anew,
-    or if the first message belonged to a transaction that was never committed."""
+    """Return whether the run shall stop as soon as two messages are acknowledged at the same position of a queue.
+
+    Not with commands, which may create the topic anew, nor with transactions, which may never be committed: a position
+    may then be used twice.
+    """
     has_commands = any(step.run is not None for step in plan.fault)
     return plan.drain.stop_at_violation and not has_commands and not plan.load.traits.in_transactions
 
@@ -141,9 +145,10 @@ class LoadPhase:
         return min((time_ns for time_ns in times_ns if time_ns is not None), default=None)
 
     def certain_violation(self) -> str:
-        """Return a clause about a violation that the acknowledgements alone prove, if the plan stops at one."""
+        """Return a description if two messages were acknowledged at the same position of a queue; empty if none were,
+        or if the run does not watch for that."""
         position = "" if self._positions is None else self._positions.reused_position()
-        return position and f"two messages were acknowledged at {position}"
+        return f"two messages were acknowledged at {position}" if position else ""
 
     # --- the beginning
 
@@ -196,9 +201,9 @@ class LoadPhase:
         return next((node for node, view in views.items() if view.leads), "")
 
     def begin(self, scheduler: FaultScheduler, *, is_idle: bool = False) -> None:
-        """Let the clients begin, and record the nodes' states from now on. ``scheduler`` injects the faults.
+        """Tell the client workers to begin the load, and start to poll the nodes. ``scheduler`` injects the faults.
 
-        With ``is_idle`` its first step stops the load, so not a single message is sent, unless the stores must age.
+        With ``is_idle`` the clients begin paused, unless the plan wants the stores filled first (aging).
         """
         begin_ns = self.cluster.clock.monotonic_ns() + BEGIN_DELAY_NS
         self.scheduler = scheduler
@@ -253,7 +258,8 @@ class LoadPhase:
         self.clock = LoadClock(self.clock.begin, self.cluster.clock)
 
     async def await_gates(self) -> None:
-        """Wait until enough sends were acknowledged after the last healing, or the cluster has had its time for it."""
+        """Wait until as many sends were acknowledged after the last healing as a verdict needs, or the time for that is
+        over. Return at once if no group can get a leader any more."""
         if all(lost_leader(self.cluster, self.cluster.roles, group) for group in self.cluster.topology.groups):
             return
         await self._overtime.wait(self.clock, self.gates, len(self.cluster.topology.groups), self.waits)

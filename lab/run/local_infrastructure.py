@@ -61,6 +61,7 @@ class LocalInfrastructure:
         may: Collection[str] = (),
         log_files: Callable[[], Sequence[str]] = tuple,
     ) -> None:
+        """Create the hosts, as network namespaces; `open` creates the other parts. Raises SetupError."""
         self.clock: Clock = MACHINE_CLOCK
         self._plan = plan
         self._topology = topology
@@ -105,11 +106,14 @@ class LocalInfrastructure:
         return self._network
 
     def run(self, main: Coroutine[Any, Any, None]) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """Run ``main`` to its end in a new event loop."""
         asyncio.run(main)
 
     async def open(self, on_exit: Callable[[NodeExit], None]) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """Set up what nodes need before they start: their supervisor, the network, and the means for the plan's faults.
+
+        ``on_exit`` is called at the end of each node's process. Raises SetupError.
+        """
         self._parent_thread = ParentThread()
         supervisor = self._supervisor = Supervisor(
             self.hosts, self._parent_thread, manifest=self._manifest, on_exit=on_exit, with_limits=self._with_limits
@@ -117,6 +121,18 @@ class LocalInfrastructure:
         if (timer_slack := self._plan.cluster.timer_slack) is not None:
             supervisor.timer_slack_ns = timer_slack.ns
         self.corruption: world.Corruption = Corruption(supervisor)
+        await self._open_network()
+        self._prepare_for_faults(supervisor)
+        if watches_files(self._plan):
+            with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
+            self.files = await self._open_file_gate(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
+        if MACHINES in self._may:
+            self.machines = supervisor.machines = self._make_machines(self._parent_thread)
+        if (file_system := disk_of(self._plan)) != "folder":
+            await self._open_disks(self._parent_thread, supervisor, FileSystem(file_system))
+
+    async def _open_network(self) -> None:
+        """Set up the means to cut links and, if the plan needs that, to slow them down. Raises SetupError."""
         try:
             self._network = LabNetwork(self.hosts, lever=LeverName(self._plan.cluster.lever))
         except LeverError as error:
@@ -126,36 +142,32 @@ class LocalInfrastructure:
                 await self._network.lines.open()
             except LeverError as error:
                 raise SetupError(f"line: this machine cannot degrade links: {error} (`lab doctor`)") from None
-        self._prepare_for_faults(supervisor)
-        if watches_files(self._plan):
-            with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
-            self.files = await self._open_file_gate(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
-        if MACHINES in self._may:
-            self.machines = supervisor.machines = self._make_machines(self._parent_thread)
-        if (file_system := disk_of(self._plan)) != "folder":
-            without_fuse = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
-            stores = self._stores = StoreDisks(
-                self._folder,
-                self._parent_thread,
-                supervisor,
-                FileSystem(file_system),
-                fails=without_fuse or disks_fail(self._plan) or FUSE in self._may,
-                log_files=self._log_files if without_fuse else None,
-            )
-            await stores.open(self._topology.nodes)
-            self.power = stores.power
-            self.failing_disks = stores.failing
-            ignores_syncfs = any(map(stores.power.ignores_syncfs, self._topology.nodes))
-            if ignores_syncfs and self._gate is None and await asyncio.to_thread(can_hold_calls):
-                await self._open_file_gate([SYNCFS])  # a power cut must know whether a node relies on this call
+
+    async def _open_disks(self, parent_thread: ParentThread, supervisor: Supervisor, file_system: FileSystem) -> None:
+        """Give each node a disk of its own that can lose its power and, if faults need it, fail. Raises SetupError."""
+        without_fuse = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
+        stores = self._stores = StoreDisks(
+            self._folder,
+            parent_thread,
+            supervisor,
+            file_system,
+            fails=without_fuse or disks_fail(self._plan) or FUSE in self._may,
+            log_files=self._log_files if without_fuse else None,
+        )
+        await stores.open(self._topology.nodes)
+        self.power = stores.power
+        self.failing_disks = stores.failing
+        ignores_syncfs = any(map(stores.power.ignores_syncfs, self._topology.nodes))
+        if ignores_syncfs and self._gate is None and await asyncio.to_thread(can_hold_calls):
+            await self._open_file_gate([SYNCFS])  # a power cut must know whether a node relies on this call
 
     async def connected(self) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """Note the network's present state as the one without faults. Raises LeverError."""
         await self.network.open()
 
     async def settle(self) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
-        if self._gate is not None:  # the lab now syncs what those calls were meant to
+        """Sync what the nodes have stored during their first start, and forget the file operations of that start."""
+        if self._gate is not None:  # the sync below does the work of the nodes' earlier syncfs(2) calls
             self._gate.syncfs_callers.clear()
         if self._stores is not None:
             await self._stores.settle()
@@ -163,7 +175,8 @@ class LocalInfrastructure:
             await self.files.take_counts()
 
     def store_of(self, node: str) -> Path | None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """Return the path by which the lab reads a node's store on its own disk or in its container; None if the store
+        is a plain folder of the run."""
         if self._stores is not None:
             return self._stores.seen(node)
         if self._supervisor is not None and node in self._supervisor.containers:
@@ -173,7 +186,8 @@ class LocalInfrastructure:
     def begin_sampling(
         self, running: Callable[[], Mapping[str, int]], extras: Callable[[str], Mapping[str, object]]
     ) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """Start to write the resource use of processes to the run's folder periodically. ``running`` returns their pids
+        by name, and ``extras`` further values for a node's sample."""
         from lab.cluster.processes.sampling import INTERVAL_S, Sampler  # imported late, since psutil takes long
 
         interval_s = self._plan.poll_pause_s(INTERVAL_S)
@@ -181,19 +195,22 @@ class LocalInfrastructure:
         self._sampler.start()
 
     async def end_sampling(self) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """Write the last samples of the processes' resource use, if sampling has begun."""
         if self._sampler is not None:
             await self._sampler.stop()
 
     async def write_file_operations(self) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """Write to the run's folder how often the nodes have made each kind of file operation, if these are watched."""
         if self.files is not None:
             with contextlib.suppress(LeverError):
                 self._file_operations.update(await self.files.take_counts())
                 write_file_operations(self._folder, self._file_operations, self.files.crashes)
 
     async def close(self) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """End all processes and remove everything that was set up. May be called after a failed `open`.
+
+        Raises SetupError if the process that watches file operations has died during the run.
+        """
         if self._stores is not None and self._stores.failing is not None:
             await self._stores.failing.let_go()
         if self._supervisor is not None:
@@ -218,7 +235,7 @@ class LocalInfrastructure:
             raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
 
     def abandon(self) -> None:
-        """See `lab.infrastructure.Infrastructure`."""
+        """Remove the hosts, which needs no event loop. May be called after `close`."""
         self.hosts.close()
         self._manifest.finish()
 
@@ -245,7 +262,8 @@ class LocalInfrastructure:
             raise SetupError(f"the hosts cannot get their own processes and folders: {error}") from None
 
     def _prepare_for_faults(self, supervisor: Supervisor) -> None:
-        """Make what hosts need from their start for the faults that may be injected. Raises SetupError."""
+        """Set up adjustable clocks and resource limits if faults may need them, since nodes must have them from their
+        start. Raises SetupError."""
         try:
             if PRELOAD in self._may or has_effect(self._plan, Need.OWN_CLOCK):
                 folder = new_folder()

@@ -14,26 +14,29 @@ POLL_S: Final = 0.005
 
 
 async def routed_leaders(cluster: TestCluster) -> tuple[list[View], list[str]]:
-    """Return the leader of each group, and the reasons why a group has none that all running name servers name. The
-    system must have the ability ``routes``."""
+    """Return the status of each group's serving leader, and a list of problems: groups without exactly one such leader,
+    and running name servers that name another node. Only for systems with name servers."""
     statuses = await cluster.roles.ask_all()
     routes = cluster.system.abilities.routes
     assert routes is not None
-    names = [ns for ns in cluster.topology.namesrvs if cluster.supervisor.state(ns) is NodeState.RUNNING]
-    tables = await asyncio.gather(*map(routes.masters, names))
+    name_servers = [ns for ns in cluster.topology.namesrvs if cluster.supervisor.state(ns) is NodeState.RUNNING]
+    route_tables = await asyncio.gather(*map(routes.masters, name_servers))
     leaders = []
-    reasons = [] if names else ["no name server runs"]
+    reasons = [] if name_servers else ["no name server runs"]
     for group in cluster.topology.groups:
         leading = _serving_masters_of(cluster, group, statuses)
         if len(leading) != 1:
-            reasons.append(f"{group.name} has {f'{len(leading)} masters' if leading else 'no master that serves'}")
+            masters = f"{len(leading)} masters" if leading else "no master that serves"
+            reasons.append(f"{group.name} has {masters}")
             continue
         (leader,) = leading
         leaders.append(leader)
-        for name, table in zip(names, tables, strict=True):
-            named = None if table is None else table.get(group.name)
-            if named != leader.node:
-                reasons.append(f"{name} names {named or 'nobody'} as master of {group.name}, not {leader.node}")
+        for name_server, table in zip(name_servers, route_tables, strict=True):
+            routed_node = None if table is None else table.get(group.name)
+            if routed_node != leader.node:
+                reasons.append(
+                    f"{name_server} names {routed_node or 'nobody'} as master of {group.name}, not {leader.node}"
+                )
     return leaders, reasons
 
 
@@ -49,16 +52,22 @@ class Masters:
         self._cluster = cluster
 
     async def leaders(self) -> tuple[list[str], list[str]]:
-        """Return the leader of each group, or without leaders its first broker, and why a group does not serve."""
+        """Return the node that leads each group, and the reasons why groups do not serve yet.
+
+        In a system without name servers, a group's first broker stands in for a missing leader.
+        """
         cluster = self._cluster
         if cluster.system.abilities.routes is not None:
             masters, reasons = await routed_leaders(cluster)
             return [view.node for view in masters], reasons
         views = await cluster.roles.ask_all()
-        groups = cluster.topology.groups
-        reasons = [one for group in groups for one in cluster.roles.reasons_not_ready(group, views[group.name], {})]
-        serving = [(_serving_masters_of(cluster, group, views), group) for group in groups]
-        return [leading[0].node if leading else group.nodes[0] for leading, group in serving], reasons
+        leaders = []
+        reasons = []
+        for group in cluster.topology.groups:
+            reasons += cluster.roles.reasons_not_ready(group, views[group.name], {})
+            leading = _serving_masters_of(cluster, group, views)
+            leaders.append(leading[0].node if leading else group.nodes[0])
+        return leaders, reasons
 
     async def create_topics(self, topics: Iterable[str], queues: int | None = None) -> None:
         """Create topics on every master, and wait until every name server knows them. Raises LeverError."""
@@ -76,6 +85,8 @@ class Masters:
                     await self._wait(deadline, f"{namesrv} did not learn the route of {topic}")
 
     async def _create_topic(self, group: Group, topic: str, queues: int) -> str:
+        """Try once to create a topic through a group's leader, or through its first broker where no leader can be
+        expected. Return why that failed; empty on success."""
         leading = _serving_masters_of(self._cluster, group, await self._cluster.roles.ask_all())
         if not leading and self._cluster.system.has_leaders and not await self._lacks_first_topic(group):
             return f"{group.name} has no master that serves"
@@ -87,6 +98,7 @@ class Masters:
         return views is not None and all(view.lacks_topic for view in views.values())
 
     async def _wait(self, deadline: float, complaint: str) -> None:
+        """Pause before the next attempt. Raises LeverError with the ``complaint`` if the deadline has passed."""
         if self._cluster.clock.monotonic() >= deadline:
             raise LeverError(f"{complaint} within {TOPIC_S:g} s")
         await asyncio.sleep(POLL_S)

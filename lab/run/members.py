@@ -79,7 +79,7 @@ class Members:
             if cluster.supervisor.state(node) is not NodeState.RUNNING:
                 cluster.supervisor.declare(cluster.system.prepare(node))
                 steps.append(await cluster.supervisor.start(node))
-            await self._answers(node)
+            await self._await_answer(node)
             steps.append(await self._ask_leader(node, "add", self._calls.add_member, _is_voter))
         self._tell_clients(node, is_member=True)
         self._added.add(node)
@@ -89,16 +89,15 @@ class Members:
         return "; ".join(steps)
 
     async def leave(self, node: str, *, stop: bool = True, by: str = "") -> str:
-        """Have the leader remove the node; with ``stop``, end it a moment later, as an operator would. Raises
-        LeverError.
+        """Have the leader remove a node from its group, and return what was done. Raises LeverError.
 
-        As long as the removed node runs, it must not disturb the group. If ``by`` names a node, that node is asked
-        first to remove it.
+        With ``stop``, the node is ended a moment later, as an operator would do it; until then it must not disturb the
+        group. If ``by`` names a node, the request goes to that node first.
         """
-        self._group(node)
+        self._group(node)  # raises unless the node is a broker
         self._may_be_out.add(node)
         for group in (group for group in self._cluster.topology.groups if node in (*group.nodes, *group.spares)):
-            self._guarantees.weaken(group, majority(self._voters(group)))  # before the change takes effect
+            self._guarantees.weaken(group, majority(self._fewest_voters(group)))  # before the change takes effect
         # A removal may have several steps with an election between them, and must not be left half done.
         recover_s = self._cluster.system.declaration.recover_s
         remove = self._calls.remove_member
@@ -128,7 +127,7 @@ class Members:
         if (note_member := self._cluster.system.abilities.note_member) is not None:
             note_member(node, is_member)
 
-    def _voters(self, group: Group) -> int:
+    def _fewest_voters(self, group: Group) -> int:
         """Return the smallest possible number of voters of the group; a node whose disk is lost stays a voter until it
         is removed."""
         voters = [*self._roles.replicas(group), *(node for node in group.spares if node in self._added)]
@@ -143,46 +142,44 @@ class Members:
     async def _ask_leader(
         self, node: str, verb: str, call: Call, is_done: IsDone, *, first: str = "", least_s: float = 0.0
     ) -> str:
-        """Have the group's leader make the change. If it is deposed meanwhile, the next leader is asked, until
-        `LEADER_S` and ``least_s`` seconds have passed, or the group cannot get a leader any more.
+        """Send the admin ``call`` about ``node`` to the group's leader until it succeeds; return what was done.
 
-        A leader that was deposed meanwhile may have made the change. So after a failure the next leader's status is
-        checked first, also if the call has used up the time. ``first`` names a node that is asked before all others,
-        even if it does not serve as leader yet.
-
-        Raises HalfDoneError if a node was asked to ``verb`` this one, since a failed call may have had an effect.
+        A failed call may have taken effect, so ``is_done`` checks the leader's status after each failure. The node
+        ``first`` is asked before the others, even if it does not lead yet. The attempts end after `LEADER_S` and
+        ``least_s`` seconds, or when the group cannot get a leader any more. That raises HalfDoneError, with ``verb`` in
+        its steps, or LeverError if no node could be asked.
         """
         within_s = max(LEADER_S, least_s)
         group = self._group(node)
-        refused = ""
+        last_refusal = ""
         failed_calls: list[_FailedCall] = []
         if first:
             try:
                 return await call(first, node)
             except LeverError as error:
-                refused = str(error)
-                failed_calls.append(_FailedCall(first, refused))
+                last_refusal = str(error)
+                failed_calls.append(_FailedCall(first, last_refusal))
         deadline = self._cluster.clock.monotonic() + within_s
-        last_error: LeverError | None = None
+        final_error: LeverError | None = None
         while True:
             leader = await self._leader(group)
-            if leader is not None and refused and is_done(leader, node):
-                return f"{leader.node} reports that the change is made, after {refused}"
-            if last_error is not None:
+            if leader is not None and last_refusal and is_done(leader, node):
+                return f"{leader.node} reports that the change is made, after {last_refusal}"
+            if final_error is not None:
                 if not failed_calls:
-                    raise last_error
+                    raise final_error
                 steps = _unconfirmed_steps(f"{verb} {node}", failed_calls, leader)
-                raise HalfDoneError(str(last_error), [node], steps) from last_error
+                raise HalfDoneError(str(final_error), [node], steps) from final_error
             try:
                 if leader is None:
                     raise LeverError(f"{group.name} has no leader")
                 return await call(leader.node, node)
             except LeverError as error:
-                refused = str(error)
+                last_refusal = str(error)
                 if leader is not None:
-                    failed_calls.append(_FailedCall(leader.node, refused))
+                    failed_calls.append(_FailedCall(leader.node, last_refusal))
                 if self._cluster.clock.monotonic() >= deadline or lost_leader(self._cluster, self._roles, group):
-                    last_error = error
+                    final_error = error
             await asyncio.sleep(PAUSE_S)
 
     async def _leader(self, group: Group) -> View | None:
@@ -192,10 +189,11 @@ class Members:
         return max(leaders, key=lambda view: view.term or 0, default=None)
 
     async def _views(self, group: Group, nodes: Sequence[str]) -> list[View]:
+        """Ask the nodes at the same time, and return the status in this group of each one that answers."""
         answers = await asyncio.gather(*map(self._roles.ask, nodes))
         return [views[group.name] for views in answers if views is not None]
 
-    async def _answers(self, node: str) -> None:
+    async def _await_answer(self, node: str) -> None:
         """Wait until a node that was just started answers. Raises LeverError if it exits or takes too long."""
         declaration = self._cluster.system.declaration
         deadline = self._cluster.clock.monotonic() + max(START_S, declaration.start_s)
@@ -217,10 +215,12 @@ def _unconfirmed_steps(request: str, calls: Sequence[_FailedCall], leader: View 
 
 
 def _is_voter(leader: View, node: str) -> bool:
+    """Return whether the leader reports a committed membership in which the node votes."""
     return leader.is_settled and node in (leader.voters or ())
 
 
 def _is_removed(leader: View, node: str) -> bool:
+    """Return whether the leader reports a committed membership without the node."""
     return leader.voters is not None and leader.is_settled and node not in (*leader.voters, *leader.learners)
 
 

@@ -128,8 +128,9 @@ def _experiment_fields(plan: Plan, seed: int) -> _Fields:
 
 
 def _check_fields(plan: Plan, description: Mapping[str, Any]) -> _Fields:
-    """Yield the gates, the required checks and the waived checks of the system's `description`, the workload and the
-    plan together. The plan's gates overrule the others."""
+    """Yield the fields that tell how to judge a run: the minimum activity for a verdict (gates), the required checks
+    and the waived checks. Each merges the system's ``description``, the workload and the plan, whose gates take
+    precedence."""
     workload = plan.load.declared
     gates = {**description["gates"], **workload.gates}
     for name, value in plan.judge.gates.items():

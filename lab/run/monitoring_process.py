@@ -53,7 +53,7 @@ class MonitoringProcess:
         """What the check command has posted in its current run."""
         self._usual_lines: set[str] | None = None
         """The lines of the check command's first run, without their numbers."""
-        self._has_told_unheard = False
+        self._has_reported_ignored = False
 
     async def start(self) -> None:
         """Start the monitoring. Raises SetupError if it cannot be run at all.
@@ -66,22 +66,26 @@ class MonitoringProcess:
         await self._listen(webhook)
         self._webhook_url = f"http://127.0.0.1:{webhook.getsockname()[1]}/"
         if self._monitor.webhook:
-            await self._listen(_outside(self._monitor.webhook))
+            await self._listen(_listening_socket(self._monitor.webhook))
         self._record_event("monitor", {"command": self._monitor.command, "every_s": self._monitor.every.s})
         if not self._monitor.command:
             return
-        if not self._is_check:
-            await self._spawn()
-            assert self._process is not None
-            self._tasks.append(asyncio.create_task(self._read_output(self._process)))
-            self._tasks.append(asyncio.create_task(self._report_exit(self._process)))
-            if self._monitor.command == OWN_MONITOR:
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(CHECK_TIMEOUT_S):
-                        await self._has_output.wait()
-            return
-        await self._check()
-        self._tasks.append(asyncio.create_task(self._check_repeatedly()))
+        if self._is_check:
+            await self._check()
+            self._tasks.append(asyncio.create_task(self._check_repeatedly()))
+        else:
+            await self._start_lasting_monitor()
+
+    async def _start_lasting_monitor(self) -> None:
+        """Start a monitor that keeps running, and follow its output. For `lab monitor`, wait for its first line."""
+        await self._spawn()
+        assert self._process is not None
+        self._tasks.append(asyncio.create_task(self._read_output(self._process)))
+        self._tasks.append(asyncio.create_task(self._report_exit(self._process)))
+        if self._monitor.command == OWN_MONITOR:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(CHECK_TIMEOUT_S):
+                    await self._has_output.wait()
 
     async def stop(self) -> None:
         """End everything that `start` started."""
@@ -94,16 +98,20 @@ class MonitoringProcess:
             server.close()
 
     async def _listen(self, sock: socket.socket) -> None:
-        self._servers.append(await serve_posts(sock, self._posted))
+        self._servers.append(await serve_posts(sock, self._handle_post))
 
-    def _posted(self, body: bytes) -> None:
+    def _handle_post(self, body: bytes) -> None:
+        """Record the alerts in a post to the webhook. A plain message counts as an alert only if the monitoring is a
+        periodic check command, whose next run can end that alert."""
         if self._record_alerts_in(body) or not (message := message_in(body)):
             return
         if self._is_check:
             self._messages.append(message)
-            self._record_alert(CHECK, True, message, CHECK)
+            self._record_alert(name=CHECK, firing=True, text=message, identity=CHECK)
         else:
-            self._tell_unheard(f"a post does not say whether an alert begins or ends, and was left out: {message}")
+            self._report_ignored_output(
+                f"a post does not say whether an alert begins or ends, and was left out: {message}"
+            )
 
     def _record_alerts_in(self, body: bytes) -> bool:
         """Record the alerts in a post or in a line of output. Returns whether there were any."""
@@ -112,20 +120,26 @@ class MonitoringProcess:
             self._record_alert(name, firing, text, identity)
         return bool(alerts)
 
-    def _tell_unheard(self, text: str) -> None:
-        if not self._has_told_unheard:
-            self._has_told_unheard = True
+    def _report_ignored_output(self, text: str) -> None:
+        """Record, once in a run, that the monitoring has produced output that was not counted as an alert."""
+        if not self._has_reported_ignored:
+            self._has_reported_ignored = True
             self._record_event(UNHEARD, text[:TEXT_MAX])
 
     def _record_alert(self, name: str, firing: bool, text: str, identity: str) -> None:
         """Record the beginning or the end of one alert; a repeated message is ignored."""
-        if firing == (identity in self._firing):
+        was_firing = identity in self._firing
+        if firing == was_firing:
             return
-        (self._firing.add if firing else self._firing.discard)(identity)
+        if firing:
+            self._firing.add(identity)
+        else:
+            self._firing.discard(identity)
         state = "firing" if firing else "resolved"
         self._record_event("alert", {"name": name, "state": state, "text": text[:TEXT_MAX], "id": identity})
 
     def _argv(self) -> list[str]:
+        """Return the command line of the monitoring: the user's shell command, or `lab monitor`."""
         monitor = self._monitor
         if monitor.command != OWN_MONITOR:
             return ["sh", "-c", monitor.command]
@@ -134,6 +148,7 @@ class MonitoringProcess:
         return python_command("lab", "monitor", *options)
 
     def _environment(self) -> Mapping[str, str]:
+        """Return the monitoring's environment, which tells it the name servers and where to post alerts."""
         variables = {
             "NAMESRV_ADDR": self._name_servers,
             "BROKERLAB_WEBHOOK": self._webhook_url,
@@ -203,22 +218,33 @@ class MonitoringProcess:
             raise SetupError(
                 f"--monitor {without_tokens(shlex.quote(self._monitor.command))} cannot be run: {text[:TEXT_MAX]}"
             )
-        lines = text.splitlines()
-        alarm = self._monitor.alarm
-        alarms = [*self._messages, *(line for line in lines if alarm and alarm in line)]
-        is_firing = bool(alarms) or process.returncode != 0
-        self._record_alert(CHECK, is_firing, "\n".join(alarms) or text or f"exit code {process.returncode}", CHECK)
-        if self._usual_lines is None:
-            self._usual_lines = {_DIGITS.sub("", line) for line in lines}
-        unusual = next((line for line in lines if _DIGITS.sub("", line) not in self._usual_lines), None)
-        if unusual is not None and not is_firing and not alarm:
-            self._tell_unheard(
+        self._record_check_result(text, process.returncode)
+
+    def _record_check_result(self, output: str, exit_code: int | None) -> None:
+        """Begin or end the check command's alert. Warn of new output that may be an alarm which the plan does not
+        name."""
+        lines = output.splitlines()
+        alarm_text = self._monitor.alarm
+        alarms = [*self._messages, *(line for line in lines if alarm_text and alarm_text in line)]
+        is_firing = bool(alarms) or exit_code != 0
+        alert_text = "\n".join(alarms) or output or f"exit code {exit_code}"
+        self._record_alert(name=CHECK, firing=is_firing, text=alert_text, identity=CHECK)
+        unusual = self._first_unusual_line(lines)
+        if unusual is not None and not is_firing and not alarm_text:
+            self._report_ignored_output(
                 f"the check exited with 0, which means that all is well, and printed {unusual.strip()[:200]!r}: if "
                 "that is an alarm, name its text with --monitor-alarm TEXT"
             )
 
+    def _first_unusual_line(self, lines: list[str]) -> str | None:
+        """Return the first line that the check command did not print in its first run, ignoring numbers."""
+        if self._usual_lines is None:
+            self._usual_lines = {_DIGITS.sub("", line) for line in lines}
+        return next((line for line in lines if _DIGITS.sub("", line) not in self._usual_lines), None)
 
-def _outside(address: str) -> socket.socket:
+
+def _listening_socket(address: str) -> socket.socket:
+    """Return a socket that listens at HOST:PORT for alerts from other machines. Raises PlanError and SetupError."""
     try:
         parts = urlsplit(f"//{address}")
         if not parts.hostname or parts.port is None:

@@ -34,42 +34,54 @@ class NodeWatch:
         self._folder_of = folder_of
 
     async def elected(self, group: str, nodes: Collection[str]) -> Election:
-        """See `Watch`. The first answer of a node tells what it was before; one that gives none did not lead."""
-        led: dict[str, dict[str, tuple[int, int]]] = {}  # by node and group: incarnation and term
+        """Wait until one of the ``nodes`` (empty: any broker) becomes the leader of ``group`` (empty: any group).
+
+        A node's first answer only shows what it led before. A node that gives no first answer counts as a follower.
+        """
+        leaderships: dict[str, dict[str, tuple[int, int]]] = {}  # by node and group: incarnation and term
 
         def newly_leading(node: str, views: Views | None) -> Election | None:
+            """Remember which groups a node leads. Return an election if it leads the wanted group, and did not in its
+            previous answer, or did so in another term or before a restart."""
             if views is None:
-                led.setdefault(node, {})
+                leaderships.setdefault(node, {})
                 return None
             incarnation = self._cluster.supervisor.incarnation(node)
-            before = led.get(node)
-            led[node] = {name: (incarnation, view.term or 0) for name, view in views.items() if view.leads}
-            for name, leadership in led[node].items():
-                if before is not None and before.get(name) != leadership and group in ("", name):
-                    return Election(node, name, leadership[1])
+            before = leaderships.get(node)
+            leaderships[node] = {name: (incarnation, view.term or 0) for name, view in views.items() if view.leads}
+            if before is None:
+                return None
+            for name, (_, term) in leaderships[node].items():
+                is_wanted = group in ("", name)
+                if is_wanted and before.get(name) != (incarnation, term):
+                    return Election(node, name, term)
             return None
 
-        return await self._first(nodes or self._brokers(), newly_leading, lambda node: ELECTION_POLL_S)
+        return await self._poll_until_found(nodes or self._brokers(), newly_leading, lambda node: ELECTION_POLL_S)
 
     async def lagging(self, lag: Lag, nodes: Collection[str]) -> Sighting:
-        """See `Watch`. All brokers are asked, since a replica is compared with its leader."""
+        """Wait until one of the ``nodes`` (empty: any broker) is behind its leader or is catching up, as ``lag`` says;
+        return it with the evidence. All brokers are polled, since a replica is compared with its leader."""
         progress = self._roles.progress
         now = self._cluster.clock.monotonic
         since_s = now()
         watched = [node for node in self._brokers() if not nodes or node in nodes]
 
         def first_lagging(*_: object) -> Sighting | None:
-            members = (node for node in watched if node not in self._roles.left)
-            found = ((node, progress.lag_of(node, lag, now(), since_s)) for node in members)
-            return next((Sighting(node, saw) for node, saw in found if saw), None)
+            """Return the first watched member that lags, with the evidence."""
+            for node in watched:
+                if node not in self._roles.left and (evidence := progress.lag_of(node, lag, now(), since_s)):
+                    return Sighting(node, evidence)
+            return None
 
         def pause_s(node: str) -> float:
+            """Return the pause between two polls of a node. It is shorter while a watched node is behind."""
             return CLOSE_POLL_S if node in watched and progress.lag_of(node, Lag.BEHIND, now(), since_s) else POLL_S
 
-        return await self._first(self._brokers(), first_lagging, pause_s)
+        return await self._poll_until_found(self._brokers(), first_lagging, pause_s)
 
     async def logged(self, pattern: LogPattern, nodes: Collection[str]) -> Sighting:
-        """See `Watch`."""
+        """Wait until one of the ``nodes`` (empty: any node) logs a new line that matches; return node and line."""
         files = self._cluster.system.declaration.log_files or USUAL_LOG_FILES
         tails = {node: LogTails(self._folder_of(node), files) for node in nodes or self._cluster.supervisor.nodes()}
         try:
@@ -85,7 +97,7 @@ class NodeWatch:
     def _brokers(self) -> Sequence[str]:
         return (*self._cluster.topology.brokers, *self._cluster.topology.spares)
 
-    async def _first(
+    async def _poll_until_found(
         self,
         nodes: Collection[str],
         find: Callable[[str, Views | None], Found | None],
@@ -97,7 +109,8 @@ class NodeWatch:
         async def poll(node: str) -> Found:
             while True:
                 is_running = node in self._cluster.supervisor.running_pids()
-                if (found := find(node, await self._roles.ask(node) if is_running else None)) is not None:
+                views = await self._roles.ask(node) if is_running else None
+                if (found := find(node, views)) is not None:
                     return found
                 await asyncio.sleep(pause_s(node))
 

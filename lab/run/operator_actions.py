@@ -44,16 +44,20 @@ class Operator:
         return await self._promotion.demote_replaced(self._cluster, leaders)
 
     async def replace_destroyed(self, returning: Collection[str] = ()) -> list[str]:
-        """Start an empty node in place of each destroyed one whose group has a leader; return a description of each
-        replacement.
+        """Start an empty node in place of each destroyed one whose group has a leader; return what was done.
 
-        Nodes that the faults ``returning`` destroyed are left out, because those faults start them again themselves.
+        ``returning`` has the ids of faults that start their destroyed nodes again themselves; those nodes are left out.
         Replacements that fail are tried again with the next call.
         """
         async with self._replacing:
             return [step for node in self._roles.destroyed() for step in await self._replace(node, returning)]
 
     async def _replace(self, node: str, returning: Collection[str]) -> Sequence[str]:
+        """Start an empty spare in place of a destroyed node; return a description of each step, or of the failure.
+
+        Return nothing if the node is replaced already, if one of the faults ``returning`` will start it again, or if
+        its group has no spare or cannot take one.
+        """
         system = self._cluster.system
         supervisor = self._cluster.supervisor
         group = self._cluster.topology.group_of(node)

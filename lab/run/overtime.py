@@ -22,11 +22,13 @@ COUNT_LAG_S: Final = 0.5
 
 
 def needed_sends(gates: Mapping[str, float], name: str, groups: int) -> int:
-    """Return how many acknowledgements meet a gate that counts for each group; the groups get unequal shares."""
+    """Return how many acknowledgements to wait for in all, so that each of the ``groups`` reaches the minimum
+    ``gates[name]`` that a verdict needs. The number is doubled, since groups get unequal shares of the load."""
     return int(2 * _gate(gates, name) * groups)
 
 
 def _gate(gates: Mapping[str, float], name: str) -> float:
+    """Return the minimum activity (gate) with this name that a verdict needs: the run's own value, or the default."""
     from checkers.history.meta import Gates  # imported late, since it loads numpy
 
     return gates.get(name, getattr(Gates(), name))
@@ -44,29 +46,34 @@ class Overtime:
         self._recover_s = recover_s
         self._acknowledged = acknowledged
         self._now_ns = now_ns
-        self._at_restart = 0
+        self._acknowledged_at_restart = 0
         self._deadline_ns = 0
-        self._counted_ns = 0  # from then on the count includes all acknowledgements from before the restart
+        self._count_complete_ns = 0  # from then on the count includes all acknowledgements from before the restart
 
     def note_healing(self, record: Record) -> None:
-        """Take note of a healing that has just ended. The end of an idle step asks for no acknowledgements of its own,
-        but those that an earlier healing still lacks get their time anew."""
+        """After a healing, begin anew to count the acknowledgements that show the recovery, and set their deadline.
+
+        Without `recover_s`, only healings that restart nodes count. The end of a pause of the load only renews an
+        existing deadline.
+        """
         effects = effects_of(f"{record.kind}:{record.asked}")
-        deadline_ns = self._now_ns() + int(min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S) * 1e9)
+        allowed_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
+        deadline_ns = self._now_ns() + int(allowed_s * 1e9)
         if effects.has(Effect.STOPS_LOAD):
             self._deadline_ns = deadline_ns if self._deadline_ns else 0
         elif restarts_nodes(effects) or self._recover_s is not None:
-            self._at_restart = self._acknowledged()
+            self._acknowledged_at_restart = self._acknowledged()
             self._deadline_ns = deadline_ns
-            self._counted_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
+            self._count_complete_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
 
     async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int, waits: Waits | None = None) -> None:
-        """Return when the gates are met, `AFTER_RESTART_S` after the last restart, or when the clock is stopped.
-        ``gates`` has those that differ from the defaults."""
+        """Wait until enough sends for a verdict are acknowledged, both in all and since the last restart, or until the
+        deadline or the end of the load. ``gates`` has the minimum counts that differ from the defaults."""
         needed = needed_sends(gates, "recovered_send_ok", groups)
-        if needed and (lag_ns := self._counted_ns - self._now_ns()) > 0 and await clock.rest(lag_ns / 1e9):
-            self._at_restart = self._acknowledged()
-        goal = max(_gate(gates, "send_ok"), self._at_restart + needed)
+        # Workers report late, so wait until the count includes all acknowledgements from before the restart.
+        if needed and (lag_ns := self._count_complete_ns - self._now_ns()) > 0 and await clock.rest(lag_ns / 1e9):
+            self._acknowledged_at_restart = self._acknowledged()
+        goal = max(_gate(gates, "send_ok"), self._acknowledged_at_restart + needed)
         waits = waits or Waits()
         while self._acknowledged() < goal and self._now_ns() < self._deadline_ns and await clock.rest(POLL_S):
             lacking = max(goal - self._acknowledged(), 0)

@@ -232,7 +232,11 @@ class Run:
         self.folder.schedule.write_text(write_plan(repeating_plan), "utf-8")
 
     async def _end_load(self, faults: Awaitable[None], service: ServiceWatch | None) -> None:
-        """Wait for the time limit, for the injections and healings that are under way, and for any overtime."""
+        """Wait for the load's time limit and for the ``faults`` that are under way, and stop the load.
+
+        An open-ended plan goes on until all its faults are over. Another plan begins no further fault, but keeps up the
+        load until the cluster has recovered, if its system allows such overtime.
+        """
         load = self._load
         reached_limit = await load.clock.until(self.plan.time_limit.ns)
         if not reached_limit or not self.plan.is_open_ended:

@@ -26,7 +26,7 @@ class PresentState:
         self._held[fault_id] = nodes
 
     def release(self, fault_id: str) -> None:
-        """Take note that a fault is over."""
+        """Let other faults choose the nodes of a fault that is over, and discard these nodes' earlier answers."""
         self.forget_answers(self._held.pop(fault_id, ()))
 
     def forget_answers(self, nodes: Iterable[str]) -> None:
@@ -36,17 +36,18 @@ class PresentState:
         self._goals.clear()
 
     def of(self, group: Group) -> ClusterState:
-        """Return the state for a fault that aims at this group."""
+        """Return what is needed to choose the target of a fault in this group: its members and its leader, the leaders
+        of all groups, the nodes that are no brokers, and the running nodes that no fault holds."""
         topology = self._cluster.topology
         helpers = tuple(node for node in topology.nodes if topology.group_of(node) is None)
-        leaders = (
-            node for other in topology.groups for node, view in self._cluster.last_views(other).items() if view.leads
-        )
+        leaders: list[str] = []
+        for any_group in topology.groups:
+            leaders += [node for node, view in self._cluster.last_views(any_group).items() if view.leads]
         free = frozenset(filter(self._is_free, topology.nodes))
         return ClusterState(self._cluster.members(group), self.leader(group), frozenset(leaders), helpers, free)
 
     def leader(self, group: Group) -> str | None:
-        """Return the free node that leads the group in the newest term; None if there is none."""
+        """Return the group's leader with the newest term, among the running nodes that no fault holds; or None."""
         leading = [view for view in self._views(group) if view.leads]
         return max(leading, key=lambda view: view.term or 0).node if leading else None
 
@@ -58,13 +59,16 @@ class PresentState:
     def is_level(self) -> bool:
         """Return whether every replica answers, follows one leader, and has all that this leader had at some time since
         the last fault."""
-        return all([self._is_level(group) for group in self._cluster.roles.used_groups()])  # noqa: C419 - each sets a goal
+        # Every group is tested, since its first test fixes the log end that its replicas must reach.
+        have_caught_up = [self._is_level(group) for group in self._cluster.roles.used_groups()]
+        return all(have_caught_up)
 
     def has_followers(self, group: Group) -> bool:
-        """Return whether a group is level, and its leader says that every follower has confirmed its whole log. That
-        holds only while no messages arrive. A leader that does not tell is believed."""
+        """Return whether a group's replicas have caught up, and its leader says that every follower has confirmed its
+        whole log. That holds only while no messages arrive. A leader that reports no such count (None) passes."""
         confirmed = [view.followers_caught_up for view in self._views(group) if view.leads]
-        return self._is_level(group) and confirmed in ([None], [len(self._cluster.members(group)) - 1])
+        follower_count = len(self._cluster.members(group)) - 1
+        return self._is_level(group) and confirmed in ([None], [follower_count])
 
     def _is_level(self, group: Group) -> bool:
         """Return whether all members of a group serve, follow one leader, and have reached the group's goal.
@@ -85,7 +89,8 @@ class PresentState:
         return all(view.end >= goal for view in views if view.end is not None)
 
     def _views(self, group: Group) -> list[View]:
-        """Return the last answers of a group's free nodes, except those that `forget_answers` has discarded."""
+        """Return the last status of each running member that no fault holds, unless `forget_answers` has discarded
+        it."""
         last = self._cluster.roles.last
         return [
             view

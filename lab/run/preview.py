@@ -63,17 +63,7 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
     if plan.fault:
         remarks = [*remarks, *drawn_group_warnings(topology_of(resolved), faults)]
     if as_json:
-        fault_rows = [
-            {
-                "id": fault.id,
-                "fault": masked_text(fault.spec),
-                "at_s": fault.at_ns / 1e9,
-                "healed_s": None if fault.heal_ns is None else fault.heal_ns / 1e9,
-            }
-            for fault in faults
-        ]
-        value = {"plan": masked_tables(plan_tables(resolved)), "faults": fault_rows, "room_mb": room_mb(resolved)[0]}
-        return msgspec.json.encode({**value, "remarks": remarks, "missing": missing or None}).decode()
+        return _json_preview(resolved, faults, remarks, missing)
     lines = [*_render_topology(resolved), "", *_render_schedule(resolved, faults)]
     if plan.seed is None:
         lines += ["", f"The seed was drawn just now; --seed {seed} keeps it."]
@@ -85,6 +75,22 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
     if (text := masked_plan(write_plan(resolved))) != write_plan(resolved):
         lines += ["", "Passwords are masked here; put them in before you run a copy of this text."]
     return text + "\n" + "\n".join(f"# {line}".rstrip() for line in lines)
+
+
+def _json_preview(plan: Plan, faults: Sequence[FaultPlan], remarks: Sequence[str], missing: str) -> str:
+    """Return as JSON a plan, its faults, the disk space that it needs, and what is ``missing`` on this machine."""
+    fault_rows = [
+        {
+            "id": fault.id,
+            "fault": masked_text(fault.spec),
+            "at_s": fault.at_ns / 1e9,
+            "healed_s": None if fault.heal_ns is None else fault.heal_ns / 1e9,
+        }
+        for fault in faults
+    ]
+    most_mb, _ = room_mb(plan)
+    value = {"plan": masked_tables(plan_tables(plan)), "faults": fault_rows, "room_mb": most_mb}
+    return msgspec.json.encode({**value, "remarks": remarks, "missing": missing or None}).decode()
 
 
 def room_mb(plan: Plan) -> tuple[int, int]:
@@ -101,6 +107,8 @@ def room_mb(plan: Plan) -> tuple[int, int]:
 
 
 def _render_topology(plan: Plan) -> Iterator[str]:
+    """Yield the preview's lines about the nodes of each role, the clients, the disk space and the zones. Yield nothing
+    for a compose file whose services are not known yet."""
     topology = topology_of(plan)
     load = plan.load
     if product_of(plan).survey is not None and not plan.cluster.services:
@@ -129,16 +137,14 @@ def _render_topology(plan: Plan) -> Iterator[str]:
 
 
 def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]:
+    """Yield the preview's timeline: the beginning of the load, a line for each fault, and the end of the load."""
     if (aging := plan.aging).is_wanted:
         goals = ", ".join(filter(None, (f"{aging.messages:,} messages" if aging.messages else "", aging.until)))
         yield f"{'':>18} load begins, and ages the stores for up to {aging.within}: {goals}"
     yield f"{'0s':>8}           {'the stores have aged' if plan.aging.is_wanted else 'load begins'}"
     permanent_ids = {fault.id for fault in faults if parse(fault.spec).permanent}
     for fault in faults:
-        is_permanent = fault.id in permanent_ids
-        end = "once" if is_permanent else "to the end" if fault.heal_ns is None else f"to {_seconds(fault.heal_ns)}"
-        waits = _render_wait(fault, permanent_ids) + _render_service_waits(fault)
-        yield f"{_seconds(fault.at_ns):>8} {end:<9} {masked_text(fault.spec)} ({fault.id}){waits}"
+        yield _render_fault(fault, permanent_ids)
     if plan.nemesis.situations:
         yield f"{'':>18} situations: {', '.join(plan.nemesis.situations)}"
     elif plan.nemesis.adaptive:
@@ -148,18 +154,39 @@ def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]
         yield f"Not chosen with this seed, but refused if another seed chooses it: {mistake.words}"
 
 
+def _render_fault(fault: FaultPlan, permanent_ids: set[str]) -> str:
+    """Return a fault's line, such as "5s to 9s kill:leader (f1)". The faults in ``permanent_ids`` are never healed."""
+    if fault.id in permanent_ids:
+        end = "once"
+    elif fault.heal_ns is None:
+        end = "to the end"
+    else:
+        end = f"to {_seconds(fault.heal_ns)}"
+    waits = _render_wait(fault, permanent_ids) + _render_service_waits(fault)
+    return f"{_seconds(fault.at_ns):>8} {end:<9} {masked_text(fault.spec)} ({fault.id}){waits}"
+
+
 def _render_wait(fault: FaultPlan, permanent_ids: set[str]) -> str:
+    """Return a clause such as ", at the earliest: 2s after f1 is healed"; empty if the fault waits for no other."""
+    if not fault.after and not fault.during:
+        return ""
     ending = "is done" if fault.after in permanent_ids else "is healed"
     event = f"{fault.after} {ending}" if fault.after else f"{fault.during} has begun"
-    return f", at the earliest: {_seconds(fault.delay_ns)} after {event}" if fault.after or fault.during else ""
+    return f", at the earliest: {_seconds(fault.delay_ns)} after {event}"
 
 
 def _render_service_waits(fault: FaultPlan) -> str:
-    begins = "" if fault.await_service_ns is None else f", waits up to {_seconds(fault.await_service_ns)} for service"
-    begins = f", waits for the recovery{begins}" if fault.await_recovery else begins
+    """Return a clause for each condition on which a fault's beginning or end depends, to append to its line."""
+    clauses = ""
+    if fault.await_recovery:
+        clauses += ", waits for the recovery"
+    if fault.await_service_ns is not None:
+        clauses += f", waits up to {_seconds(fault.await_service_ns)} for service"
     if fault.outlasts:
-        begins += f", outlasts {', '.join(fault.outlasts)}"
-    return begins + (f", ends earlier with {fault.until}" if fault.until else "")
+        clauses += f", outlasts {', '.join(fault.outlasts)}"
+    if fault.until:
+        clauses += f", ends earlier with {fault.until}"
+    return clauses
 
 
 def _seconds(ns: int) -> str:

@@ -2,7 +2,7 @@
 
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from checkers.text.formatting import joined
 from lab.plans.topology import Group
@@ -12,6 +12,11 @@ from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.shipped.queue import WORKLOAD as QUEUE
 
 OVER_NS: Final = 2_000_000_000  # the rate is the mean over this time, so that it does not jump
+
+
+class _Sample(NamedTuple):
+    at_ns: int
+    ended: int  # how many operations had ended by then
 
 
 class ProgressLine:
@@ -29,14 +34,18 @@ class ProgressLine:
         self._verbs = ("claims to lead", "claim to lead") if is_claimed else ("leads", "lead")
         self.is_overtime = False
         self.is_aging = False  # the time limit does not count yet
-        self._ended: deque[tuple[int, int]] = deque([(0, 0)])
+        self._samples = deque([_Sample(at_ns=0, ended=0)])
 
     def render(self, now_ns: int, progress: Iterable[Progress], leaders: Sequence[str], faults: Sequence[str]) -> str:
-        """Return the line for this moment of load time; the most important parts come first, for narrow terminals."""
+        """Return the status line, such as "12 s left · 200 sends/s · 1,600 acknowledged · n1 leads · 3 refused".
+
+        The most important parts come first, for narrow terminals.
+        """
         progress = tuple(progress)
-        done, weak, unknown, failed = (
-            sum(getattr(worker, key) for worker in progress) for key in ("ok", "weak", "info", "fail")
-        )
+        done = sum(worker.ok for worker in progress)
+        weak = sum(worker.weak for worker in progress)
+        unknown = sum(worker.info for worker in progress)
+        failed = sum(worker.fail for worker in progress)
         parts = [] if self.is_aging or self._limit is None else [self._remaining_text(self._limit - now_ns)]
         rejected = sum(worker.rejected for worker in progress)
         reads = 0 if self._workload.traits.model is None else sum(worker.polled for worker in progress)
@@ -45,7 +54,7 @@ class ProgressLine:
         parts.append(f"{done - weak:,} acknowledged")
         if faults:
             parts.append(f"now {' and '.join(faults)}")
-        parts.append(f"{joined(leaders)} {self._verbs[len(leaders) > 1]}" if leaders else f"no {self._leader}")
+        parts.append(self._leaders_text(leaders))
         errors = sum(worker.refusals.unknown for worker in progress)
         others = {
             "with a weaker answer": weak,
@@ -60,19 +69,27 @@ class ProgressLine:
                 parts.append(f"{count:,} {name}")
         return " · ".join(parts)
 
+    def _leaders_text(self, leaders: Sequence[str]) -> str:
+        """Return a text such as "n1 leads" or "no leader"."""
+        if not leaders:
+            return f"no {self._leader}"
+        singular, plural = self._verbs
+        return f"{joined(leaders)} {plural if len(leaders) > 1 else singular}"
+
     def _remaining_text(self, remaining_ns: int) -> str:
         if remaining_ns > 0:
             return f"{remaining_ns / 1e9:.0f} s left"
         return "load goes on until all steps are over and the cluster serves" if self.is_overtime else "load has ended"
 
     def _rate(self, now_ns: int, ended: int) -> float:
-        if now_ns < self._ended[-1][0]:  # the clock has begun again, after the aging
-            self._ended.clear()
-        self._ended.append((now_ns, ended))
-        while len(self._ended) > 2 and now_ns - self._ended[1][0] >= OVER_NS:
-            self._ended.popleft()
-        since, before = self._ended[0]
-        return (ended - before) * 1e9 / max(now_ns - since, 1)
+        """Note how many operations have ``ended`` so far, and return their rate per second over the last `OVER_NS`."""
+        if now_ns < self._samples[-1].at_ns:  # the clock has begun again, after the aging
+            self._samples.clear()
+        self._samples.append(_Sample(now_ns, ended))
+        while len(self._samples) > 2 and now_ns - self._samples[1].at_ns >= OVER_NS:
+            self._samples.popleft()
+        oldest = self._samples[0]
+        return (ended - oldest.ended) * 1e9 / max(now_ns - oldest.at_ns, 1)
 
 
 def leaders_of(groups: Sequence[Group], answers: Mapping[str, Views], running: Iterable[str]) -> list[str]:

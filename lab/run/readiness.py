@@ -18,7 +18,11 @@ RoutedLeaders = Mapping[str, Mapping[str, str | None] | None]
 def reasons_not_ready(
     group: Group, members: Sequence[str], views: Views, routed: RoutedLeaders, words: Words, *, has_leaders: bool = True
 ) -> tuple[str, ...]:
-    """Return why a group is not Ready at this moment; empty if it is. ``views`` are by node."""
+    """Return why a group is not ready; empty if it is.
+
+    It is ready if all members serve, exactly one leads, all replicas equal the leader, and all name servers name it.
+    ``views`` has each node's status, ``routed`` each name server's leaders, and ``words`` the system's own terms.
+    """
     answers = [views[node] for node in members if node in views]
     reasons = [f"{node} does not answer" for node in members if node not in views]
     reasons += [f"{view.node} does not serve" for view in answers if not view.serves]
@@ -123,10 +127,8 @@ def _differences(view: View, leader: View, members: Sequence[str], words: Words)
 
 
 def replication_lag(members: Sequence[str], views: Views) -> int | None:
-    """Return the sum of what the members lack of the leader's log and of what they hold uncommitted.
-
-    Return None unless exactly one member leads and all report the end of their log.
-    """
+    """Return a group's total lag: what its members have not yet copied from the leader, plus what they have not yet
+    committed. Return None unless exactly one member leads and all report the end of their log."""
     ends = []
     leader_ends = []
     uncommitted = 0

@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterable
-from typing import Final
+from typing import Final, NamedTuple
 
 from lab.plans.drain_table import Drain
 from lab.plans.topology import Group, Queue
@@ -16,6 +16,13 @@ JOINING_SHARE: Final = 1 / 3
 """Nodes that answer after a restart get this share of their time for a recovery to form their groups again."""
 LONE_NODE_S: Final = 5.0
 """How long the only node of a cluster may deny its topic after a crash, since no other one can give that back."""
+
+
+class _MissingTopic(NamedTuple):
+    """Which process of a cluster's only node says that it lacks the topic, and since when."""
+
+    incarnation: int
+    since_ns: int
 
 
 class RecoveryLimits:
@@ -32,9 +39,8 @@ class RecoveryLimits:
         self._healed_ns = healed_ns
         self._acknowledged: Counter[str] = Counter()
         self._served_ns: dict[str, int] = {}
-        self._denial: tuple[int, int] | None = None
-        """The incarnation of a lone node that lacks its topic, and since when."""
-        self._first_starts = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
+        self._missing_topic: _MissingTopic | None = None
+        self._starts_before_load = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
         self._timers_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
         self._needs_majority = claims.successor == "majority"
@@ -57,17 +63,21 @@ class RecoveryLimits:
             if is_idle or not self._acknowledged or counts[group.name] != self._acknowledged[group.name]:
                 self._served_ns[group.name] = self._now_ns()
         self._acknowledged = counts
-        self._note_denial()
+        self._track_missing_topic()
 
     def waited_s(self, group: str) -> float:
         """Return the time since the last healing, start of a node, or acknowledgement of the group under load."""
         return min(self._silent_s(group), self._since_start_s())
 
     def remaining_s(self, group: str) -> float:
-        """Return how many seconds a group still has to recover; negative if its time is over."""
+        """Return how many seconds a group still has to recover; negative if its time is over.
+
+        The later of two limits applies: one counts from its last acknowledgement or healing, the other from the last
+        start of a node. A single node that has lost its topic gets only `LONE_NODE_S`.
+        """
         cluster = self._cluster
-        if (denied_s := self._denied_s()) is not None:
-            return LONE_NODE_S - denied_s
+        if (missing_s := self._topic_missing_s()) is not None:
+            return LONE_NODE_S - missing_s
         by_timers_s = max(cluster.plan.drain.recover_within.s, self._timers_s) - self._silent_s(group)
         by_start_s = max(cluster.system.declaration.recover_s, self._timers_s) - self._since_start_s()
         return max(by_timers_s, by_start_s)
@@ -84,8 +94,8 @@ class RecoveryLimits:
 
     def is_beyond_recovery(self) -> bool:
         """Return whether crashes have left no group that could serve again without an operator."""
-        if (denied_s := self._denied_s()) is not None:
-            return denied_s >= LONE_NODE_S
+        if (missing_s := self._topic_missing_s()) is not None:
+            return missing_s >= LONE_NODE_S
         failed = self._cluster.restarts.failed_after_crash()
         return bool(failed) and not any(self._can_serve(group, failed) for group in self._cluster.roles.used_groups())
 
@@ -96,7 +106,7 @@ class RecoveryLimits:
         others = set(members) - failed
         return 2 * len(others) > len(members) if self._needs_majority else bool(others)
 
-    def _note_denial(self) -> None:
+    def _track_missing_topic(self) -> None:
         """Track since when the only node of a cluster says, after a crash, that it lacks the topic.
 
         That shortens the wait for its recovery, unless the plan has changed `recover_within`: then it gets that time.
@@ -109,16 +119,17 @@ class RecoveryLimits:
         incarnation = cluster.supervisor.incarnation(node)
         is_answering = cluster.supervisor.state(node) is NodeState.RUNNING and cluster.roles.has_answered.get(node)
         if not is_answering or not any(view.lacks_topic for view in cluster.roles.last.get(node, {}).values()):
-            self._denial = None
-        elif self._denial is None or self._denial[0] != incarnation:
-            self._denial = incarnation, self._now_ns()
+            self._missing_topic = None
+        elif self._missing_topic is None or self._missing_topic.incarnation != incarnation:
+            self._missing_topic = _MissingTopic(incarnation, self._now_ns())
 
-    def _denied_s(self) -> float | None:
+    def _topic_missing_s(self) -> float | None:
         """Return for how long the only node has said that it lacks the topic; None if it does not say so."""
         cluster = self._cluster
-        if self._denial is None or self._denial[0] != cluster.supervisor.incarnation(cluster.topology.nodes[0]):
+        missing = self._missing_topic
+        if missing is None or missing.incarnation != cluster.supervisor.incarnation(cluster.topology.nodes[0]):
             return None
-        return (self._now_ns() - self._denial[1]) / 1e9
+        return (self._now_ns() - missing.since_ns) / 1e9
 
     def _silent_s(self, group: str) -> float:
         """Return the seconds since a group last acknowledged a send, or since the last healing if that is later."""
@@ -131,6 +142,6 @@ class RecoveryLimits:
         starts_ns = [
             start_ns
             for node in cluster.topology.nodes
-            for start_ns in cluster.supervisor.starts.get(node, [])[self._first_starts.get(node, 0) :]
+            for start_ns in cluster.supervisor.starts.get(node, [])[self._starts_before_load.get(node, 0) :]
         ]
         return (cluster.clock.monotonic_ns() - max(starts_ns)) / 1e9 if starts_ns else float("inf")

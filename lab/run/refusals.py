@@ -17,13 +17,11 @@ LINE_CHARS: Final = 240
 
 
 def refusal_in(nodes: Path, patterns: Sequence[str]) -> str:
-    """Return a clause that quotes a line from the output of a node in this folder, from where the earliest possible
-    pattern matches; empty if none does."""
-    outputs = {}
-    for path in sorted(regular_files(nodes, "*/stderr")) if patterns else ():
-        with contextlib.suppress(OSError), open_below(nodes, path, os.O_RDONLY) as file:
-            file.seek(max(0, path.stat().st_size - READ_MOST))
-            outputs[path.parent.name] = file.read(READ_MOST).decode(errors="replace")
+    """Search the output of all nodes in the folder ``nodes`` for the ``patterns``, in their order. Return "NODE logged
+    “…”" with the first match and the rest of its line; empty if none matches."""
+    if not patterns:
+        return ""
+    outputs = _output_tails(nodes)
     for pattern in patterns:
         for node, output in outputs.items():
             if found := re.search(f"(?:{pattern}).*", output):
@@ -31,9 +29,19 @@ def refusal_in(nodes: Path, patterns: Sequence[str]) -> str:
     return ""
 
 
+def _output_tails(nodes_folder: Path) -> dict[str, str]:
+    """Return the last `READ_MOST` bytes of each node's output, by node."""
+    outputs = {}
+    for path in sorted(regular_files(nodes_folder, "*/stderr")):
+        with contextlib.suppress(OSError), open_below(nodes_folder, path, os.O_RDONLY) as file:
+            file.seek(max(0, path.stat().st_size - READ_MOST))
+            outputs[path.parent.name] = file.read(READ_MOST).decode(errors="replace")
+    return outputs
+
+
 async def start_unless_refused(start: Coroutine[Any, Any, None], nodes: Path, patterns: Sequence[str]) -> None:
-    """Await the start of a cluster. Raises a SetupError with its `refusal` as soon as a node logs one, since waiting
-    for the time limit would change nothing."""
+    """Await the ``start`` of a cluster, but raise SetupError as soon as a node in the folder ``nodes`` logs one of the
+    ``patterns``. They show a wrong setting, so waiting for the time limit would change nothing."""
     starting = asyncio.ensure_future(start)
     try:
         while not starting.done():

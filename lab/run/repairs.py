@@ -28,22 +28,28 @@ class NodeRepairs:
         self._repaired: set[tuple[str, str]] = set()  # nodes with the faults that had crashed them
 
     def begin(self, ended: NodeExit) -> asyncio.Task[None] | None:
-        """If a node has exited with a line for which it has a repair, record the failed start, and return the task
-        that repairs and starts it. Otherwise return None."""
+        """If a node has failed to start after a crash, and logged an error for which its vendor has a repair command,
+        record the failure and return the task that repairs and starts it. Otherwise return None."""
         if not self._cluster.plan.cluster.repair or not (fault_id := self._restarts.crash_before(ended)):
             return None
         node = ended.node
-        complaint = self._restarts.complaint(node)
-        sign = next((sign for sign in self._cluster.supervisor.spec(node).repairs if sign in complaint), None)
-        if sign is None or (node, fault_id) in self._repaired:
+        error_line = self._restarts.complaint(node)
+        known_error = next(
+            (known_error for known_error in self._cluster.supervisor.spec(node).repairs if known_error in error_line),
+            None,
+        )
+        if known_error is None or (node, fault_id) in self._repaired:
             return None
         self._repaired.add((node, fault_id))
         self._restarts.report_failed_start(node, fault_id)
         self._restarts.awaiting_repair.add(node)
-        return asyncio.get_running_loop().create_task(self._repair(node, fault_id, sign))
+        return asyncio.get_running_loop().create_task(self._repair(node, fault_id, known_error))
 
     async def _repair(self, node: str, fault_id: str, sign: str) -> None:
-        """The command is a part of the node's next start, since only the node's own processes see its store."""
+        """Start a node with the repair command for the logged error ``sign``, and record the command's result.
+
+        The command is a part of this one start, since only the node's own processes see its store.
+        """
         supervisor = self._cluster.supervisor
         spec = supervisor.spec(node)
         repairing = replace(spec, argv=spec.repairs[sign])
@@ -62,7 +68,7 @@ class NodeRepairs:
             self._restarts.record(REPAIR, msgspec.to_builtins(run))
 
     async def _exit_code(self, spec: NodeSpec) -> int | None:
-        """Wait for the end of the command; return None if a fault ends the node before that."""
+        """Wait for the end of a node's repair command, and return its exit code; None if the node ends before that."""
         supervisor = self._cluster.supervisor
         incarnation = supervisor.incarnation(spec.name)
         while True:

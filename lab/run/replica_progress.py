@@ -47,7 +47,7 @@ class ReplicaProgress:
                 continue
             if view.leads:
                 self._note_leader_end(group, view.term or 0, end, now_s)
-            is_behind = end < self._due(group, now_s)
+            is_behind = end < self._required_end(group, now_s)
             gained_from = self._gained_from(group, answers.get(group), incarnation, end)
             answers[group] = _Answer(now_s, incarnation, end, is_behind, gained_from)
 
@@ -71,21 +71,22 @@ class ReplicaProgress:
         return None
 
     def lag_of(self, node: str, lag: Lag, now_s: float, since_s: float) -> str:
-        """Return what shows that a node lags in this way; empty if it does not.
+        """Return a sentence of evidence if a node is behind its leader or is catching up, whichever ``lag`` asks for;
+        otherwise "".
 
         A node that does not answer is behind as soon as its leader has moved on. Catching up counts only in an answer
         from ``since_s`` on.
         """
         for group, answer in self._answers.get(node, {}).items():
-            if lag is Lag.BEHIND and answer.end < (due := self._due(group, now_s)):
+            if lag is Lag.BEHIND and answer.end < (due := self._required_end(group, now_s)):
                 return f"its end in {group} is {answer.end}, and its leader's was {due} at least {BEHIND_S:g} s ago"
             if lag is Lag.CATCHING_UP and answer.gained_from is not None and answer.at_s >= since_s:
                 goal = self._leader_ends[group][-1].end
                 return f"its end in {group} grew from {answer.gained_from} to {answer.end}, and its leader's is {goal}"
         return ""
 
-    def _due(self, group: str, now_s: float) -> int:
-        """Return the end that a replica must have reached by now, or it is behind."""
+    def _required_end(self, group: str, now_s: float) -> int:
+        """Return the log end that the group's leader had `BEHIND_S` ago, or 0. A replica with less is behind."""
         ends = self._leader_ends[group]
         if not ends:
             return 0
@@ -94,4 +95,5 @@ class ReplicaProgress:
 
 
 def _end_of(view: View) -> int | None:
+    """Return the end of a replica's log or, if it reports none, the amount that it holds."""
     return view.amount if view.end is None else view.end

@@ -67,10 +67,10 @@ class NodeRestarts:
         self.record: Callable[[str, object], object] = lambda f, value: None
         self.newest_plan = cluster.plan  # of the node that was changed last
         self._plans: dict[str, list[Plan]] = {}  # of each changed node: its plans, the present one last
-        self._untried: dict[str, tuple[str, Change]] = {}  # the former version and the change, until it has run
+        self._pending_changes: dict[str, tuple[str, Change]] = {}  # the former version and the change, until it has run
         self._log_sizes: dict[tuple[str, int], dict[Path, int]] = {}  # by node and incarnation, before its start
-        self._left_versions: set[str] = set()  # those with which some node has run before a change
-        self._closed_versions: set[str] = set()  # those of them that were left before the upgrade was finalized
+        self._former_versions: set[str] = set()  # those with which some node has run before a change
+        self._no_rollback_to: set[str] = set()  # those of them that were left before the upgrade was finalized
         self._failed: dict[str, int] = {}  # by node: the incarnation that did not come back
         self._given_up: set[str] = set()  # the drain has found that no supervisor can start them
         # The nodes that were started after a crash with the store that they had left.
@@ -79,25 +79,26 @@ class NodeRestarts:
 
     @property
     def down_s(self) -> float:
-        """See `Restarts`."""
+        """How long a restarted node stays down, so that enough sends are made in its absence."""
         return min(max(DOWN_S, SENDS_WHILE_DOWN / self._cluster.plan.load.rate), DOWN_MOST_S)
 
     @property
     def recover_s(self) -> float:
-        """See `Restarts`."""
+        """How long the cluster may take to be healthy again after a restart."""
         return max(self._cluster.system.declaration.recover_s, self._cluster.plan.drain.recover_within.s)
 
     # --- versions and settings
 
     def version(self, node: str) -> str:
-        """See `Restarts`."""
+        """Return the version with which a node is started; empty if it has none."""
         changes = self._cluster.system.abilities.changes
         return changes.version_of(node) if changes and node in self._cluster.topology.nodes else ""
 
     def change(self, node: str, change: Change) -> None:
-        """See `Restarts`."""
+        """Give a stopped node another version or other settings for its next starts. If that fails, it keeps its former
+        ones, and LeverError is raised."""
         plans = self._plans.setdefault(node, [self._cluster.plan])
-        previous = self.version(node)
+        previous_version = self.version(node)
         try:
             plan = product_of(plans[-1]).changed(plans[-1], change)
             self._declare(node, plan)
@@ -105,52 +106,62 @@ class NodeRestarts:
             self._declare(node, plans[-1])
             raise LeverError(str(error)) from None
         plans.append(plan)
-        self._left_versions.add(previous)
-        self._untried[node] = (previous, change)
+        self._former_versions.add(previous_version)
+        self._pending_changes[node] = (previous_version, change)
 
     def undo(self, node: str) -> None:
-        """See `Restarts`."""
+        """Take back the last change of a stopped node's version or settings. Raises LeverError."""
         failed_version = self.version(node)
         self._plans[node].pop()
-        self._untried.pop(node, None)
+        self._pending_changes.pop(node, None)
         try:
             self._declare(node, self._plans[node][-1])
         except LabError as error:
             raise LeverError(f"{node} stays with {failed_version}: {error}") from None
 
     async def reported(self, node: str, change: Change) -> Reported:
-        """See `Restarts`."""
+        """Return what a restarted node reports about its changed version or settings. Raises LeverError.
+
+        Since the node runs with the change, the unused spares of its group get it, too.
+        """
         reported = await self._changes().reported(node, change)
-        self._untried.pop(node, None)
+        self._pending_changes.pop(node, None)
         group = self._cluster.topology.group_of(node)
         state = self._cluster.supervisor.state
-        for spare in (spare for spare in (group.spares if group else ()) if state(spare) is NodeState.ABSENT):
-            self._plans[spare] = self._plans[node][-1:]  # a node that is added later runs as the others do
-            self._changes().use(spare, self._plans[node][-1])
+        spares = group.spares if group else ()
+        for spare in spares:
+            if state(spare) is NodeState.ABSENT:
+                present_plan = self._plans[node][-1]
+                self._plans[spare] = [present_plan]
+                self._changes().use(spare, present_plan)
         return reported
 
     def why_unsupported(self, version: str, next_version: str) -> str:
-        """See `Restarts`."""
-        if next_version in self._closed_versions:
+        """Return why the vendor does not support going from one version to the other; empty if it does."""
+        if next_version in self._no_rollback_to:
             return f"A rollback to {next_version} is not supported after {self.final_step}."
         return self._changes().why_unsupported(version, next_version)
 
     @property
     def final_step(self) -> str:
-        """See `Restarts`."""
+        """The step that completes an upgrade, such as "raising metadata.version"; empty if the system has none."""
         features = self._cluster.system.abilities.features
         return "" if features is None else features.final_step
 
     async def features(self, node: str) -> Mapping[str, str]:
-        """See `Restarts`."""
+        """Return the level of each feature that the cluster uses, as this broker reports it."""
         return await self._features().levels(node)
 
     async def finalize(self, node: str) -> Mapping[str, str]:
-        """See `Restarts`."""
+        """Complete an upgrade: have a broker raise the cluster's feature levels, and return the new levels.
+
+        If a level has changed, rollbacks to versions that no node runs any more are unsupported from now on.
+        """
         before = await self.features(node)
         raised = await self._features().finalize(node)
-        if not raised.items() <= before.items():
-            self._closed_versions = self._left_versions - set(map(self.version, self._cluster.topology.nodes))
+        is_unchanged = raised.items() <= before.items()
+        if not is_unchanged:
+            self._no_rollback_to = self._former_versions - set(map(self.version, self._cluster.topology.nodes))
         return raised
 
     def _features(self) -> Features:
@@ -159,6 +170,7 @@ class NodeRestarts:
         return features
 
     def _declare(self, node: str, plan: Plan) -> None:
+        """Configure a node's next start with the version and the settings of this plan."""
         self._changes().use(node, plan)
         self.newest_plan = plan
         self._cluster.supervisor.declare(self._cluster.system.prepare(node))
@@ -171,19 +183,27 @@ class NodeRestarts:
     # --- health and handover
 
     async def obstacles(self, goals: dict[str, int]) -> list[str]:
-        """See `Restarts`."""
+        """Return why no node should be stopped now; empty if all nodes answer and all replicas have caught up.
+
+        ``goals`` is empty at the first call of a wait, and then keeps the log end that each group's replicas must
+        reach.
+        """
         cluster = self._cluster
         roles = self._roles
         topology = cluster.topology
         declaration = cluster.system.declaration
-        others = [node for node in topology.nodes if node not in (*topology.brokers, *topology.spares)]
+        non_brokers = [node for node in topology.nodes if node not in (*topology.brokers, *topology.spares)]
         views, routed, ports = await asyncio.gather(
             roles.ask_all(),
             roles.routed_leaders(),
-            asyncio.gather(*(cluster.supervisor.port(node, cluster.supervisor.spec(node).ping_s) for node in others)),
+            asyncio.gather(
+                *(cluster.supervisor.port(node, cluster.supervisor.spec(node).ping_s) for node in non_brokers)
+            ),
         )
         reasons = [
-            f"{node} does not answer" for node, port in zip(others, ports, strict=True) if port is not PortState.ANSWERS
+            f"{node} does not answer"
+            for node, port in zip(non_brokers, ports, strict=True)
+            if port is not PortState.ANSWERS
         ]
         for group in roles.used_groups():
             reasons += reasons_not_level(
@@ -216,15 +236,23 @@ class NodeRestarts:
         elif members is not None:
             successor = next((other for other in running if other in successors), running[0])
             asked = await members.transfer(successor)
-        deadline = cluster.clock.monotonic() + HANDOVER_S
-        while not await self._is_replaced(node, running):
-            if cluster.clock.monotonic() >= deadline:
-                raise LeverError(f"{asked}, and no other node took over within {HANDOVER_S:g} s")
-            await asyncio.sleep(cluster.system.declaration.poll_s)
+        if not await self._await_takeover(node, running):
+            raise LeverError(f"{asked}, and no other node took over within {HANDOVER_S:g} s")
         return asked
 
+    async def _await_takeover(self, node: str, others: Sequence[str]) -> bool:
+        """Wait until one of the `others` leads in place of `node`; return False after `HANDOVER_S`."""
+        cluster = self._cluster
+        deadline = cluster.clock.monotonic() + HANDOVER_S
+        while not await self._is_replaced(node, others):
+            if cluster.clock.monotonic() >= deadline:
+                return False
+            await asyncio.sleep(cluster.system.declaration.poll_s)
+        return True
+
     async def drain(self, node: str, grace_s: float | None, fault_id: str) -> str:
-        """See `Restarts`."""
+        """Stop a node with its vendor's signal for planned restarts, and return what was done; empty if there is no
+        such signal. The node is killed after ``grace_s``, by default the longest time that it may need."""
         supervisor = self._cluster.supervisor
         spec = supervisor.spec(node)
         if spec.drain_signal is None:
@@ -250,21 +278,25 @@ class NodeRestarts:
     # --- nodes that do not come back
 
     def is_ephemeral(self, node: str) -> bool:
-        """See `Restarts`."""
+        """Return whether a node loses its store in a planned restart, as a pod loses its emptyDir."""
         return node in ephemeral_nodes(self._cluster.plan, self._cluster.topology)
 
     async def delete_store(self, node: str) -> str:
-        """See `Restarts`."""
+        """Delete the store of a stopped node, and return what was done."""
         return await self._cluster.supervisor.delete_store(node)
 
     def leads_when_empty(self, node: str) -> bool:
-        """See `Restarts`."""
+        """Return whether a broker comes back from a restart as an empty leader: its store is ephemeral, and its
+        configuration makes it the leader."""
         promotion = self._cluster.system.abilities.promotion
         is_broker = node in self._cluster.topology.brokers
         return promotion is not None and is_broker and self.is_ephemeral(node) and promotion.is_appointed(node)
 
     async def restore_topic(self, node: str) -> None:
-        """See `Restarts`. If that fails, the run's sends show it."""
+        """Create the load's topics again on a leader that has started with an empty store.
+
+        Retries for `recover_s` while the node refuses, and then gives up silently, since the run's sends will show it.
+        """
         cluster = self._cluster
         load = self._cluster.plan.load
         deadline = cluster.clock.monotonic() + self.recover_s
@@ -274,7 +306,8 @@ class NodeRestarts:
             await asyncio.sleep(cluster.system.declaration.poll_s)
 
     async def restore_emptied_groups(self, nodes: Sequence[str]) -> None:
-        """See `Restarts`."""
+        """Create the load's topics again in each group that has lost all its stores, because these ``nodes`` have
+        ephemeral stores and were stopped together. Retries for `recover_s` in all."""
         cluster = self._cluster
         emptied = set(filter(self.is_ephemeral, nodes))
         deadline = cluster.clock.monotonic() + self.recover_s
@@ -282,23 +315,25 @@ class NodeRestarts:
             while emptied.issuperset(members) and cluster.clock.monotonic() < deadline:
                 leaders = [node for node in members if await self._leads(node)]
                 load = cluster.plan.load
-                if not await create_load_topics(cluster.system, (leaders or members)[0], load):
+                refusal = await create_load_topics(cluster.system, (leaders or members)[0], load)
+                if not refusal:
                     break
                 await asyncio.sleep(cluster.system.declaration.poll_s)
 
     def report_blocked_start(self, node: str, fault_id: str, awaited: Sequence[str]) -> None:
-        """See `Restarts`."""
+        """Record as a failed start that a node became ready only after the ``awaited`` nodes had been started, too."""
         supervisor = self._cluster.supervisor
         waited_s = round((supervisor.starts[awaited[0]][-1] - supervisor.starts[node][-1]) / 1e9, 1)
         failure = FailedStart(node=node, fault=fault_id, waited_s=waited_s, awaited=tuple(awaited))
         self.record(FAILED_START, msgspec.to_builtins(failure))
 
     def is_supervised(self, node: str) -> bool:
-        """See `Restarts`."""
+        """Return whether a node is started again after its exit, by a supervisor or with a repair."""
         return self._is_supervised(node) or node in self.awaiting_repair
 
     def note_exit(self, ended: NodeExit) -> None:
-        """Take note of where the log of the node's next incarnation will begin."""
+        """Remember the sizes of a node's log files at its exit: the lines of its next start (incarnation) begin
+        there."""
         self._log_sizes.pop((ended.node, ended.incarnation - 1), None)
         self._log_sizes[ended.node, ended.incarnation + 1] = log_sizes(self._folder.node(ended.node), self._log_files())
 
@@ -310,6 +345,7 @@ class NodeRestarts:
         return not self._is_supervised(node) and self._is_silent_since_crash(node)
 
     def _is_silent_since_crash(self, node: str) -> bool:
+        """Return whether a node has answered a status request before its last crash, but none since."""
         crash = self._crashed.get(node)
         answered = self._roles.answered_incarnation.get(node)
         return crash is not None and answered is not None and answered <= crash.incarnation
@@ -330,7 +366,7 @@ class NodeRestarts:
         self.report_failed_start(ended.node, crash.fault_id if is_started_by_healing else "")
 
     def complaint(self, node: str) -> str:
-        """See `Restarts`."""
+        """Return the log line since a node's last start that best tells what is wrong, without passwords; or ""."""
         sizes = self._log_sizes.get((node, self._cluster.supervisor.incarnation(node)), {})
         has_exited = self._cluster.supervisor.state(node) is NodeState.DEAD
         cause = cause_since(self._folder.node(node), self._log_files(), sizes, has_exited=has_exited)
@@ -338,12 +374,16 @@ class NodeRestarts:
 
     def masked(self, node: str, line: str) -> str:
         """Return a line of a node's output without passwords."""
-        _, change = self._untried.get(node, ("", Change()))
+        _, change = self._pending_changes.get(node, ("", Change()))
         secrets = secrets_in([plan_tables(self._cluster.plan), change.settings])
         return masked_line(masked_text(line, secrets))
 
     def report_crash(self, node: str, fault_id: str, *, may_read_disk: bool, call: str = "", path: str = "") -> None:
-        """See `Restarts`."""
+        """Record that a fault has crashed a node. Call this just before the node's next start.
+
+        With ``may_read_disk``, the event lists some files of its store. ``call`` and ``path`` name the file operation
+        at which it was crashed, if any.
+        """
         cluster = self._cluster
         if node not in cluster.topology.nodes:
             return
@@ -360,16 +400,20 @@ class NodeRestarts:
         return node in self._crashed
 
     def failed_after_crash(self) -> set[str]:
-        """Return the nodes that have crashed, and for which `has_failed` holds."""
+        """Return the nodes that have crashed, have failed to start since, and will not come back."""
         return set(filter(self.has_failed, self._crashed))
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
-        """Record that a node has not started, once for each incarnation. Return a description that quotes its log."""
+        """Record that a node's last start has failed, once for each start. Return a description that quotes its log.
+
+        ``fault_id`` is empty if no fault's healing made that start. ``is_final`` says that further starts will not
+        help.
+        """
         cluster = self._cluster
         supervisor = self._cluster.supervisor
         if node not in cluster.topology.nodes:
             return f"{node} does not answer"
-        previous, change = self._untried.get(node, ("", Change()))
+        previous, change = self._pending_changes.get(node, ("", Change()))
         version = self.version(node)
         failure = FailedStart(
             node=node,

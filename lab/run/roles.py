@@ -55,14 +55,15 @@ class Roles:
         return [group for group in self._cluster.topology.groups if group.name not in self.unused_groups]
 
     def replicas(self, group: Group) -> tuple[str, ...]:
-        """Return the brokers that held a group when the cluster had started, and those that its leader has named since
-        `expect_more_replicas`."""
-        first = self._replicas.get(group.name, group.nodes)
+        """Return the brokers that hold a replica of a group: those from the cluster's start, and those that were added
+        when an operator raised the number of replicas."""
+        initial = self._replicas.get(group.name, group.nodes)
         grown = (self._grown_replicas or {}).get(group.name)
-        return tuple(node for node in group.nodes if node in (*first, *grown)) if grown else first
+        return tuple(node for node in group.nodes if node in (*initial, *grown)) if grown else initial
 
     def expect_more_replicas(self) -> None:
-        """Take the replicas from the leaders from now on, since a request for more may or may not be carried out."""
+        """From now on, learn each group's replicas from its leader's answers. An operator has requested more replicas,
+        which the cluster may or may not create."""
         self._grown_replicas = self._grown_replicas or {}
 
     def learn_replicas(self, group: Group, views: Views) -> None:
@@ -107,7 +108,10 @@ class Roles:
         return spare
 
     async def ask(self, node: str) -> Views | None:
-        """Return what a node says now about each group of ``topic``, and remember it in ``last``."""
+        """Ask a node for its status in each group, and return it; None if the node does not answer.
+
+        The answer also updates what is known of the leaders, the replicas and their progress.
+        """
         incarnation = self._cluster.supervisor.incarnation(node)
         views = await self._cluster.system.observe(node, self.topic)
         self.has_answered[node] = views is not None
@@ -248,12 +252,16 @@ class Roles:
         return any(view.leads_hosted_role for view in self.last.get(node, {}).values())
 
     async def _leading_controller(self, awake: Sequence[str]) -> str | None:
+        """Ask the name servers among the running nodes (``awake``) which one leads the controllers. Return None without
+        asking if the system has no controllers, or no fault of this run targets one by its role."""
         ask = self._cluster.system.abilities.leading_controller
         if ask is None or not self._may_be_target("(namesrv|controller)/"):
             return None
         return await ask([node for node in awake if node in self._cluster.topology.namesrvs])
 
     async def _coordinators(self, brokers: Sequence[str]) -> list[str]:
+        """Return those of the brokers that coordinate a consumer group. Return none without asking if the system does
+        not tell, or no fault of this run needs to know."""
         ask = self._cluster.system.abilities.coordinates
         if ask is None or not self._may_be_target(NON_LEADER):
             return []
@@ -290,6 +298,7 @@ class Roles:
         return tuple(parts)
 
     async def _answers(self, nodes: list[str]) -> dict[str, Views]:
+        """Ask the nodes for their status at the same time; return the answers by node, without the silent nodes."""
         answers = await asyncio.gather(*map(self.ask, nodes))
         return {node: views for node, views in zip(nodes, answers, strict=True) if views is not None}
 

@@ -48,9 +48,10 @@ def run_plan(
     infrastructure_of: Callable[[CheckedPlan, RunDir], Infrastructure] | None = None,
     on_phase_end: OnPhaseEnd | None = None,
 ) -> RunResult:
-    """Carry out a plan. Raises SetupError if the cluster does not come up.
+    """Run a plan in a new folder below ``out``, judge it, and return the result. Raises SetupError if the cluster does
+    not come up.
 
-    The run stands on what `infrastructure_of` returns for its plan and folder, and on this machine without it.
+    ``infrastructure_of`` may supply other hosts, network and disks than those of this machine.
     """
     began = time.monotonic() if began is None else began
     run = record_plan(checked, out, show, began=began, infrastructure_of=infrastructure_of, on_phase_end=on_phase_end)
@@ -77,8 +78,10 @@ def record_plan(
     keeps_stores: bool = True,
     on_phase_end: OnPhaseEnd | None = None,
 ) -> Run:
-    """Do what `run_plan` does before it merges the journals and judges; return the run, which has ended. Without
-    ``keeps_stores``, a simulation does not write its disks to the run's folder."""
+    """Run a plan in a new folder below ``out`` without judging it, and return the ended run.
+
+    Without ``keeps_stores``, a simulation does not write its disks to that folder.
+    """
     show = show or Silent()
     plan = checked.plan
     for remark in checked.remarks:

@@ -26,7 +26,7 @@ class JournalSends:
         self._journals = journals
 
     def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
-        """See `Sends`."""
+        """Return a function that reports the sends to these groups from now on; without groups, all sends."""
         return _Watch(self._journals, groups, self._reads).look
 
 
@@ -46,6 +46,7 @@ class JournalTails:
                     continue
 
     def _new_lines(self, path: Path) -> list[bytes]:
+        """Return the complete lines that were added to a journal since the last call."""
         with path.open("rb") as journal:
             journal.seek(self._offsets[path])
             *lines, incomplete = journal.read().split(b"\n")
@@ -62,13 +63,15 @@ class PositionWatch:
         self._reused = ""
 
     def reused_position(self) -> str:
-        """Return a phrase that names the first such position; empty if there is none so far."""
+        """Return the first position at which two different messages were acknowledged, as "position 7 of QUEUE"; empty
+        if there is none so far."""
         for event in self._tails.new_events():
             is_acknowledged = event["f"] in _SENDS and event["type"] == "ok" and event.get("ack") != "weak"
             offset = event.get("offset")
             if not is_acknowledged or offset is None or offset < 0 or "queue" not in event:
                 continue
-            if self._values.setdefault((event["queue"], offset), event["value"]) != event["value"]:
+            first_value = self._values.setdefault((event["queue"], offset), event["value"])
+            if first_value != event["value"]:
                 self._reused = self._reused or f"position {offset} of {event['queue']}"
         return self._reused
 
@@ -84,23 +87,30 @@ class _Watch:
         self._acknowledged_older = 0
 
     def look(self) -> SendsSeen:
+        """Read the journals' new events; return when each watched send began, and how many are acknowledged.
+
+        In a workload without messages, each call that is no read counts as a send. It is identified by its process and
+        a running number.
+        """
         for event in self._tails.new_events():
             if event["f"] in _SENDS:
-                self._take(event, str(event["value"]))
+                self._count_event(event, str(event["value"]))
             elif event["f"] == CALL and event["value"][0] not in self._reads:
                 process = event["process"]
-                self._calls[process] += event["type"] == "invoke"
-                self._take(event, f"{process}/{self._calls[process]}")
+                if event["type"] == "invoke":
+                    self._calls[process] += 1
+                self._count_event(event, f"{process}/{self._calls[process]}")
         return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_older)
 
-    def _take(self, event: Event, value: str) -> None:
-        """Count one event of the send with this value. If the library chooses the queue, only the answer names it."""
+    def _count_event(self, event: Event, send_id: str) -> None:
+        """Count the beginning or the acknowledgement of a send. Forget the send if it turns out to go to a group that
+        is not watched: where the client library chooses the queue, only the answer names it."""
         queue = event.get("queue")
         if self._groups and queue and Queue.parse(queue).group not in self._groups:
-            self._begun_ns.pop(value, None)
+            self._begun_ns.pop(send_id, None)
         elif event["type"] == "invoke":
-            self._begun_ns[value] = event["time"]
-        elif event["type"] == "ok" and value in self._begun_ns:
+            self._begun_ns[send_id] = event["time"]
+        elif event["type"] == "ok" and send_id in self._begun_ns:
             self._acknowledged += 1
         elif event["type"] == "ok":
             self._acknowledged_older += 1

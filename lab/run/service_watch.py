@@ -30,6 +30,8 @@ STRAGGLERS_NS: Final = 30_000_000_000
 SENDS_PER_ROUND: Final = 4
 """Each group may have to wait for so many of its sends, because clients choose the queues at random."""
 
+UNLIMITED_NS: Final = 2**62
+
 Counts = Callable[[], Mapping[str, int]]
 
 
@@ -44,22 +46,25 @@ class SteadyCounts:
         self._counts = counts
         self._from_ns = from_ns
         self._longest_round_ns = longest_round_ns
-        self._marks = counts()
-        self._first_ns: int | None = None  # the end of the first round since the last interruption
-        self._last_ns = 0
+        self._round_counts = counts()
+        self._first_round_ns: int | None = None  # the end of the first round since the last interruption
+        self._last_round_ns = 0
 
     def have_grown_for(self, length_ns: int, now_ns: int) -> bool:
-        """Take in the present counts, and return whether rounds have followed each other for so long, until now."""
+        """Read the present counts, and return whether all have kept growing for at least ``length_ns``.
+
+        A round ends whenever every count has grown. A round that takes too long starts the measurement again.
+        """
         counts = self._counts()
-        if now_ns - self._last_ns > self._longest_round_ns:
-            self._first_ns = None
+        if now_ns - self._last_round_ns > self._longest_round_ns:
+            self._first_round_ns = None
         if now_ns < self._from_ns:
-            self._marks = counts
-        elif _have_all_grown(counts, self._marks):
-            self._marks = counts
-            self._last_ns = now_ns
-            self._first_ns = now_ns if self._first_ns is None else self._first_ns
-        return self._first_ns is not None and self._last_ns - self._first_ns >= length_ns
+            self._round_counts = counts
+        elif _have_all_grown(counts, self._round_counts):
+            self._round_counts = counts
+            self._last_round_ns = now_ns
+            self._first_round_ns = now_ns if self._first_round_ns is None else self._first_round_ns
+        return self._first_round_ns is not None and self._last_round_ns - self._first_round_ns >= length_ns
 
 
 class ServiceWatch:
@@ -89,20 +94,26 @@ class ServiceWatch:
         self._has_consumers = cluster.plan.load.consumes and not cluster.plan.load.pops
 
     async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
-        """Wait until the cluster serves steadily, for `longest_ns` at most. Return its state for the fault's record."""
+        """Wait until the cluster serves steadily, for `longest_ns` at most. Return its state for the fault's record.
+
+        If no other fault is active (``is_first``), consumers must get messages, too.
+        """
         deadline_ns = clock.now() + longest_ns
-        sends = self._sends(clock)
-        deliveries = self._deliveries(clock)
+        sends_succeed = self._sends(clock)
+        consumers_receive = self._deliveries(clock)
 
         def serves() -> bool:
+            """Return whether the clients are served steadily; while the load is paused, whether the nodes are ready."""
             if self._is_idle():
                 return self._state.is_level() if is_first else self._has_leaders()
-            is_steady = all([sends(), deliveries() or not is_first])  # a list, so that both take in the counts
+            are_producers_served = sends_succeed()
+            are_consumers_served = consumers_receive()  # always called, since the call updates its counts
+            is_steady = are_producers_served and (are_consumers_served or not is_first)
             return is_steady and self._each_group_has(Gates().warm_send_ok, self._acknowledged())
 
         await _await(clock, serves, deadline_ns)
         acknowledged = sum(self._by_group(worker.acknowledged for worker in self._progress()).values())
-        seen = {"idle": True} if self._is_idle() else {"producers": sends(), "consumers": deliveries()}
+        seen = {"idle": True} if self._is_idle() else {"producers": sends_succeed(), "consumers": consumers_receive()}
         return {**seen, "acknowledged": acknowledged, "behind": self._behind()}
 
     def leaders(self) -> frozenset[tuple[str, str]]:
@@ -138,9 +149,9 @@ class ServiceWatch:
     def _successors(
         self, groups: set[str], targets: Collection[str], old_leaders: frozenset[tuple[str, str]]
     ) -> Callable[[], bool]:
-        """Return a test of whether each of the groups has a new leader that is no target of the fault.
+        """Return a function that tells whether each of the groups has a new leader that is no target of the fault.
 
-        If the system may split and a group already had a second leader, the old leaders count, too.
+        If the system allows two leaders at once and a group already had a second one, the old leaders count, too.
         """
         has_rival = any(name in groups and node not in targets for name, node in old_leaders)
         ignored = frozenset() if has_rival and self._claims().may_split else old_leaders
@@ -160,6 +171,7 @@ class ServiceWatch:
         earliest_idle_end_ns = 0 if after_failover else clock.now() + SERVING.ns
 
         def serves() -> bool:
+            """Return whether sends succeed steadily; while the load is paused, whether the groups have new leaders."""
             if any([all_groups_serve(), other_groups_serve()]):  # a list, so that both update their counts
                 return True
             return self._is_idle() and clock.now() >= earliest_idle_end_ns and has_successors()
@@ -191,23 +203,27 @@ class ServiceWatch:
         acknowledged, some by each group of the targets. Return what was seen."""
         groups = self._cluster.roles.used_groups()
         targets = set(record.targets)
-        led = {name for name, node in leaders if node in targets} & {group.name for group in groups}
+        led_groups = {name for name, node in leaders if node in targets} & {group.name for group in groups}
 
         def has_failed_over() -> bool:
-            return all(self._state.leader(group) not in (None, *targets) for group in groups if group.name in led)
+            return all(
+                self._state.leader(group) not in (None, *targets) for group in groups if group.name in led_groups
+            )
 
         self._state.hold(record.id, targets)
-        seen = {"failover": await _await(clock, has_failed_over, deadline_ns)} if led else {}
+        seen = {"failover": await _await(clock, has_failed_over, deadline_ns)} if led_groups else {}
         self._state.release(record.id)
         if not sends or not all(seen.values()):
             return seen
         await clock.rest(COUNT_LAG_S)
-        earlier = self._acknowledged()
-        hit = {group.name for group in groups if targets.intersection(group.nodes)}
+        earlier_counts = self._acknowledged()
+        hit_groups = {group.name for group in groups if targets.intersection(group.nodes)}
 
         def has_acknowledged() -> bool:
-            by_group = self._by_group([self._acknowledged() - earlier])
-            counts = [count for name, count in by_group.items() if name in hit or not hit]
+            """Return whether each hit group (or each group, if none was hit) has acknowledged new sends, and all of
+            them together at least `sends`."""
+            by_group = self._by_group([self._acknowledged() - earlier_counts])
+            counts = [count for name, count in by_group.items() if name in hit_groups or not hit_groups]
             return all(counts) and sum(counts) >= sends
 
         return seen | {"producers": await _await(clock, has_acknowledged, deadline_ns)}
@@ -227,35 +243,45 @@ class ServiceWatch:
             self._report(done)
 
     async def recovery(self, clock: LoadClock) -> bool:
-        """Wait after a fault until the cluster serves, no producer's sends fail any more, consumers get messages, and
-        all replicas are level; in idle time only for the last. Return whether that came in time."""
+        """Wait after a fault until the cluster serves, and then until it has fully recovered. Return whether both came
+        in time. While the load is paused, the replicas only have to catch up."""
         cluster = self._cluster
         longest_s = min(max(cluster.system.declaration.recover_s, cluster.plan.drain.recover_within.s), LONGEST_S)
         if cluster.plan.load.routing == AS_JAVA:
             longest_s += cluster.plan.load.route_poll.s
-        sends = self._sends(clock)
-        deliveries = self._deliveries(clock)
+        sends_succeed = self._sends(clock)
+        consumers_receive = self._deliveries(clock)
 
         def serves() -> bool:
-            deliveries()  # takes in the counts
-            return self._state.is_level() if self._is_idle() else sends()
+            """Return whether sends succeed steadily; while the load is paused, whether the replicas have caught up."""
+            consumers_receive()  # only to update its counts
+            return self._state.is_level() if self._is_idle() else sends_succeed()
 
-        if await _await(clock, serves, clock.now() + int(longest_s * 1e9)):
-            routes_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
-            deadline_ns = clock.now() + STRAGGLERS_NS + routes_ns + int(self._redelivery_s() * 1e9)
-            earlier = self._acknowledged()
+        if not await _await(clock, serves, clock.now() + int(longest_s * 1e9)):
+            return False
+        return await self._await_full_recovery(clock, sends_succeed, consumers_receive)
 
-            def meets_gate() -> bool:
-                return self._each_group_has(Gates().recovered_send_ok, self._acknowledged() - earlier)
+    async def _await_full_recovery(
+        self, clock: LoadClock, sends_succeed: Callable[[], bool], consumers_receive: Callable[[], bool]
+    ) -> bool:
+        """Wait until all clients are served without failures, all replicas have caught up, and each group has
+        acknowledged enough new sends for a verdict. Return whether that came in time."""
+        cluster = self._cluster
+        routes_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
+        deadline_ns = clock.now() + STRAGGLERS_NS + routes_ns + int(self._redelivery_s() * 1e9)
+        earlier_counts = self._acknowledged()
 
-            tests = (sends, deliveries, self._no_failures(clock), self._state.is_level, meets_gate)
+        def has_enough_sends() -> bool:
+            return self._each_group_has(Gates().recovered_send_ok, self._acknowledged() - earlier_counts)
 
-            def has_recovered() -> bool:
-                results = [test() for test in tests]  # each takes in counts
-                return self._state.is_level() if self._is_idle() else all(results)
+        tests = (sends_succeed, consumers_receive, self._no_failures(clock), self._state.is_level, has_enough_sends)
 
-            return await _await(clock, has_recovered, deadline_ns)
-        return False
+        def has_recovered() -> bool:
+            """Return whether all tests hold; while the load is paused, whether the replicas have caught up."""
+            results = [test() for test in tests]  # all are called, since a call updates their counts
+            return self._state.is_level() if self._is_idle() else all(results)
+
+        return await _await(clock, has_recovered, deadline_ns)
 
     def _has_leaders(self) -> bool:
         """Return whether a running node leads each group, in a system that has leaders."""
@@ -263,14 +289,16 @@ class ServiceWatch:
         return not self._cluster.system.has_leaders or all(self._state.leader(group) for group in groups)
 
     def _each_group_has(self, least: float, acknowledged: Mapping[str, int]) -> bool:
-        """Return whether each group has the number of these acknowledgements that a gate demands. Producers that
-        choose their queues may avoid a group that was slow or down."""
+        """Return whether each group has at least ``least`` of the ``acknowledged`` sends, which are given by queue.
+
+        Always true for producers that are pinned to their queues. Only the others can avoid a group that was down.
+        """
         counts = self._by_group([acknowledged]).values()
         return self._cluster.plan.load.routing == PINNED or all(count >= least for count in counts)
 
     def _detours(self, clock: LoadClock) -> Callable[[], bool]:
-        """Return a test of whether all sends have succeeded for long enough, at whichever group. It never holds for
-        producers that cannot turn to another group."""
+        """Return a function that tells whether producers get around a failed group: for `HOLD_NS`, sends were
+        acknowledged by any group and none has failed. It is never true if they cannot turn to another group."""
         if self._cluster.plan.load.routing == PINNED or len(self._cluster.topology.groups) == 1:
             return lambda: False
 
@@ -284,9 +312,10 @@ class ServiceWatch:
     async def _reaction_to_disk(
         self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
     ) -> Mapping[str, object]:
-        """Wait until a fault's targets have needed their disks and the cluster has reacted; return what was seen.
+        """Wait until a disk fault has had its effect, and return what was seen.
 
-        A node that lacks room notices that at once, so only an election can follow.
+        Depending on ``until``, the targets must have used their disks, or have run out of space. In the second case the
+        cluster also gets the time for an election, but not for a timeout, since a node notices a full disk at once.
         """
         disks = self._disk_watches[record.id] = DiskWatch(self._cluster, record.targets, self._acknowledged)
         await disks.begin()
@@ -320,12 +349,13 @@ class ServiceWatch:
         return is_disturbed
 
     def _acknowledged(self) -> Counter[str]:
+        """Return the number of acknowledged sends by queue, summed over all workers."""
         return sum((Counter(worker.acknowledged) for worker in self._progress()), Counter[str]())
 
     def _no_failures(self, clock: LoadClock, length_ns: int = SERVING.ns) -> Callable[[], bool]:
         """Return a test of whether no send has failed for long enough. Some producers may still ask the old leader
         while the others have found the new one."""
-        failures = -1
+        failures = -1  # differs from any count, so that the time counts from the first call
         since_ns = 0
 
         def holds() -> bool:
@@ -365,15 +395,20 @@ class ServiceWatch:
     def _steady(
         self, clock: LoadClock, of_worker: Callable[[Progress], Mapping[str, int]], *, has_pauses: bool = False
     ) -> SteadyCounts:
-        """Start to watch one of the workers' counts by group. With `has_pauses`, no pause counts as an interruption."""
+        """Return an object that tells for how long a count has kept growing in every group, from now on.
+
+        ``of_worker`` picks that count, by queue, from a worker's report. With ``has_pauses``, growth may pause for any
+        time.
+        """
         return SteadyCounts(
             lambda: self._by_group(map(of_worker, self._progress())),
             clock.now() + int(COUNT_LAG_S * 1e9),
-            2**62 if has_pauses else self._longest_round_ns,
+            UNLIMITED_NS if has_pauses else self._longest_round_ns,
         )
 
     def _by_group(self, by_queue: Iterable[Mapping[str, int]]) -> dict[str, int]:
-        """Return the sums for each group. Nobody waits for the next message of a nearly idle topic."""
+        """Add up counts by queue to a total for each group. Groups of nearly idle topics are left out, so that no wait
+        depends on their next message."""
         routes = routes_of(self._cluster.plan.load)
         groups = self._cluster.roles.used_groups()
         totals = {group.name: 0 for group in groups if not routes.is_nearly_idle(group.further_topic)}

@@ -28,8 +28,11 @@ class SettingsWatch:
         self._questions: list[asyncio.Task[None]] = []
 
     def note_end(self, step: Record) -> None:
-        """Ask the brokers in the background, so that no later step is delayed: all of them after a command, and after
-        any other step those with changed settings, which a restart may have reset."""
+        """After a step of the plan, read the brokers' settings again, in the background so that no step is delayed.
+
+        After a command all brokers are asked. After any other step only those with weakened settings are, since a
+        restart may have reset them.
+        """
         cluster = self._cluster
         is_command = effects_of(f"{step.kind}:{step.asked}").has(Effect.RUNS_COMMAND)
         for node in (*cluster.topology.brokers, *cluster.topology.spares):
@@ -41,6 +44,8 @@ class SettingsWatch:
         await asyncio.gather(*self._questions)
 
     async def _ask(self, node: str, step_id: str) -> None:
+        """Read a broker's changed settings, and record an event if they switch off other safeguards (replication,
+        write, fsync) than at the last reading."""
         ask = self._cluster.system.abilities.changed_settings
         if ask is None:
             return
@@ -56,8 +61,8 @@ class SettingsWatch:
 
 
 def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safeguard, ...]:
-    """Return what an acknowledgement waits for by the plan, and no longer does with these settings. Raises ValueError
-    and PlanError for settings that no plan may have."""
+    """Return the safeguards of an acknowledgement (replication, write, fsync) that the plan has and these ``settings``
+    weaken. Raises ValueError and PlanError for settings that no plan may have."""
     if not settings:
         return ()
     before = _claims(plan)
@@ -71,5 +76,6 @@ def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safegua
 
 
 def _claims(plan: Plan) -> Claims:
+    """Return what the system promises with a plan's settings."""
     product = product_of(plan)
     return product.stated_claims(plan, product.resolved_settings(plan))

@@ -27,30 +27,39 @@ def log_sizes(folder: Path, patterns: Sequence[str]) -> dict[Path, int]:
 
 
 def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int], *, has_exited: bool = False) -> str:
-    """Return the line with a cause among those that were logged since the files had these sizes; empty if none has one.
+    """Return the log line that best explains a node's failure, among those written since its log files had these
+    ``sizes``; empty if none does.
 
-    Servers complain at every start. So lines count first whose kind the node had not logged before. Of a node
-    that `has_exited`, the last line counts more than a complaint after which it went on at an earlier start.
+    Servers log harmless errors at every start, so lines that the node has never logged before are tried first.
     """
-    known: Counter[str] = Counter()
-    fresh: list[str] = []
-    for path, size in reversed(log_sizes(folder, patterns).items()):  # the last lines count most, as those of stderr do
+    earlier_counts, recent_lines = _read_logs(folder, patterns, sizes)
+    novel_lines = [line for line in recent_lines if _NUMBER.sub("", line) not in earlier_counts]
+    cause = cause_line("\n".join(novel_lines))
+    if not cause:
+        cause = _cause_of_exit(recent_lines, earlier_counts) if has_exited else cause_line("\n".join(recent_lines))
+    return " | ".join(_PREFIX.sub("", line) for line in cause.split(" | "))  # without process ids and times
+
+
+def _read_logs(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int]) -> tuple[Counter[str], list[str]]:
+    """Split a node's log files at their former ``sizes``. Return how often each earlier line occurs, ignoring its
+    numbers, and the lines that were logged since."""
+    earlier_counts: Counter[str] = Counter()
+    recent_lines: list[str] = []
+    # The most important file, stderr, is read last, since the last lines count most.
+    for path, size in reversed(log_sizes(folder, patterns).items()):
         start = sizes.get(path, 0) if sizes.get(path, 0) <= size else 0  # a shorter file was begun anew
         with contextlib.suppress(OSError), open_below(folder, path, os.O_RDONLY) as file:
-            known.update(_NUMBER.sub("", file.read(min(start, READ_MOST)).decode(errors="replace")).splitlines())
+            earlier_text = file.read(min(start, READ_MOST)).decode(errors="replace")
+            earlier_counts.update(_NUMBER.sub("", earlier_text).splitlines())
             file.seek(max(start, size - READ_MOST))
-            fresh += file.read(READ_MOST).decode(errors="replace").splitlines()
-    new = [line for line in fresh if _NUMBER.sub("", line) not in known]
-    cause = cause_line("\n".join(new))
-    if not cause:
-        cause = _cause_of_exit(fresh, known) if has_exited else cause_line("\n".join(fresh))
-    return " | ".join(_PREFIX.sub("", line) for line in cause.split(" | "))
+            recent_lines += file.read(READ_MOST).decode(errors="replace").splitlines()
+    return earlier_counts, recent_lines
 
 
 def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[tuple[str, str]]:
-    """Return nodes with what they have logged, for a cluster that does not get ready. ``folders`` are by node.
+    """Return pairs (node, log line) that may explain why a cluster does not get ready. ``folders`` are by node.
 
-    These are the lines that tell a cause; if no node has one, their last lines. Each kind of line comes once.
+    If no node has logged an error, their last lines are taken. Lines that differ only in numbers come once.
     """
     lines = {node: cause_since(folder, patterns, {}) for node, folder in folders.items()}
     if not any(lines.values()):
@@ -62,10 +71,14 @@ def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[t
     return list(by_kind.values())
 
 
-def _cause_of_exit(fresh: Sequence[str], known: Counter[str]) -> str:
-    """Earlier starts may have failed in the same way. What was logged more often than their last line is harmless."""
-    last = last_line("\n".join(fresh))
-    counts = {line: known[_NUMBER.sub("", line)] for line in fresh if is_message(line)}
-    failures = next((counts[line] for line in reversed(fresh) if line in counts), 0)
-    unusual = "\n".join(line for line in fresh if counts.get(line, 0) <= failures)
+def _cause_of_exit(recent_lines: Sequence[str], earlier_counts: Counter[str]) -> str:
+    """Return the one of a node's recent log lines that best explains its exit, or else its last line.
+
+    ``earlier_counts`` says how often earlier starts logged each line. The count of the last message is the number of
+    starts that failed in the same way. A more frequent line was also logged by successful starts, so it is ignored.
+    """
+    last = last_line("\n".join(recent_lines))
+    counts = {line: earlier_counts[_NUMBER.sub("", line)] for line in recent_lines if is_message(line)}
+    failed_starts = next((counts[line] for line in reversed(recent_lines) if line in counts), 0)
+    unusual = "\n".join(line for line in recent_lines if counts.get(line, 0) <= failed_starts)
     return cause_line(unusual) or last_failure(unusual) or last

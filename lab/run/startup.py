@@ -29,7 +29,10 @@ class ClusterStartup:
 
     async def start_nodes(self, roles: Sequence[NodeRole], *meanwhile: Callable[[], Awaitable[None]]) -> None:
         """Start the nodes of these roles, each role as soon as those before it answer, and wait until all answer.
-        ``meanwhile`` is done while the first ones start. Raises NodeNotReadyError and LeverError."""
+
+        A system with a start procedure of its own uses that instead. The functions ``meanwhile`` run while the first
+        nodes start. Raises NodeNotReadyError and LeverError.
+        """
         cluster = self._cluster
         waiting = list(roles)
         if roles and (start := cluster.system.abilities.start) is not None:
@@ -39,13 +42,20 @@ class ClusterStartup:
         while waiting or meanwhile:
             due = [role for role in waiting if not any(other.name in role.after for other in waiting)]
             waiting = [role for role in waiting if role not in due]
-            nodes = {node: role for role in due for node in cluster.topology.roles.get(role.name, ())}
-            self.retried |= {node for node, role in nodes.items() if role.starts > 1}
-            for node in nodes:
-                await cluster.supervisor.spawn(cluster.system.prepare(node))
-            answers = (self._await_answer(node, role.starts) for node, role in nodes.items())
-            await asyncio.gather(*(work() for work in meanwhile), *answers)
+            await self._start_together(due, meanwhile)
             meanwhile = ()
+
+    async def _start_together(
+        self, roles: Sequence[NodeRole], meanwhile: Sequence[Callable[[], Awaitable[None]]]
+    ) -> None:
+        """Start all nodes of these roles, and run the functions ``meanwhile`` during the wait for their answers."""
+        cluster = self._cluster
+        allowed_starts = {node: role.starts for role in roles for node in cluster.topology.roles.get(role.name, ())}
+        self.retried |= {node for node, starts in allowed_starts.items() if starts > 1}
+        for node in allowed_starts:
+            await cluster.supervisor.spawn(cluster.system.prepare(node))
+        answers = (self._await_answer(node, starts) for node, starts in allowed_starts.items())
+        await asyncio.gather(*(work() for work in meanwhile), *answers)
 
     async def set_up(self) -> None:
         """Have the system create what the load needs. Raises SetupError at the time limit."""
@@ -54,7 +64,8 @@ class ClusterStartup:
         self.retried.clear()
 
     async def wait(self, complaint: str) -> None:
-        """See `Startup`."""
+        """Pause before the next attempt of a step of the cluster's start. If the time is over, raise SetupError with
+        the ``complaint`` and the reasons why nodes have not answered."""
         system = self._cluster.system
         obstacles = system.obstacles()
         self._cluster.on_obstacles(obstacles)
@@ -64,29 +75,33 @@ class ClusterStartup:
         await asyncio.sleep(system.declaration.poll_s)
 
     def extend(self, seconds: float) -> None:
-        """See `Startup`."""
+        """Extend the time limit of the cluster's start, after work that has made progress."""
         self._deadline += seconds
 
     async def until_ready(self) -> None:
-        """Wait until all groups are Ready in the sense of the drain, name servers included."""
+        """Wait until the replicas and name servers of every group agree. Raises SetupError at the time limit.
+
+        If a group lies on only some of the brokers, also wait until no further replica has joined for `JOINING_S`.
+        """
         roles = self._roles
         groups = self._cluster.topology.groups
         replicas = [group.nodes for group in groups]
-        grown = self.clock.monotonic()
+        changed_at = self.clock.monotonic()
         while True:
             views = await roles.ask_all()
             routed = await roles.routed_leaders()
             for group in groups:
                 roles.learn_replicas(group, views[group.name])
-            before = replicas
+            previous_replicas = replicas
             replicas = [roles.replicas(group) for group in groups]
-            grown = grown if replicas == before else self.clock.monotonic()
+            if replicas != previous_replicas:
+                changed_at = self.clock.monotonic()
             reasons = [
                 reason for group in groups for reason in roles.reasons_not_ready(group, views[group.name], routed)
             ]
             if reasons:
                 await self.wait("; ".join(dict.fromkeys(reasons)))
-            elif replicas != [group.nodes for group in groups] and self.clock.monotonic() < grown + JOINING_S:
+            elif replicas != [group.nodes for group in groups] and self.clock.monotonic() < changed_at + JOINING_S:
                 await asyncio.sleep(self._cluster.system.declaration.poll_s)
             else:
                 return

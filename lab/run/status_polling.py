@@ -68,6 +68,8 @@ class StatusPoller:
             raise self._failed
 
     def _loop(self, poll: Callable[[], Awaitable[None]], every_s: float) -> None:
+        """Start a background task that calls ``poll`` again and again, with a pause between the calls."""
+
         async def work() -> None:
             while True:
                 await poll()
@@ -98,7 +100,9 @@ class StatusPoller:
         used_ns = cluster.supervisor.used_ns(node)
         groups = [group.name for group in topology.groups if node in (*cluster.roles.replicas(group), *group.spares)]
         for name in groups or [topology.role_of(node)]:
-            view = None if views is None else views.get(name) or View(node, False, True, event={"role": name})
+            view = None
+            if views is not None:
+                view = views.get(name) or View(node, leads=False, serves=True, event={"role": name})
             self._record.status(node, name, incarnation, asked_ns, view, starved_ns, used_ns)
             if view is not None and view.voters and view.is_settled:
                 self._record_membership(name, view)

@@ -34,7 +34,8 @@ async def age_stores(
     record: LabJournal,
     show: Show,
 ) -> None:
-    """Wait for the aging, record and show its result, and let the clock of the faults count from then on."""
+    """Wait until the load has filled the stores as far as the plan's table [aging] asks, and record and show the
+    result. Then restart the clock, so that the times of faults count from now."""
     aged = await StoreAging(cluster, clock, acknowledged, waits).run()
     record.note(AGING, msgspec.to_builtins(aged))
     show.line(_render(aged))
@@ -65,7 +66,8 @@ class StoreAging:
         return AgedStores(self._acknowledged(), self._aging.until, self._files, lacking)
 
     async def _await_messages(self) -> str:
-        """Wait for the plan's messages, and at least for one; return what is lacking in the end."""
+        """Wait until as many sends are acknowledged as the plan asks for, at least one. Return "" on success, or else a
+        description of the shortfall."""
         wanted = max(self._aging.messages, 1)
         while (count := self._acknowledged()) < wanted:
             lacking = f"only {count:,} of {wanted:,} messages were acknowledged"
@@ -74,18 +76,19 @@ class StoreAging:
         return ""
 
     async def _await_files(self, sign: AgingSign) -> str:
-        """Wait until the store of every replica shows its age; return what is lacking in the end."""
+        """Wait until every replica has rolled a log file or written a checkpoint, as the plan asks. Return "" on
+        success, or else which replicas have not. ``sign`` says which files show it."""
         until = self._aging.until
         detectors = {node: _aging_detector(until, sign) for node in self._replicas}
         for node, detector in detectors.items():
             await self._inspect_store(node, detector)
         if until == CHECKPOINT:
             await self._request_checkpoints()
-        while young := [node for node in self._replicas if node not in self._files]:
-            lacking = f"{listed(young)} {'has' if len(young) == 1 else 'have'} not {_DONE[until]}"
+        while pending := [node for node in self._replicas if node not in self._files]:
+            lacking = f"{listed(pending)} {'has' if len(pending) == 1 else 'have'} not {_DONE[until]}"
             if not await self._pause(lacking):
                 return f"{lacking} in {self._clock.now() / 1e9:.0f} s{self._faster_aging_hint(sign)}"
-            for node in young:
+            for node in pending:
                 await self._inspect_store(node, detectors[node])
         return ""
 
@@ -109,7 +112,7 @@ class StoreAging:
         return self._clock.now() < self._aging.within.ns and await self._clock.rest(POLL_S)
 
     def _why_unobservable(self) -> str:
-        """Return the reason for a system whose files do not show the goal of the aging."""
+        """Return the message for a system in whose files the lab cannot see a rolled log or a checkpoint."""
         system = "a simulated node" if self._cluster.plan.simulated else self._cluster.system.declaration.name
         return f"the lab cannot tell whether {system} has {_DONE[self._aging.until]}"
 

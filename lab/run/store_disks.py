@@ -60,13 +60,13 @@ class StoreDisks:
         try:
             for node in nodes:
                 store = self._folder.node(node) / "store"
-                mounted = store if self.failing is None else self._images / node
-                await self._disks.add(node, mounted, size_mb=SIZE_MB, file_system=self._file_system)
+                mount_point = store if self.failing is None else self._images / node
+                await self._disks.add(node, mount_point, size_mb=SIZE_MB, file_system=self._file_system)
             for node in nodes:  # afterwards, because a FUSE mount takes a loop device too if one is left
                 if self.failing is not None:
-                    below = self._images / node / BELOW
-                    await self._parent_thread.run(below.mkdir)
-                    await self._show_store(self.failing, node, below, self._folder.node(node) / "store")
+                    disk_folder = self._images / node / BELOW
+                    await self._parent_thread.run(disk_folder.mkdir)
+                    await self._mount_store(self.failing, node, disk_folder, self._folder.node(node) / "store")
                 await self.power.plug_in(node)
                 self._nodes += (node,)
         except (DiskError, OSError) as error:
@@ -74,11 +74,13 @@ class StoreDisks:
                 f"disks that can lose their power cannot be made: {error} (`lab doctor` says what is missing)"
             ) from None
 
-    async def _show_store(self, failing: FailingDisks, node: str, below: Path, store: Path) -> None:
+    async def _mount_store(self, failing: FailingDisks, node: str, disk_folder: Path, store: Path) -> None:
+        """Mount a folder of a node's disk at ``store``: through FUSE, which can inject errors, or else as a bind mount,
+        for which only the node's logs tell whether it has run out of space."""
         if (log_files := self._log_files) is None:
-            await failing.lay(node, below, store)
+            await failing.lay(node, disk_folder, store)
         else:
-            await failing.bind(node, below, store, lambda: LogTails(self._folder.node(node), log_files()))
+            await failing.bind(node, disk_folder, store, lambda: LogTails(self._folder.node(node), log_files()))
 
     async def settle(self) -> None:
         """Sync what the nodes have stored so far.

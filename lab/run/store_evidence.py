@@ -52,16 +52,19 @@ SHORTEST_TEXT: Final = 8
 
 
 def hits_stores(plan: Plan) -> bool:
-    """Return whether a fault of the plan acts on a store, as a roll does on an ephemeral one."""
+    """Return whether a fault of the plan can damage, slow down or delete a node's store. A restart does so if the
+    stores are ephemeral."""
     is_emptied = plan.cluster.has_ephemeral_stores and has_effect(plan, Effect.RESTARTS_PROCESS)
     tests_promotion = plan.nemesis.adaptive and has_effect(plan, Effect.PROMOTES)  # by the loss of a store
     return is_emptied or tests_promotion or has_effect(plan, *STORE_EFFECTS)
 
 
 async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:
-    """Return the value of the event ``stores``: the nodes ``with_messages`` in their store, the nodes ``with_data`` of
-    any kind there, and ``how`` that was found. This may end all nodes. ``run`` begins the body of each message.
-    In a workload without messages, its keys take their place."""
+    """Find out which nodes keep the run's data in their store, where disk faults reach it. This may end all nodes.
+
+    Return the event ``stores``: the nodes ``with_messages``, those ``with_data`` of any kind, and ``how`` that was
+    found. The data is recognized by the id ``run``, which is in each message body or key.
+    """
     if (calls := cluster.system.abilities.calls) is not None:
         return await _evidence(cluster, [key_suffix(run).encode()], results_probe(cluster, calls), "keys")
     return await evidence_of_bodies(cluster, [f"{run}/".encode()])
@@ -73,7 +76,11 @@ async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) 
 
 
 async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe | None, noun: str) -> dict[str, Any]:
-    """Look for the texts in the stores. If they are in none, restart the nodes and ask the probe."""
+    """Return the event ``stores``, which says which nodes have the run's messages or keys (``noun``) in their store.
+
+    The stores' files are searched for the ``texts``. If none has them, as with compression, the nodes may be restarted,
+    and ``probe`` tells whether the data can still be read.
+    """
     search = _MessageSearch(cluster, texts)
     dead_with_data, dead_with_messages = await search.in_dead_nodes()
     with_data = await search.nodes_with_data(search.running)
@@ -131,7 +138,8 @@ class _MessageSearch:
         return with_data, with_messages
 
     async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _Location | None:
-        """Find messages that no store shows, which may end all nodes. Return None if there is nothing to test."""
+        """Return where the messages are kept, after a search of the stores' files has not found them; None if there is
+        nothing to test. This may end all nodes. ``probe`` tells whether the cluster still returns the messages."""
         containers = {}
         for node in self.brokers:
             if (container := self._cluster.supervisor.spec(node).container) is not None:
@@ -143,7 +151,7 @@ class _MessageSearch:
         return None
 
     async def _locate_in_containers(self, containers: Mapping[str, Container], probe: Probe) -> _Location:
-        """Tell memory from the store, the only two places to which a container can write."""
+        """Return whether the messages are in memory or in the store, the only places to which a container can write."""
         if mounts := await asyncio.to_thread(_tmpfs_with, containers, self._pids, self._needles):
             return _Location(f"they are in the tmpfs mount {mounts[0]}, which is memory")
         if await _is_readable_after_restart(self._cluster, self.running, probe):
@@ -199,7 +207,10 @@ def _binary_files_outside_stores(pids: Sequence[int], node_folders: Iterable[Pat
 def spellings(text: bytes) -> list[bytes]:
     """Return the bytes by which a text may be stored: as it is, in hexadecimal digits, and in Base64 at each of the
     three alignments."""
-    encoded = [base64.b64encode(text[skip : skip + (len(text) - skip) // 3 * 3]) for skip in range(3)]
+    encoded = []
+    for skipped in range(3):  # Base64 encodes blocks of three bytes, and the text may begin anywhere in a block
+        whole_blocks = (len(text) - skipped) // 3
+        encoded.append(base64.b64encode(text[skipped : skipped + 3 * whole_blocks]))
     return [text, text.hex().encode(), text.hex().upper().encode(), *encoded]
 
 
@@ -232,13 +243,18 @@ def _has(path: Path, needles: Sequence[bytes]) -> bool:
 def _open_files_with(pids: Sequence[int], needles: Sequence[bytes]) -> list[str]:
     """Return the files with one of the needles that these processes or their children have open for writing, apart from
     their standard output and error."""
+    if not needles:
+        return []
     paths = []
-    for pid in pids if needles else ():
+    for pid in pids:
         with contextlib.suppress(psutil.Error):  # it has just ended
-            for process in (parent := psutil.Process(pid), *parent.children(recursive=True)):
-                for file in (file for file in process.open_files() if file.fd > 2 and file.mode != "r"):
+            parent = psutil.Process(pid)
+            for process in (parent, *parent.children(recursive=True)):
+                written_files = [file for file in process.open_files() if file.fd > 2 and file.mode != "r"]
+                for file in written_files:
                     with contextlib.suppress(OSError):  # it was just closed
-                        paths += [file.path] if _has(Path(f"/proc/{process.pid}/fd/{file.fd}"), needles) else []
+                        if _has(Path(f"/proc/{process.pid}/fd/{file.fd}"), needles):
+                            paths.append(file.path)
     return paths
 
 
@@ -317,7 +333,8 @@ async def _is_readable_after_restart(cluster: TestCluster, nodes: Sequence[str],
 
 
 async def _is_readable(cluster: TestCluster, probe: Probe) -> bool:
-    """Read until a message is found, until the cluster has started without any, or until its time is over."""
+    """Return whether a restarted cluster still has data of the run. Repeats the ``probe`` until it finds some, all
+    nodes say that they lack the topic, the cluster is ready without the data, or the time for a start is over."""
     system = cluster.system
     deadline = cluster.clock.monotonic() + system.declaration.start_s
     while cluster.supervisor.running_pids() and cluster.clock.monotonic() < deadline:

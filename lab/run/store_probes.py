@@ -15,7 +15,8 @@ READS_MAX: Final = 3
 
 
 async def has_message(cluster: TestCluster, beginnings: tuple[bytes, ...]) -> bool:
-    """The probe for a message whose body has one of these beginnings, even if others were removed from the topic."""
+    """Return whether the topic has a message whose body has one of these beginnings. If only a part of the topic can be
+    read, that part is searched."""
     read_topic = cluster.system.abilities.read_topic
     assert read_topic is not None
     messages: Sequence[StoredMessage]
@@ -36,11 +37,13 @@ def results_probe(cluster: TestCluster, calls: Calls) -> Probe | None:
 
 
 async def _has_result(cluster: TestCluster, calls: Calls, reads: Sequence[Operation]) -> bool:
+    """Return whether some node answers one of the ``reads`` with data. Raises TopicUnreadError if none answers."""
     is_answered = False
     for node in cluster.members(cluster.topology.groups[0]):
         for read in reads:
             outcome = await calls.call(node, read)
-            if outcome.ok and outcome.value and outcome.value != read.value:  # the model kv answers [key, None]
+            # For a missing key, the model kv answers with the request's own value, [key, None].
+            if outcome.ok and outcome.value and outcome.value != read.value:
                 return True
             is_answered |= outcome.ok
     if not is_answered:

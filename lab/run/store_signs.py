@@ -21,19 +21,23 @@ class RolledFiles:
         self._first_inodes: dict[Path, int] = {}
 
     def shown_by(self, store: Path) -> str:
-        """Return the file in which the log has gone on; empty if there is none. One that the server has only
-        allocated does not count."""
-        for path, front in _fronts(store, self._pattern, FRONT_BYTES):
-            if any(front):
+        """Return the file that shows that a store's log has rolled; empty if it has not.
+
+        That is a file that has replaced one of the same name, or the last of several in one folder. Preallocated files,
+        which begin with nothing but zeros, do not count.
+        """
+        for path, first_bytes in _fronts(store, self._pattern, FRONT_BYTES):
+            if any(first_bytes):
                 self._names[path.parent].add(path.name)
                 if self._is_replaced and self._is_new_file(store, path):
                     return str(path)
         for folder, names in self._names.items():
             if len(names) > 1:
-                return str(folder / max(names, key=lambda name: (len(name), name)))
+                return str(folder / max(names, key=lambda name: (len(name), name)))  # "10" comes after "9"
         return ""
 
     def _is_new_file(self, store: Path, path: Path) -> bool:
+        """Return whether a path has another inode than when it was first seen."""
         inode = (store / path).stat().st_ino
         return self._first_inodes.setdefault(path, inode) != inode
 
@@ -48,7 +52,8 @@ class Checkpoints:
         self._first: dict[Path, bytes] | None = None
 
     def shown_by(self, store: Path) -> str:
-        """Return a file that is new or has changed since the first call; empty if there is none."""
+        """Return a checkpoint file that is new or has changed since the first call; empty if there is none. Only a
+        fixed range of each file is compared, and files with nothing but zeros there are ignored."""
         fronts = _fronts(store, self._pattern, self._part.stop)
         contents = {path: front[self._part] for path, front in fronts if any(front[self._part])}
         if self._first is None:

@@ -70,6 +70,8 @@ class TestCluster:
         may: Collection[str] = (),
         infrastructure: Infrastructure | None = None,
     ) -> None:
+        """Create the hosts of a checked plan, and the objects that observe and operate its nodes. `open` starts
+        them."""
         self.plan = plan = checked.plan
         self.seed = checked.seed
         self.settings = checked.settings
@@ -120,11 +122,11 @@ class TestCluster:
         return self.infrastructure.network
 
     def members(self, group: Group) -> tuple[str, ...]:
-        """See `lab.systems.interface.contract.RunningCluster`."""
+        """Return the nodes of a group that were started, and neither destroyed nor removed."""
         return self.roles.members(group)
 
     def last_views(self, group: Group) -> Views:
-        """See `lab.systems.interface.contract.RunningCluster`."""
+        """Return the last status that each member of a group has reported, by node."""
         last = self.roles.last
         return {node: last[node][group.name] for node in self.members(group) if group.name in last.get(node, ())}
 
@@ -142,7 +144,8 @@ class TestCluster:
         return self._active_faults.intended()
 
     def world(self, now_ns: Callable[[], int]) -> World:
-        """Return what the nemesis acts on; ``now_ns`` is the clock of the history."""
+        """Return the object through which faults act on this cluster's network, processes, disks and roles. ``now_ns``
+        is the clock of the history."""
         infrastructure = self.infrastructure
         active_faults = self._active_faults
         election_logs = self.system.abilities.election_logs
@@ -211,13 +214,19 @@ class TestCluster:
             await self._open(on_started)
 
     async def _open(self, on_started: Callable[[], None]) -> None:
+        """Set up the infrastructure, start the nodes, create the topics, and begin to supervise and sample the nodes.
+
+        Raises SetupError, with the nodes' log lines that may explain the failure.
+        """
         infrastructure = self.infrastructure
         startup = self._startup
         roles = self.system.declaration.roles
-        await infrastructure.open(lambda ended: self._exited(ended))
+        await infrastructure.open(lambda ended: self._handle_exit(ended))
         self.system.store_of = self._store_of
         try:
-            await startup.start_nodes([role for role in roles if not role.after_topics], self._prepare_rest)
+            await startup.start_nodes(
+                [role for role in roles if not role.after_topics], self._prepare_spares_and_network
+            )
             on_started()
             await self._delay_zone_links()
             await startup.set_up()
@@ -277,13 +286,15 @@ class TestCluster:
 
     # --- inside
 
-    async def _prepare_rest(self) -> None:
+    async def _prepare_spares_and_network(self) -> None:
+        """Configure the spare nodes without starting them, and note the network's state as the one without faults."""
         for node in self.topology.spares:
             self.supervisor.declare(self.system.prepare(node))
         await self.infrastructure.connected()
 
     def _sample_extras(self, node: str) -> Mapping[str, object]:
-        """Return the values in a node's samples that are not measured at its process."""
+        """Return what is added to a sample of a node's resource use: the number of its start and, if it reports them,
+        its waiting requests."""
         incarnation = {"incarnation": self.supervisor.incarnation(node)}
         requests = next((view.waiting_requests for view in self.roles.last.get(node, {}).values()), None)
         return incarnation if requests is None else {**incarnation, "requests": requests}
@@ -291,14 +302,16 @@ class TestCluster:
     def _store_of(self, node: str) -> Path:
         return self.infrastructure.store_of(node) or self.folder.node(node) / "store"
 
-    def _exited(self, ended: NodeExit) -> None:
+    def _handle_exit(self, ended: NodeExit) -> None:
+        """Report the exit of a node's process, and schedule its repair or its restart if it is to get one. Exits of
+        users' programs are ignored."""
         if self.supervisor.spec(ended.node).is_program:
             return
         if not self._closed:
             self.restarts.note_exit(ended)
         if self.on_exit is not None and ended.node not in (*self._startup.retried, *self.topology.helpers):
             self.on_exit(ended)
-        if not self._closed and not self._active_faults.later_faults("", ended.node):
+        if not self._closed and not self._has_active_fault(ended.node):
             self.restarts.report_exit_during_recovery(ended)
         restart = self._repairs.begin(ended) if self._is_supervising else None
         if restart is None and self.is_supervised(ended.node) and not ended.expected:
@@ -307,11 +320,15 @@ class TestCluster:
             self._restarts.add(restart)
             restart.add_done_callback(self._restarts.discard)
 
+    def _has_active_fault(self, node: str) -> bool:
+        """Return whether a fault acts on this node now."""
+        return bool(self._active_faults.later_faults(fault_id="", node=node))  # without an id, all faults count
+
     async def _restart(self, node: str) -> None:
-        """Start a node again as its supervisor would. A fault that acts on the node itself is healed first, which may
-        start it."""
+        """Start an exited node again after a pause, as its supervisor would. First wait until all faults on the node
+        are healed, which may start it already."""
         await asyncio.sleep(RESTART_S)
-        while self._active_faults.later_faults("", node):  # noqa: ASYNC110 - the end of a fault has no event
+        while self._has_active_fault(node):  # noqa: ASYNC110 - the end of a fault has no event
             await asyncio.sleep(RESTART_S)
         if self.supervisor.state(node) is NodeState.DEAD and node not in self.roles.left:
             with contextlib.suppress(LeverError):  # the drain was faster, or will report that it cannot be started
