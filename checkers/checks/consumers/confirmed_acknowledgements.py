@@ -8,7 +8,7 @@ moved its own progress back, by acknowledging an older message.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -25,8 +25,18 @@ LATE_NS: Final = 60_000_000_000
 """For so long an acknowledgement without an answer may still take effect."""
 
 
+class _Delivery(NamedTuple):
+    """A message that a group got: the server delivered it between the events `made_after` and `received`."""
+
+    value: str
+    position: int
+    received: int
+    made_after: int
+
+
 def has_confirmed_acknowledgements(history: History) -> bool:
-    """Return whether the system promises to keep acknowledgements, and has confirmed one. POP has its own check."""
+    """Return whether the system promises to keep consumers' acknowledgements, and has confirmed one. False in a run
+    with `receive` calls (RocketMQ's POP consumers), which another check judges."""
     if not history.meta.abilities.keeps_consumer_offsets or history.lab("receive"):
         return False
     return any(event.type == "ok" for event in history.lab("ack"))
@@ -61,24 +71,30 @@ def _forgotten(history: History, group: str, queue: str, acks: list[Operation]) 
     """Yield the confirmed acknowledgements whose message was delivered again, each with the two events between which
     that happened. A redelivery does not count if an acknowledgement of an older message can explain it."""
     deliveries = list(_deliveries(history, group, queue))
-    positions: dict[str, set[int]] = {}
-    for value, position, _, _ in deliveries:
-        positions.setdefault(value, set()).add(position)
-    confirmed = {ack.argument: ack for ack in reversed(acks) if ack.type == "ok"}
-    ack_positions = np.array([min(positions.get(ack.argument, [-1])) for ack in acks])
+    positions = _positions_by_value(deliveries)
+    first_confirmed = {ack.argument: ack for ack in reversed(acks) if ack.type == "ok"}
+    ack_positions = np.array([min(positions.get(ack.argument, [-1])) for ack in acks])  # -1: may be older than any
     ack_begins = np.array([ack.invoked.time for ack in acks])
     ack_ends = np.array([_latest_effect_ns(history, ack) for ack in acks])
-    for value, position, event, made_after in deliveries:
-        ack = confirmed.get(value)
-        if ack is None or made_after <= ack.ops[-1]:
+    for delivery in deliveries:
+        ack = first_confirmed.get(delivery.value)
+        if ack is None or delivery.made_after <= ack.ops[-1]:  # it may have been delivered before the confirmation
             continue
-        if position < 0 or len(positions[value]) > 1:  # this may be another copy of the message
+        if delivery.position < 0 or len(positions[delivery.value]) > 1:  # this may be another copy of the message
             continue
-        del confirmed[value]
-        is_in_between = (ack_ends >= ack.invoked.time) & (ack_begins <= history.time_of(event))
-        may_move_back = is_in_between & (ack_positions < position)
+        del first_confirmed[delivery.value]  # each message is judged once
+        is_in_between = (ack_ends >= ack.invoked.time) & (ack_begins <= history.time_of(delivery.received))
+        may_move_back = is_in_between & (ack_positions < delivery.position)
         if not may_move_back.any():
-            yield ack, made_after, event
+            yield ack, delivery.made_after, delivery.received
+
+
+def _positions_by_value(deliveries: list[_Delivery]) -> dict[str, set[int]]:
+    """Return for each message the positions in the queue from which it was delivered."""
+    positions: dict[str, set[int]] = {}
+    for delivery in deliveries:
+        positions.setdefault(delivery.value, set()).add(delivery.position)
+    return positions
 
 
 def _latest_effect_ns(history: History, ack: Operation) -> int:
@@ -87,20 +103,40 @@ def _latest_effect_ns(history: History, ack: Operation) -> int:
     return ended_ns if ack.type == "ok" else ended_ns + LATE_NS
 
 
-def _deliveries(history: History, group: str, queue: str) -> Iterator[tuple[str, int, int, int]]:
-    """Yield the value, the position and the event of each delivery, and an event after which the server made it."""
+def _deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]:
+    """Yield each message that a group polled from a queue.
+
+    A client may buffer messages. So the server is only known to have delivered one after the start of the client, and
+    after the sends of all messages that the client had got before.
+    """
     reads = history.reads
     entries = history.entries
-    processes, first_events = np.unique(history.events.process, return_index=True)
-    made_after = dict(zip(processes.tolist(), first_events.tolist(), strict=True))
-    unanswered = (event.process for event in history.lab("ack") if event.type == "info")
-    made_after.update((int(process) + history.meta.threads, -1) for process in unanswered)  # it may keep the client
-    sent = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))
+    made_after = _client_start_events(history)
+    send_events = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))
     polls = reads_of(history, group) & (reads.kind == POLL) & (reads.type == OK)
-    polls &= reads.queue == history.queue_numbers.get(queue, -2)
+    polls &= reads.queue == history.queue_numbers.get(queue, -2)  # -2 matches no read
     for entry in np.flatnonzero(polls[entries.read] & (entries.value >= 0)).tolist():
         read = entries.read[entry]
         process = int(reads.process[read])
         value = int(entries.value[entry])
-        yield str(history.values[value]), int(entries.offset[entry]), int(reads.returned[read]), made_after[process]
-        made_after[process] = max(made_after[process], sent.get(value, -1))
+        yield _Delivery(
+            value=str(history.values[value]),
+            position=int(entries.offset[entry]),
+            received=int(reads.returned[read]),
+            made_after=made_after[process],
+        )
+        made_after[process] = max(made_after[process], send_events.get(value, -1))
+
+
+def _client_start_events(history: History) -> dict[int, int]:
+    """Return the first event of each process, or -1 if its client may be older than that.
+
+    After an unanswered acknowledgement a thread goes on as a new process, and may keep its client.
+    """
+    processes, first_events = np.unique(history.events.process, return_index=True)
+    start_events = dict(zip(processes.tolist(), first_events.tolist(), strict=True))
+    for ack in history.lab("ack"):
+        if ack.type == "info":
+            next_process = int(ack.process) + history.meta.threads
+            start_events[next_process] = -1
+    return start_events

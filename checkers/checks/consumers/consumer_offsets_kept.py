@@ -44,7 +44,38 @@ KINDS: Final = ("commit", "fetch-offset")
 def check_consumer_offsets(facts: Facts) -> Record:
     """Check that each consumer group finds its committed offsets again, also after faults."""
     findings = Findings(NAME, TITLE)
-    by_place: dict[tuple[str, str], list[_Step]] = {}
+    group_queues = _judge_group_queues(facts, findings)
+    findings.counts["fetched"] = sum(group_queue.judged for group_queue in group_queues)
+    findings.details["offsets"] = [group_queue.table_row() for group_queue in group_queues]
+    _record_recoveries(facts, findings, group_queues)
+    if group_queues:
+        findings.metrics["largest rollback"] = max(group_queue.largest_rollback for group_queue in group_queues)
+    if has_confirmed_acknowledgements(facts.history):
+        judge_acknowledgements(facts, findings)
+    elif not findings.counts["fetched"]:
+        findings.doubt("no committed offset was ever fetched")
+    return findings.record()
+
+
+def _judge_group_queues(facts: Facts, findings: Findings) -> list[_GroupQueue]:
+    """Report wrong answers to fetches of offsets, and return the result for each consumer group and queue."""
+    all_steps = _steps_by_group_and_queue(facts, findings)
+    # Where a client library commits by itself no commit is recorded, and an offset may come from one of those.
+    groups_with_commits = set()
+    for (group, _), steps in all_steps.items():
+        if any(step.operation.f == "commit" for step in steps):
+            groups_with_commits.add(group)
+    group_queues = []
+    for (group, queue), steps in sorted(all_steps.items()):
+        group_queue = _GroupQueue(facts, group, queue, findings, commits_recorded=group in groups_with_commits)
+        group_queue.sweep(steps)
+        group_queues.append(group_queue)
+    return group_queues
+
+
+def _steps_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[str, str], list[_Step]]:
+    """Return the commits and fetches of offsets by (group, queue). One that lacks either makes the check undecided."""
+    steps: dict[tuple[str, str], list[_Step]] = {}
     for kind in KINDS:
         for operation in operations_of(facts.history, kind):
             group = operation.field("group")
@@ -53,40 +84,24 @@ def check_consumer_offsets(facts: Facts) -> Record:
                 findings.doubt(f"a {kind} does not name its group and queue")
                 continue
             for queue in queues:
-                by_place.setdefault((group, queue), []).append(
-                    _Step(operation, _value(operation.argument, queue), _value(operation.result, queue))
-                )
-    # Where a client library commits by itself no commit is recorded, and an offset may come from one of those.
-    commits = {group for (group, _), mine in by_place.items() if any(step.operation.f == "commit" for step in mine)}
-    judged = 0
-    worst: list[dict[str, Any]] = []
-    recoveries: list[dict[str, Any]] = []
-    for (group, queue), mine in sorted(by_place.items()):
-        place = _GroupQueue(facts, group, queue, findings, commits_recorded=group in commits)
-        place.sweep(mine)
-        judged += place.judged
-        worst.append(
-            {"group": group, "queue": queue, "fetched": place.judged, "largest rollback": place.largest,
-             "taken back": place.taken_back}
-        )  # fmt: skip
-        recoveries += _recoveries(facts, place)
-    findings.counts["fetched"] = judged
-    findings.details["offsets"] = worst
-    findings.details["after faults"] = recoveries
-    if recoveries:
-        spans = [(row["right after"][0], _endless(row["right after"][1])) for row in recoveries]
-        findings.metrics["right after a fault s"] = max(spans, key=lambda span: (span[1], span[0]))
-    if worst:
-        findings.metrics["largest rollback"] = max(int(row["largest rollback"]) for row in worst)
-    if has_confirmed_acknowledgements(facts.history):
-        judge_acknowledgements(facts, findings)
-    elif not judged:
-        findings.doubt("no committed offset was ever fetched")
-    return findings.record()
+                step = _Step(operation, _offset_of(operation.argument, queue), _offset_of(operation.result, queue))
+                steps.setdefault((group, queue), []).append(step)
+    return steps
 
 
-def _endless(seconds_: float | None) -> float:
-    return float("inf") if seconds_ is None else seconds_
+def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_GroupQueue]) -> None:
+    """Store a table of how long groups got wrong offsets after each fault, and the longest time as a metric."""
+    rows: list[dict[str, Any]] = []
+    for group_queue in group_queues:
+        rows += _recoveries(facts, group_queue)
+    findings.details["after faults"] = rows
+    durations = []
+    for row in rows:
+        least_s, most_s = row["right after"]
+        durations.append((float("inf") if most_s is None else most_s, least_s))
+    if durations:
+        most_s, least_s = max(durations)
+        findings.metrics["right after a fault s"] = (least_s, most_s)
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +179,7 @@ def _queues(operation: Operation) -> list[str]:
     return [str(queue) for queue in value] if isinstance(value, dict) else []
 
 
-def _value(value: Any, queue: str) -> Any:
+def _offset_of(value: Any, queue: str) -> Any:
     """Return the offset of a queue: the value itself, or the queue's entry if the value is a table of queues."""
     return value.get(queue) if isinstance(value, dict) else value
 
@@ -179,7 +194,7 @@ class _GroupQueue:
     findings: Findings
     commits_recorded: bool = True
     judged: int = 0
-    largest: int = 0
+    largest_rollback: int = 0
     taken_back: int = 0
     wrong: int = 0
     answers: list[_Answer] = field(default_factory=list)
@@ -199,30 +214,41 @@ class _GroupQueue:
     concurrent: dict[int, set[int]] = field(default_factory=dict)
     """For each fetch that is under way, the offsets of the commits that were under way during it."""
 
-    def sweep(self, steps: Iterable[_Step]) -> None:
-        """Judge all operations by going through their invocations and completions in order."""
-        marks: list[tuple[int, int, _Step]] = []
-        for step in steps:
-            operation = step.operation
-            marks.append((operation.begin, 0, step))
-            if operation.end < NEVER:
-                marks.append((operation.end, 1, step))
-            elif operation.returned is not None:
-                marks.append((int(self.facts.history.events.position[operation.returned.index]), 1, step))
-        self.lengths = _lengths(self.facts, self.queue)
-        for _, phase, step in sorted(marks, key=lambda mark: mark[:2]):
-            if step.operation.f == "commit":
-                self._commit(step.operation, step.asked, begins=phase == 0)
-            elif phase == 0:
-                self.fetching[step.operation.invoked.index] = self.floor
-                self.concurrent[step.operation.invoked.index] = set(self.committing.values())
-            else:
-                floor = self.fetching.pop(step.operation.invoked.index)
-                right = step.operation.type == "ok" and self._judge(step.operation, step.answer, floor)
-                self._answered(step.operation, right=right)
-                del self.concurrent[step.operation.invoked.index]
+    def table_row(self) -> dict[str, Any]:
+        """Return the report's row with the number of fetches, and the largest and the total size of the rollbacks."""
+        return {
+            "group": self.group,
+            "queue": self.queue,
+            "fetched": self.judged,
+            "largest rollback": self.largest_rollback,
+            "taken back": self.taken_back,
+        }
 
-    def _answered(self, operation: Operation, *, right: bool) -> None:
+    def sweep(self, steps: Iterable[_Step]) -> None:
+        """Judge all commits and fetches by going through their invocations and completions in order."""
+        self.lengths = _lengths(self.facts, self.queue)
+        for _, is_completion, step in _invocations_and_completions(self.facts, steps):
+            if step.operation.f == "commit":
+                self._track_commit(step, is_completion=is_completion)
+            elif is_completion:
+                self._end_fetch(step.operation, step.answer)
+            else:
+                self._begin_fetch(step.operation)
+
+    def _begin_fetch(self, fetch: Operation) -> None:
+        """Remember what a fetch may answer: the last acknowledged commit (`floor`), or a commit that is under way."""
+        self.fetching[fetch.invoked.index] = self.floor
+        self.concurrent[fetch.invoked.index] = set(self.committing.values())
+
+    def _end_fetch(self, fetch: Operation, answer: Any) -> None:
+        """Judge and record the answer to a fetch. A fetch that did not succeed counts as a wrong answer."""
+        floor = self.fetching.pop(fetch.invoked.index)
+        right = fetch.type == "ok" and self._judge(fetch, answer, floor)
+        self._record_answer(fetch, right=right)
+        del self.concurrent[fetch.invoked.index]
+
+    def _record_answer(self, operation: Operation, *, right: bool) -> None:
+        """Add a completed fetch to `answers`, with its times and the node that answered it."""
         time_of = self.facts.history.time_of
         if operation.returned is not None:
             address = str(operation.field("node") or "")
@@ -231,45 +257,61 @@ class _GroupQueue:
                 _Answer(time_of(operation.invoked.index), time_of(operation.returned.index), right, node)
             )
 
-    def _commit(self, operation: Operation, asked: Any, *, begins: bool) -> None:
-        value = as_integer(asked)
-        if value is None:
+    def _track_commit(self, step: _Step, *, is_completion: bool) -> None:
+        """Process the invocation or the completion of a commit. One without an offset makes the check undecided."""
+        offset = as_integer(step.asked)
+        if offset is None:
             self.findings.doubt(f"a commit of {self.group} on {self.queue} has no offset")
             self.commits_recorded = False
-            return
-        if begins:
-            if operation.type != "fail":
-                self.ceiling = max(self.ceiling, value)
-                self.known.add(value)
-                if self.lengths is not None and value > self._length_at(operation.begin):
-                    self.beyond_end = max(self.beyond_end, value)
-                    self.lowered_below = max(self.lowered_below, value)
-                for offsets in self.concurrent.values():
-                    offsets.add(value)
-            if operation.type == "info":
-                self.unsure.add(value)
-            if self.committing:
-                self.unsure.update((value, *self.committing.values()))
-                self.findings.doubt(
-                    f"{self.group} had two commits to {self.queue} under way at once: their order is not known"
-                )
-            if operation.end < NEVER:
-                self.committing[operation.invoked.index] = value
-            return
-        self.committing.pop(operation.invoked.index, None)
-        if operation.type == "ok":
-            self.floor = (value, operation)  # a later commit counts, even of a smaller offset
-            self.lowered_below = min(self.lowered_below, value)
+        elif is_completion:
+            self._end_commit(step.operation, offset)
+        else:
+            self._begin_commit(step.operation, offset)
+
+    def _begin_commit(self, commit: Operation, offset: int) -> None:
+        """Track a commit from its invocation on. Its offset is `unsure` (it may take effect after a later commit) if
+        it gets no answer or overlaps another commit."""
+        if commit.type != "fail":
+            self._allow_as_answer(commit, offset)
+        if commit.type == "info":
+            self.unsure.add(offset)
+        if self.committing:
+            self.unsure.update((offset, *self.committing.values()))
+            self.findings.doubt(
+                f"{self.group} had two commits to {self.queue} under way at once: their order is not known"
+            )
+        if commit.end < NEVER:
+            self.committing[commit.invoked.index] = offset
+
+    def _allow_as_answer(self, commit: Operation, offset: int) -> None:
+        """Record that fetches may answer the offset of a commit from now on, including those that are under way. If it
+        lies beyond the end of the queue, the broker may also lower it."""
+        self.ceiling = max(self.ceiling, offset)
+        self.known.add(offset)
+        if self.lengths is not None and offset > self._length_at(commit.begin):
+            self.beyond_end = max(self.beyond_end, offset)
+            self.lowered_below = max(self.lowered_below, offset)
+        for offsets in self.concurrent.values():
+            offsets.add(offset)
+
+    def _end_commit(self, commit: Operation, offset: int) -> None:
+        """Stop tracking a commit. If it succeeded, its offset is the least that later fetches must answer."""
+        self.committing.pop(commit.invoked.index, None)
+        if commit.type == "ok":
+            self.floor = (offset, commit)  # a later commit counts, even of a smaller offset
+            self.lowered_below = min(self.lowered_below, offset)
 
     def _length_at(self, position: int) -> int:
-        """Return how much of the queue, as it is at the end of the run, can have been written at this position."""
+        """Return the greatest length that the queue can have had at a position in the history. Messages that it lost
+        later do not count."""
         assert self.lengths is not None
-        positions, tops = self.lengths
-        place = bisect_left(positions, position) - 1
-        return tops[place] if place >= 0 else 0
+        send_positions, lengths = self.lengths
+        last_send = bisect_left(send_positions, position) - 1
+        return lengths[last_send] if last_send >= 0 else 0
 
     def _judge(self, operation: Operation, answer: Any, floor: tuple[int, Operation] | None) -> bool:
-        """Judge one answer; return whether it was right."""
+        """Report what is wrong with the offset that a fetch answered, and return whether it was right. `floor` has the
+        offset and the operation of the last commit that was acknowledged before the fetch."""
         value = -1 if answer is None else as_integer(answer)
         if value is None:
             self.findings.doubt(f"a fetch-offset of {self.group} on {self.queue} ended with no offset")
@@ -295,9 +337,9 @@ class _GroupQueue:
             self._rebase(0, operation)
         elif value < committed:
             lost = committed - max(value, 0)
-            self.largest = max(self.largest, lost)
+            self.largest_rollback = max(self.largest_rollback, lost)
             self.taken_back += lost
-            severity = self._severity(lost, commit, operation)
+            severity = self._rollback_severity(lost, commit, operation)
             if value in self.unsure:  # a commit without an answer, or beside another, may have taken effect late
                 severity = Severity.NOTE
             self._report("rollback", severity, operation, f"answered {value}, {lost} less", floor)
@@ -332,27 +374,23 @@ class _GroupQueue:
             text = f"answered {value}, but the queue had at most {length} messages by then"
             self._report("beyond-end", Severity.VIOLATION, operation, text)
 
-    def _report_before_begin(self, operation: Operation, value: int) -> None:
-        """Note a committed offset whose message the queue no longer had."""
-        low = self._queue_begin(operation)
-        if low is not None and 0 <= value < low[0] and value in self.known:
-            text = f"answered {value}, but the queue began at {low[0]} already (event {low[1]})"
-            self._report("before-begin", Severity.NOTE, operation, text)
+    def _report_before_begin(self, fetch: Operation, offset: int) -> None:
+        """Add a note if a fetch answered a committed offset whose message the queue no longer had."""
+        begin = self._queue_begin(fetch)
+        if begin is None:
+            return
+        first_offset, event = begin
+        if 0 <= offset < first_offset and offset in self.known:
+            text = f"answered {offset}, but the queue began at {first_offset} already (event {event})"
+            self._report("before-begin", Severity.NOTE, fetch, text)
 
-    def _queue_begin(self, operation: Operation) -> tuple[int, int] | None:
-        """Return the first offset of the queue that a serving node had reported before the question, and the event
-        that shows it."""
+    def _queue_begin(self, fetch: Operation) -> tuple[int, int] | None:
+        """Return the queue's highest start offset that was reported before a fetch, and its event; None if none was."""
         if self.begins is None:
-            begins = sorted(
-                (status.time, status.queues[self.queue][0], status.index)
-                for status in self.facts.observed.statuses
-                if status.serving and self.queue in status.queues
-            )
-            furthest = accumulate(((low, index) for _, low, index in begins), max)
-            self.begins = ([time for time, _, _ in begins], list(furthest))
-        times, furthest_by_then = self.begins
-        place = bisect_left(times, self.facts.history.time_of(operation.invoked.index)) - 1
-        return furthest_by_then[place] if place >= 0 else None
+            self.begins = _reported_begins(self.facts, self.queue)
+        times, highest_by_then = self.begins
+        last_report = bisect_left(times, self.facts.history.time_of(fetch.invoked.index)) - 1
+        return highest_by_then[last_report] if last_report >= 0 else None
 
     def _rebase(self, value: int, operation: Operation) -> None:
         """Compare later answers with the offset that a rollback left, so that one rollback makes one finding."""
@@ -370,12 +408,11 @@ class _GroupQueue:
         return any(window.touches(names) and window.inject_begin <= when for window in self.facts.windows)
 
     def _forgot_without_fault(self, stored: Operation, fetch: Operation) -> bool:
-        """Tell whether one broker answered both operations, and no fault can have made it forget the first.
+        """Tell whether one broker answered both the operation that `stored` an offset and the `fetch`, and had no
+        reason to forget the offset in between.
 
-        A slave that took a commit may rightly get the older table of its master, and any fault, also one of a name
-        server, can lead clients to a slave. So a fault that was over before the commit explains nothing only if the
-        broker had acknowledged a send since, as a master does. Another master or a restart in between explains it, too;
-        the drain restarts nodes without a fault.
+        Reasons are the exit of a node, another master, or any fault that had not ended when the broker last acted as
+        master before it stored the offset. A fault can lead clients to a slave, whose offsets its master overwrites.
         """
         history = self.facts.history
         address = fetch.field("node")
@@ -400,13 +437,16 @@ class _GroupQueue:
         history = self.facts.history
         sends = history.sends
         broker_group = split_queue(self.queue)[1]
-        in_group = np.array([split_queue(name)[1] == broker_group for name in history.queues] + [False])
-        answered = (sends.type == OK) & (sends.node >= 0) & in_group[self.facts.send_queue]
-        is_own = sends.node == (history.nodes.index(address) if address in history.nodes else -2)
+        in_group = [split_queue(name)[1] == broker_group for name in history.queues]
+        in_group.append(False)  # an unknown queue has the index -1
+        answered = (sends.type == OK) & (sends.node >= 0) & np.array(in_group)[self.facts.send_queue]
+        is_own = sends.node == (history.nodes.index(address) if address in history.nodes else -2)  # -2 matches none
         sent_at = history.events.time[sends.invoked]
         return sent_at[answered & is_own], sent_at[answered & ~is_own]
 
-    def _severity(self, lost: int, stored: Operation, fetch: Operation) -> Severity:
+    def _rollback_severity(self, lost: int, stored: Operation, fetch: Operation) -> Severity:
+        """Return the severity of a rollback by `lost` messages. `max_rollback` decides if it is set. Otherwise it is a
+        violation if offsets are promised to be durable, or if no fault explains it."""
         promised = self.facts.history.meta.offsets
         if promised.max_rollback is not None:
             return Severity.VIOLATION if lost > promised.max_rollback else Severity.NOTE
@@ -420,21 +460,53 @@ class _GroupQueue:
         answer_text: str,
         floor: tuple[int, Operation] | None = None,
     ) -> None:
+        """Add a finding about the answer to a fetch, and attribute it to the last fault that began before. `floor` has
+        the offset and the operation of the commit that the answer contradicts."""
         self.wrong += 1
         when = self.facts.history.time_of(operation.invoked.index)
-        window = max(
-            (w for w in self.facts.windows if w.inject_begin <= when), key=lambda w: w.inject_begin, default=None
-        )
         node = f" by {operation.field('node')}" if operation.field("node") else ""
         text = f"{self.group} asked for its offset of {self.queue} at {seconds_text(when)} and was{node} {answer_text}"
         ops = operation.ops
         if floor is not None:
-            text += f"; {floor[0]} had been committed before"
-            ops = (*floor[1].ops, *operation.ops)
-        self.findings.found(
-            Anomaly(kind, severity, text, self.queue, (), (), tuple(sorted(ops)), tuple(sorted(ops)),
-                    window.id if window is not None else None)
-        )  # fmt: skip
+            committed, commit = floor
+            text += f"; {committed} had been committed before"
+            ops = (*commit.ops, *operation.ops)
+        ops = tuple(sorted(ops))
+        fault = _last_fault_id(self.facts, when)
+        self.findings.found(Anomaly(kind, severity, text, self.queue, ops=ops, core=ops, fault=fault))
+
+
+def _last_fault_id(facts: Facts, time_ns: int) -> str | None:
+    """Return the id of the last fault that had begun by a time, or None."""
+    begun = [fault for fault in facts.windows if fault.inject_begin <= time_ns]
+    return max(begun, key=lambda fault: fault.inject_begin).id if begun else None
+
+
+def _invocations_and_completions(facts: Facts, steps: Iterable[_Step]) -> list[tuple[int, bool, _Step]]:
+    """Return (position in the history, is a completion, step) for both ends of each operation, in that order."""
+    events: list[tuple[int, bool, _Step]] = []
+    for step in steps:
+        operation = step.operation
+        events.append((operation.begin, False, step))
+        if operation.end < NEVER:
+            events.append((operation.end, True, step))
+        elif operation.returned is not None:  # it returned with an unknown outcome
+            events.append((int(facts.history.events.position[operation.returned.index]), True, step))
+    return sorted(events, key=lambda event: event[:2])
+
+
+def _reported_begins(facts: Facts, queue: str) -> tuple[list[int], list[tuple[int, int]]]:
+    """Return the sorted times at which serving nodes reported the start offset of a queue, and for each time the
+    highest (start offset, event) until then."""
+    reports = []
+    for status in facts.observed.statuses:
+        if status.serving and queue in status.queues:
+            start_offset, _ = status.queues[queue]
+            reports.append((status.time, start_offset, status.index))
+    reports.sort()
+    times = [time for time, _, _ in reports]
+    begins = [(start_offset, event) for _, start_offset, event in reports]
+    return times, list(accumulate(begins, max))
 
 
 def _lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | None:
@@ -447,18 +519,19 @@ def _lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | 
     number = numbers.get(queue, -1)
     if number < 0 or not facts.drain.decided[number]:
         return None
-    low, high = facts.logs.span(number)
-    value = facts.logs.value[low:high]
-    offset = facts.logs.offset[low:high]
-    sender = np.where(value >= 0, facts.logs.sender[np.maximum(value, 0)], -1)
-    if bool((sender < 0).any()):
+    rows = slice(*facts.logs.span(number))
+    values = facts.logs.value[rows]
+    send_rows = np.where(values >= 0, facts.logs.sender[np.maximum(values, 0)], -1)
+    if bool((send_rows < 0).any()):
         return None
-    begun = facts.history.sends.begin[sender]
-    order = np.argsort(begun, kind="stable")
-    return begun[order].tolist(), np.maximum.accumulate(offset[order] + 1).tolist() if len(order) else []
+    sent_at = facts.history.sends.begin[send_rows]
+    send_order = np.argsort(sent_at, kind="stable")
+    lengths = np.maximum.accumulate(facts.logs.offset[rows][send_order] + 1)
+    return sent_at[send_order].tolist(), lengths.tolist()
 
 
 def _applies(facts: Facts) -> bool:
+    """Tell whether the run has fetched offsets or confirmed acknowledgements for this check to judge."""
     has_fetches = any(event.type == "ok" for event in facts.history.lab("fetch-offset"))
     return has_fetches or has_confirmed_acknowledgements(facts.history)
 

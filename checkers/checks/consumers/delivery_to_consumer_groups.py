@@ -44,25 +44,35 @@ TITLE: Final = "consumers get every promised message"
 def check_delivery(facts: Facts) -> Record:
     """Check that each consumer group handled every acknowledged message that it subscribes to, and no other one."""
     findings = Findings(NAME, TITLE)
-    history = facts.history
-    proven = _judge_groups(facts, findings)
-    groups = list(proven)
-    count = sum(map(len, proven.values()))
-    bound = history.meta.bounds.never_handled or 0
-    for group, messages in proven.items():
-        report_unhandled(facts, findings, group, messages, Severity.VIOLATION if count > bound else Severity.NOTE)
+    unhandled = _judge_groups(facts, findings)
+    groups = list(unhandled)
+    unhandled_count = sum(map(len, unhandled.values()))
+    allowed_count = facts.history.meta.bounds.never_handled or 0
+    severity = Severity.VIOLATION if unhandled_count > allowed_count else Severity.NOTE
+    causes: list[dict[str, Any]] = []
+    for group, messages in unhandled.items():
+        report_unhandled(facts, findings, group, messages, severity)
+        causes += cause_rows(group, messages)
     report_misrouted(facts, findings)
     findings.counts["groups"] = len(groups)
     if groups:
-        findings.counts[NEVER_HANDLED] = count
-        findings.details[NEVER_HANDLED] = [row for group in groups for row in cause_rows(group, proven[group])]
-    if receiving := [*groups, *([RECEIVERS] if history.lab("receive") else [])]:
-        count_redeliveries(facts, receiving, findings)
-    elif history.meta.bounds.redelivered is not None:
-        findings.doubt("the plan has the bound redelivered, and the run had no consumer group")
-    if not groups and history.meta.bounds.redelivered is None:
+        findings.counts[NEVER_HANDLED] = unhandled_count
+        findings.details[NEVER_HANDLED] = causes
+    elif facts.history.meta.bounds.redelivered is None:
         findings.judged_nothing = "the run had no consumer group"
+    _judge_redeliveries(facts, groups, findings)
     return findings.record()
+
+
+def _judge_redeliveries(facts: Facts, groups: list[str], findings: Findings) -> None:
+    """Count the redeliveries to the groups, and to consumers that call `receive`. A bound on redeliveries makes the
+    check undecided in a run that has neither."""
+    if facts.history.lab("receive"):
+        groups = [*groups, RECEIVERS]
+    if groups:
+        count_redeliveries(facts, groups, findings)
+    elif facts.history.meta.bounds.redelivered is not None:
+        findings.doubt("the plan has the bound redelivered, and the run had no consumer group")
 
 
 def never_handled(facts: Facts) -> dict[str, list[Unhandled]]:
@@ -109,16 +119,16 @@ def _served(facts: Facts, group: str, final: dict[str, Any] | None) -> tuple[Mas
     """Return which values a group handled, which it may have handled, and the numbers of the queues that it read."""
     history = facts.history
     reads = history.reads
-    mine = reads_of(history, group)
-    has_handlers = history.meta.handling_ns is not None or bool((mine & (reads.kind == HANDLE)).any())
+    of_group = reads_of(history, group)
+    has_handlers = history.meta.handling_ns is not None or bool((of_group & (reads.kind == HANDLE)).any())
     kind = HANDLE if has_handlers else POLL
     handled = occurrences(history, group, kind).mask(history)
-    perhaps = unknown_outcomes(facts, group, kind)
+    perhaps_handled = unknown_outcomes(facts, group, kind)
     for name in _retried_or_dead(final):
         value = history.value_numbers.get(name)
         if value is not None and value >= 0:
             handled[value] = True
-    return handled, perhaps, set(np.unique(reads.queue[mine]).tolist())
+    return handled, perhaps_handled, set(np.unique(reads.queue[of_group]).tolist())
 
 
 def _subscribed_queues(facts: Facts, used: set[int], final: dict[str, Any] | None) -> Mask:
@@ -136,39 +146,59 @@ def _subscribed_queues(facts: Facts, used: set[int], final: dict[str, Any] | Non
 
 
 def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, findings: Findings) -> list[Unhandled]:
-    """Report what is undecided about a group, and return the messages that it is proven never to have handled."""
+    """Return the messages that a consumer group is proven never to have handled, and add its counts and all that is
+    undecided to the findings. `final` is the group's state at the end of the run."""
     history = facts.history
-    values = facts.history.sends.value
-    handled, perhaps, used = _served(facts, group, final)
-    promised = _promised_and_retained(facts, _subscribed_queues(facts, used, final)) & _owed_sends(facts, group)
-    waits = _waits_for(facts, group)
-    finished = max((step.time for step in waits), default=0)
-    end_doubt = _why_not_caught_up(facts, final, waits, delivering_queues(history, facts.send_queue, group)[promised])
-    if end_doubt:
-        findings.doubt(f"group {group}: {end_doubt}")
+    handled, perhaps_handled, read_queues = _served(facts, group, final)
+    promised = _promised_and_retained(facts, _subscribed_queues(facts, read_queues, final)) & _owed_sends(facts, group)
 
-    required = promised & ~_late_sentinels(facts, finished) & ~_gone_from_log(facts)
-    required &= ~facts.retention.by_commands.unowed[values]
+    waits = _waits_for(facts, group)
+    waited_until = max((step.time for step in waits), default=0)
+    owed_queues = delivering_queues(history, facts.send_queue, group)[promised]
+    if reason := _why_not_caught_up(facts, final, waits, owed_queues):
+        findings.doubt(f"group {group}: {reason}")
+    has_caught_up = not reason
+    findings.coverage[group] = float(has_caught_up)
+
     if history.meta.traits.routes is not None and not promised.any():
         findings.doubt(f"group {group}: no acknowledged message matches its subscriptions")
-    missing = np.flatnonzero(required & ~handled[values])
-    unhandled = missing[~perhaps[values[missing]]]
-    findings.more("perhaps-handled", Severity.NOTE, len(missing) - len(unhandled))
-    if len(missing) > len(unhandled) and history.meta.handling_ns is not None:  # the work may have been broken off
+    required = promised & ~_exempt_sends(facts, waited_until)
+    missing = np.flatnonzero(required & ~handled[history.sends.value])
+    unhandled = missing[~perhaps_handled[history.sends.value[missing]]]
+    _report_perhaps_handled(facts, findings, group, len(missing) - len(unhandled))
+    _report_foreign_retries(facts, findings, group, final)
+
+    proven, undecided = _proven_and_undecided(facts, group, unhandled, waited_until, has_caught_up=has_caught_up)
+    report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
+    if has_caught_up and not all(is_overdue(facts, message, waited_until) for message in undecided):
+        findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
+    for name, count in _group_counts(facts, group, final, required, handled).items():
+        findings.counts[f"{group} {name}"] = count
+    return proven
+
+
+def _exempt_sends(facts: Facts, waited_until: int) -> Mask:
+    """Mark the sends that a group need not handle: end markers (sentinels) that came after the lab had stopped waiting
+    for it, lost messages, and those that an operator's command excuses."""
+    is_excused_by_command = facts.retention.by_commands.unowed[facts.history.sends.value]
+    is_exempt: Mask = _late_sentinels(facts, waited_until) | _gone_from_log(facts) | is_excused_by_command
+    return is_exempt
+
+
+def _report_perhaps_handled(facts: Facts, findings: Findings, group: str, count: int) -> None:
+    """Note `count` messages whose handling has no known outcome. If the plan sets a handling time, the work may have
+    been broken off, so the check is undecided."""
+    findings.more("perhaps-handled", Severity.NOTE, count)
+    if count and facts.history.meta.handling_ns is not None:
         findings.doubt(f"group {group}: a handling has no outcome, and its message did not come again")
+
+
+def _report_foreign_retries(facts: Facts, findings: Findings, group: str, final: dict[str, Any] | None) -> None:
+    """Make the check undecided if a group's retry or dead-letter topic holds messages that nobody sent."""
     if never_sent := _never_sent(facts, _retried_or_dead(final)):
         findings.doubt(
             f"group {group}: its retry or dead-letter topic holds {names_text(never_sent)}, which nobody sent"
         )
-
-    proven, undecided = _proven_and_undecided(facts, group, unhandled, finished, has_caught_up=not end_doubt)
-    report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
-    if not end_doubt and not all(is_overdue(facts, message, finished) for message in undecided):
-        findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
-    for what, count in _group_counts(facts, group, final, required, handled).items():
-        findings.counts[f"{group} {what}"] = count
-    findings.coverage[group] = 0.0 if end_doubt else 1.0
-    return proven
 
 
 def _owed_sends(facts: Facts, group: str) -> Mask:
@@ -184,8 +214,10 @@ def _owed_sends(facts: Facts, group: str) -> Mask:
         return owed
     is_received = deliveries_to(history, group).mask(history)[history.sends.value]
     rows = np.flatnonzero(~owed & ~is_received & facts.promised & (facts.send_queue >= 0))
-    calm_until = facts.windows[0].inject_begin - max(1.0, history.meta.claims.redelivery_s or 0) * 1e9
-    for row in rows[passed_by_consumers(history, facts.send_queue, rows, group) < calm_until].tolist():
+    margin_ns = max(1.0, history.meta.claims.redelivery_s or 0) * 1e9
+    read_past_at = passed_by_consumers(history, facts.send_queue, rows, group)
+    has_first_filter = read_past_at < facts.windows[0].inject_begin - margin_ns
+    for row in rows[has_first_filter].tolist():
         topic = split_queue(facts.queue_name(int(facts.send_queue[row])))[0]
         owed[row] = routes.is_for(group, topic, str(history.values[history.sends.value[row]]))
     return owed
@@ -202,9 +234,11 @@ def _promised_and_retained(facts: Facts, queues: Mask) -> Mask:
 
 
 def _waits_for(facts: Facts, group: str) -> list[Step]:
-    """Return the steps of the drain (D9) in which the lab waited until this group had caught up."""
-    steps = (step for step in facts.drain.steps.values() if step.rule == DrainRule.CONSUMED)
-    return [step for step in steps if step.scope in {"*", "", group} or step.scope in facts.history.queues]
+    """Return the steps at the end of the run in which the lab waited until this consumer group had caught up. The
+    scope of such a step is the whole run, the group, or a queue."""
+    whole_run = ("*", "")
+    waits = (step for step in facts.drain.steps.values() if step.rule == DrainRule.CONSUMED)
+    return [step for step in waits if step.scope in (*whole_run, group) or step.scope in facts.history.queues]
 
 
 def _why_not_caught_up(facts: Facts, final: dict[str, Any] | None, waits: list[Step], owed_queues: Int) -> str:
@@ -227,7 +261,8 @@ def _why_not_caught_up(facts: Facts, final: dict[str, Any] | None, waits: list[S
 
 
 def _late_sentinels(facts: Facts, finished: int) -> Mask:
-    """Mark the sentinels that had not been answered at `finished`, when the lab stopped waiting for a group."""
+    """Mark the sentinels (messages that mark the end of a queue) whose sends had no answer yet at the time `finished`,
+    when the lab stopped waiting for a group."""
     sends = facts.history.sends
     is_answered = (sends.returned >= 0) & (facts.history.events.time[sends.returned] <= finished)
     late: Mask = (sends.sentinel != 0) & ~is_answered
@@ -257,8 +292,8 @@ def _proven_and_undecided(
 ) -> tuple[list[Unhandled], list[Unhandled]]:
     """Divide the sends that a group did not handle into those that it will never get, and those that may still come.
 
-    A message that was answered only after the sentinel of its queue had been sent may have been stored when the group
-    had already caught up.
+    `finished` is when the lab stopped waiting. A send that was answered after the end marker (sentinel) of its queue
+    had been sent is undecided: it may have been stored when the group had already caught up.
     """
     sends = facts.history.sends
     sentinel_sent = np.where(facts.send_queue >= 0, facts.drain.asked[facts.send_queue], -1)

@@ -53,6 +53,8 @@ class ProgressExcuses:
         return Severity.VIOLATION, ""
 
     def _proven_causes(self, again: Redelivery) -> Iterator[str]:
+        """Yield a text for each proven reason why the server was allowed to forget an acknowledgement: destroyed
+        copies, lost unsynced data, a deleted topic, a deposed leader that still served, or a log that lost messages."""
         claims = self._meta.claims
         without_copy: set[str] = set()
         for fault in self._faults:
@@ -61,9 +63,9 @@ class ProgressExcuses:
             if fault.has(*_DESTROYS_COPY):
                 without_copy.update(fault.targets)
                 if len(without_copy) >= claims.copies:
-                    yield f"no copy of that need be left after {_name(fault)}"
+                    yield f"no copy of that need be left after {_fault_text(fault)}"
             elif fault.has(Effect.LOSES_UNSYNCED) and not claims.synced:
-                yield f"it need not have synced that before {_name(fault)}"
+                yield f"it need not have synced that before {_fault_text(fault)}"
         for command in self._deletions:
             if _strikes_between(command, again):
                 yield f"{command.title} has deleted the topic"
@@ -73,14 +75,16 @@ class ProgressExcuses:
             yield "the log itself has lost messages, after which a group may start again"
 
     def _possible_causes(self, again: Redelivery) -> Iterator[str]:
+        """Yield a text for each fault that may have caused a redelivery, although nothing proves that it did."""
         for fault in self._faults:
             if _may_take_progress(fault, again):
-                yield f"it is not known whether the group's progress had to survive {_name(fault)}"
+                yield f"it is not known whether the group's progress had to survive {_fault_text(fault)}"
             elif self._may_depose(fault, again):
-                yield f"the delivery may have come from a leader that {_name(fault)} had deposed"
+                yield f"the delivery may have come from a leader that {_fault_text(fault)} had deposed"
 
     def _may_depose(self, fault: Window, again: Redelivery) -> bool:
-        """Return whether a fault can have kept a former leader unaware from the confirmation until the delivery."""
+        """Return whether a fault can have isolated a leader from the confirmation of an acknowledgement until the
+        redelivery, so that it went on serving without knowing that it had been replaced."""
         isolates = fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, *DEGRADES)
         if not isolates or self._meta.claims.replicas == 1:
             return False
@@ -94,10 +98,12 @@ class ProgressExcuses:
 
 
 def _strikes_between(fault: Window, again: Redelivery) -> bool:
+    """Tell whether a fault's injection overlaps the time from a message's acknowledgement to its redelivery."""
     return again.asked <= fault.inject_end and fault.inject_begin <= again.received
 
 
 def _may_take_progress(fault: Window, again: Redelivery) -> bool:
+    """Tell whether a fault or a command may have erased a stored acknowledgement before its message came again."""
     if fault.inject_begin > again.received:
         return False
     if fault.has(Effect.CORRUPTS_STORE):  # a later restart may discard all that follows the damage
@@ -109,5 +115,5 @@ def _may_take_progress(fault: Window, again: Redelivery) -> bool:
     return fault.has(Effect.LOSES_UNSYNCED, *TAKES_STORE) and _strikes_between(fault, again)
 
 
-def _name(fault: Window) -> str:
+def _fault_text(fault: Window) -> str:
     return fault.title if fault.is_command else f"{fault.title} ({fault.id})"

@@ -8,7 +8,7 @@ predecessor is acknowledged. An acknowledged message may come again; that is onl
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import Final
 
@@ -43,23 +43,37 @@ class _Consumption:
         self.first_ack_ns: dict[str, int] = {}  # when the first ack began that may have taken effect
         self.acknowledged_ns: dict[str, int] = {}  # when the first successful ack returned
         self.failures: Counter[str] = Counter()  # of acks, by their error
-        last_eventful_ns = max((window.heal_end for window in facts.windows if window.heal_seen), default=0)
-        last_eventful_ns = max(last_eventful_ns, facts.span.load_end)
-        empty: list[tuple[int, int]] = []  # when each receive without a message began and returned
+        self.quiet_ns = 0
+        """For how long, at the end of the run, all receives succeeded and were empty."""
+        self._add_receives(facts)
+        self._add_acknowledgements(facts)
+
+    def _add_receives(self, facts: Facts) -> None:
+        """Fill `deliveries`, and set `quiet_ns` to the time that empty receives cover after the last activity: the
+        load, a fault, a delivery or a failed receive."""
+        last_healed_ns = max((window.heal_end for window in facts.windows if window.heal_seen), default=0)
+        last_activity_ns = max(last_healed_ns, facts.span.load_end)
+        empty_spans: list[tuple[int, int]] = []
         for receive in operations_of(facts.history, "receive"):
             if receive.returned is None or (receive.type != "ok" and receive.returned.error is None):
                 continue  # the run ended during its long poll
             if receive.type == "ok" and not receive.result:
-                empty.append((receive.invoked.time, receive.returned.time))
+                empty_spans.append((receive.invoked.time, receive.returned.time))
                 continue
-            last_eventful_ns = max(last_eventful_ns, receive.returned.time)
+            last_activity_ns = max(last_activity_ns, receive.returned.time)
             for value, _attempt in receive.result or ():
                 self.deliveries[value].append(Delivery(receive.invoked.time, receive.returned.time, receive.ops))
-        quiet_times = [time_ns for span in empty if span[0] >= last_eventful_ns for time_ns in span]
+        quiet_times: list[int] = []
+        for begin_ns, end_ns in empty_spans:
+            if begin_ns >= last_activity_ns:
+                quiet_times += [begin_ns, end_ns]
         self.quiet_ns = max(quiet_times, default=0) - min(quiet_times, default=0)
-        """For how long, at the end of the run, all receives succeeded and were empty."""
+
+    def _add_acknowledgements(self, facts: Facts) -> None:
+        """Record when each message's acknowledgement was first tried and first succeeded, and count the errors."""
         for ack in operations_of(facts.history, "ack"):
-            self.first_ack_ns[ack.argument] = min(ack.invoked.time, self.first_ack_ns.get(ack.argument, 1 << 62))
+            began_ns = ack.invoked.time
+            self.first_ack_ns[ack.argument] = min(began_ns, self.first_ack_ns.get(ack.argument, began_ns))
             if ack.type == "ok" and ack.returned is not None:
                 self.acknowledged_ns.setdefault(ack.argument, ack.returned.time)
             elif error := ack.field("error"):
@@ -70,15 +84,15 @@ def check_received(facts: Facts) -> Record:
     """Check that each message is redelivered until it is acknowledged, and to one consumer at a time."""
     findings = Findings(NAME, TITLE)
     consumption = _Consumption(facts)
-    is_calm = _calm_test(facts)
+    is_undisturbed = _undisturbed_predicate(facts)
     _report_foreign(facts, consumption, findings)
     first_deliveries = {value: deliveries[0] for value, deliveries in consumption.deliveries.items() if value}
     report_early(facts, first_deliveries, findings)
     _report_missing(facts, consumption, findings)
     report_lateness(facts, first_deliveries, findings)
-    _report_overlaps(facts, consumption, is_calm, findings)
+    _report_overlaps(facts, consumption, is_undisturbed, findings)
     if facts.history.meta.traits.is_ordered:
-        _report_overtaking(facts, consumption, is_calm, findings)
+        _report_overtaking(facts, consumption, is_undisturbed, findings)
     for text, count in consumption.failures.most_common(3):
         findings.found(Anomaly("ack-failed", Severity.NOTE, f"ack() failed {count} times: {text}"))
     findings.counts["failed acks"] = consumption.failures.total()
@@ -96,26 +110,29 @@ def _election_times(facts: Facts) -> list[int | None]:
     return [ballot.time for ballot in facts.observed.ballots if ballot.event == "elected"]
 
 
-def _calm_test(facts: Facts) -> Callable[[int, int], bool]:
-    """Return a test for spans of time that no fault and no election touches, nor follows closely.
+def _undisturbed_predicate(facts: Facts) -> Callable[[int, int], bool]:
+    """Return a function that tells whether a span of time is clear of all faults and elections, and of the
+    `AFTERMATH_NS` after each.
 
-    The kill of a client changes nothing that a broker promises. A pause may change the order in which answers arrive.
+    The kill of a client does not count, since it changes nothing that a broker promises. Its pause does, since it may
+    reorder answers. An election at an unknown time disturbs the whole run.
     """
-    faults = [w for w in facts.windows if not w.only_kills or w in facts.cluster_windows]
-    troubles = [(w.inject_begin, w.inject_end if w.permanent else w.heal_end) for w in faults]
-    for t_ns in _election_times(facts):
-        if t_ns is None:
-            troubles.append((0, facts.span.end))
-        elif t_ns > facts.span.load_begin:
-            troubles.append((t_ns, t_ns))
+    faults = [fault for fault in facts.windows if not fault.only_kills or fault in facts.cluster_windows]
+    disturbances = [(fault.inject_begin, fault.inject_end if fault.permanent else fault.heal_end) for fault in faults]
+    for elected_ns in _election_times(facts):
+        if elected_ns is None:
+            disturbances.append((0, facts.span.end))
+        elif elected_ns > facts.span.load_begin:
+            disturbances.append((elected_ns, elected_ns))
 
-    def is_calm(begin_ns: int, end_ns: int) -> bool:
-        return all(end_ns < since or begin_ns > until + AFTERMATH_NS for since, until in troubles)
+    def is_undisturbed(begin_ns: int, end_ns: int) -> bool:
+        return all(end_ns < since or begin_ns > until + AFTERMATH_NS for since, until in disturbances)
 
-    return is_calm
+    return is_undisturbed
 
 
 def _report(findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> None:
+    """Add a finding about the message `value`. `ops` are the events that prove it."""
     findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))
 
 
@@ -132,7 +149,11 @@ def _report_foreign(facts: Facts, consumption: _Consumption, findings: Findings)
 
 
 def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
-    """Report promised messages that are in the topic and that no consumer even tried to acknowledge."""
+    """Report promised messages that are in the topic and that no consumer even tried to acknowledge.
+
+    They are undecided unless consumers got nothing for several visibility timeouts (`invisible_ns`) at the end of the
+    run. In that case they are violations, or notes if the bound `never_handled` allows that many.
+    """
     history = facts.history
     sends = facts.history.sends
     is_proven = consumption.quiet_ns >= QUIET_TIMES * history.meta.invisible_ns > 0
@@ -158,7 +179,7 @@ def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings)
 
 
 def _report_overlaps(
-    facts: Facts, consumption: _Consumption, is_calm: Callable[[int, int], bool], findings: Findings
+    facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
 ) -> None:
     """Report messages that came again within their invisible time, or after their acknowledgement. A message that is
     stored more than once may rightly do both, and a promotion may have taken one of its copies away."""
@@ -172,36 +193,48 @@ def _report_overlaps(
             continue
         for earlier, later in pairwise(deliveries):
             ops = (*earlier.ops, *later.ops)
-            span_ns = (min(earlier.begin_ns, later.begin_ns), later.end_ns)
-            if span_ns[1] - span_ns[0] < history.meta.invisible_ns - TIMER_PRECISION_NS:
-                severity = Severity.VIOLATION if is_calm(*span_ns) else Severity.NOTE
-                text = f"came twice within {(span_ns[1] - span_ns[0]) / 1e9:.1f} s, less than its invisible time"
+            begin_ns = min(earlier.begin_ns, later.begin_ns)
+            apart_ns = later.end_ns - begin_ns
+            if apart_ns < history.meta.invisible_ns - TIMER_PRECISION_NS:
+                severity = Severity.VIOLATION if is_undisturbed(begin_ns, later.end_ns) else Severity.NOTE
+                text = f"came twice within {apart_ns / 1e9:.1f} s, less than its invisible time"
                 _report(findings, "overlap", severity, value, text, ops)
             elif consumption.acknowledged_ns.get(value, later.begin_ns) < later.begin_ns:
                 _report(findings, "acknowledged-again", Severity.NOTE, value, "came after its acknowledgement", ops)
 
 
 def _report_overtaking(
-    facts: Facts, consumption: _Consumption, is_calm: Callable[[int, int], bool], findings: Findings
+    facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
 ) -> None:
     """Report messages of an ordered group that came before their predecessor was acknowledged, unless both came in one
-    answer, in order. Each sending thread is a message group, and a value is `run/thread/counter`."""
+    answer, in order. It is only a note around a fault or an election."""
+    delivery_rank = {value: rank for rank, value in enumerate(consumption.deliveries)}
+    for value, previous, previous_sent_ns in _with_predecessors(facts):
+        if value not in consumption.deliveries:
+            continue
+        delivery = consumption.deliveries[value][0]
+        in_one_answer = delivery in consumption.deliveries.get(previous, ())
+        if in_one_answer and delivery_rank[previous] < delivery_rank[value]:
+            continue
+        previous_ack_ns = consumption.first_ack_ns.get(previous)
+        if previous_ack_ns is None or previous_ack_ns >= delivery.end_ns:
+            severity = Severity.VIOLATION if is_undisturbed(previous_sent_ns, delivery.end_ns) else Severity.NOTE
+            _report(findings, "overtook", severity, value, f"came before {previous} was acknowledged", delivery.ops)
+
+
+def _with_predecessors(facts: Facts) -> Iterator[tuple[str, str, int]]:
+    """Yield (value, previous value of the same sending thread, when that was sent) for the acknowledged messages that
+    the final read found. Each thread is one ordered group."""
     history = facts.history
-    sends = facts.history.sends
-    place = {value: number for number, value in enumerate(consumption.deliveries)}  # in the order of first deliveries
-    predecessors: dict[str, tuple[str, int]] = {}
+    sends = history.sends
+    last_of_thread: dict[str, tuple[str, int]] = {}
     for row in np.flatnonzero(facts.promised & (sends.sentinel == 0) & facts.logs.drained[sends.value]).tolist():
         value = str(history.values[int(sends.value[row])])
-        message_group = value.rpartition("/")[0]
-        before, sent_ns = predecessors.get(message_group, ("", 0))
-        predecessors[message_group] = (value, int(history.events.time[sends.invoked[row]]))
-        if not before or value not in consumption.deliveries:
-            continue
-        first = consumption.deliveries[value][0]
-        in_one_answer = first in consumption.deliveries.get(before, ()) and place[before] < place[value]
-        if not in_one_answer and consumption.first_ack_ns.get(before, first.end_ns) >= first.end_ns:
-            severity = Severity.VIOLATION if is_calm(sent_ns, first.end_ns) else Severity.NOTE
-            _report(findings, "overtook", severity, value, f"came before {before} was acknowledged", first.ops)
+        thread = value.rpartition("/")[0]  # a value is "run/thread/counter"
+        previous, previous_sent_ns = last_of_thread.get(thread, ("", 0))
+        last_of_thread[thread] = (value, int(history.events.time[sends.invoked[row]]))
+        if previous:
+            yield value, previous, previous_sent_ns
 
 
 CHECKER: Final = Checker(

@@ -7,7 +7,7 @@ to the last fault that began before it, unless a handler had refused the message
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 import numpy as np
 
@@ -15,7 +15,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import deliveries_to, occurrences
 from checkers.facts.outages import disruptions
 from checkers.facts.text import value_text
-from checkers.history.columns import FAIL, HANDLE
+from checkers.history.columns import FAIL, HANDLE, Int
 from checkers.verdict import Anomaly, Findings, Severity
 
 REDELIVERED: Final = "redelivered"
@@ -29,28 +29,35 @@ BY_FAULT: Final = "redeliveries"
 def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) -> None:
     """Count the redeliveries to these groups, and compare their number with its bound."""
     history = facts.history
-    faults = disruptions(facts.windows)
-    table = []
+    table: list[dict[str, Any]] = []
     examples = []
     for group in groups:
-        again = deliveries_to(history, group).repetitions()
-        times = history.events.time[again.event]
-        faults_before = np.searchsorted([fault.inject_begin for fault in faults], times, side="right")
-        faults_before[occurrences(history, group, HANDLE, FAIL).first_times(history)[again.value] < times] = 0
-        for number, count in enumerate(np.bincount(faults_before).tolist()):
-            if count:
-                table.append({"group": group, "fault": faults[number - 1].id if number else None, "messages": count})
-        examples += [(int(again.value[0]), int(again.event[0]))] if len(times) else []
+        repeated = deliveries_to(history, group).repetitions()
+        table += _rows_by_fault(facts, group, repeated.value, history.events.time[repeated.event])
+        if len(repeated.event):
+            examples.append((int(repeated.value[0]), int(repeated.event[0])))
     total = sum(row["messages"] for row in table)
     findings.counts[REDELIVERED] = total
     findings.details[BY_FAULT] = table
     bound = history.meta.bounds.redelivered
     if bound is not None and total > bound:
-        value = value_text(history, examples[0][0])
-        event = examples[0][1]
+        value_number, event = examples[0]
+        value = value_text(history, value_number)
         count = "1 redelivery" if total == 1 else f"{total:,} redeliveries"
         text = f"{count}, allowed are {bound:,}; the first was {value} at {history.time_of(event) / 1e9:.3f} s"
         fault = max(table, key=lambda row: row["messages"])["fault"]
         findings.found(
             Anomaly(EXCEEDED, Severity.VIOLATION, text, values=(value,), ops=(event,), core=(event,), fault=fault)
         )
+
+
+def _rows_by_fault(facts: Facts, group: str, values: Int, times: Int) -> list[dict[str, Any]]:
+    """Return table rows that count a group's redeliveries (their `values` and `times`) by the last fault before each.
+    The fault is None if there was none yet, or if a handler had refused the message."""
+    faults = disruptions(facts.windows)
+    fault_ids = [None, *(fault.id for fault in faults)]
+    fault_index = np.searchsorted([fault.inject_begin for fault in faults], times, side="right")
+    first_refused_at = occurrences(facts.history, group, HANDLE, FAIL).first_times(facts.history)[values]
+    fault_index[first_refused_at < times] = fault_ids.index(None)
+    counts = enumerate(np.bincount(fault_index).tolist())
+    return [{"group": group, "fault": fault_ids[index], "messages": count} for index, count in counts if count]

@@ -94,7 +94,8 @@ def _kill_after_receipt(facts: Facts, kills: Sequence[Window], receipt: int) -> 
 
 
 def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
-    """Tell whether a message would have come again by `until_ns`, according to the system's claims."""
+    """Tell whether it is useless to wait beyond `until_ns` for an unhandled message: it has left its queue, or the
+    system claims no time for a redelivery (`redelivery_s`), or that time has passed."""
     claims = facts.history.meta.claims
     value = facts.history.sends.value[message.row]
     if facts.retention.removed[value] and not _may_be_held(facts, message):
@@ -103,11 +104,20 @@ def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
         return bool(facts.drain.decided[facts.send_queue[message.row]])  # what has left the queue cannot come again
     if not claims.redelivery_s:
         return True
-    troubles = [w.inject_end if w.only_kills or w.permanent else w.heal_end for w in facts.windows]
-    last_seen = message.last_seen if message.last_seen >= 0 else int(facts.history.sends.invoked[message.row])
-    is_sentinel = facts.history.sends.sentinel[message.row] != 0
-    since_ns = max([0 if is_sentinel else facts.history.time_of(last_seen), *troubles])
-    return until_ns - since_ns >= claims.redelivery_s * 1e9
+    return until_ns - _redelivery_wait_begin_ns(facts, message) >= claims.redelivery_s * 1e9
+
+
+def _redelivery_wait_begin_ns(facts: Facts, message: Unhandled) -> int:
+    """Return from when the time for a redelivery counts: the end of the last fault or, if that is later, when the
+    message was last seen or sent. For the end marker of a queue (a sentinel) only the faults count."""
+    sends = facts.history.sends
+    fault_ends = [
+        fault.inject_end if fault.only_kills or fault.permanent else fault.heal_end for fault in facts.windows
+    ]
+    if sends.sentinel[message.row] != 0:
+        return max([0, *fault_ends])
+    last_event = message.last_seen if message.last_seen >= 0 else int(sends.invoked[message.row])
+    return max([facts.history.time_of(last_event), *fault_ends])
 
 
 def _may_be_held(facts: Facts, message: Unhandled) -> bool:

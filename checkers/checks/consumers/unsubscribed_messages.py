@@ -23,19 +23,28 @@ def report_misrouted(facts: Facts, findings: Findings) -> None:
     if routes is None:
         return
     for group in routes.groups:
-        sent, read = receipts(history, group)
-        is_wrong = forbidden_values(history, group)[history.sends.value[sent]]
-        rows, first_places = np.unique(sent[is_wrong], return_index=True)
-        first_reads = read[is_wrong][first_places]
-        topics = [one.topic for one in routes.of_group(group)]
-        for row, first_read in zip(rows[:KEPT_PER_TYPE].tolist(), first_reads.tolist(), strict=False):
-            value = value_text(history, int(history.sends.value[row]))
-            topic = split_queue(facts.queue_name(int(named_queues(history)[row])))[0]
-            text = f"group {group} got {value} of {topic}"
-            if routes.subscription_for(group, topic):
-                text += f" with the label {routes.label_of(topic, value)}, which its filter rejects"
-            else:
-                text += f", but subscribes only to {', '.join(topics)}"
-            ops = (int(history.sends.invoked[row]), int(history.reads.returned[first_read]))
-            findings.found(Anomaly(MISROUTED, Severity.VIOLATION, text, group, values=(value,), ops=ops, core=ops))
-        findings.more(MISROUTED, Severity.VIOLATION, len(rows) - KEPT_PER_TYPE)
+        send_rows, read_rows = receipts(history, group)
+        is_wrong = forbidden_values(history, group)[history.sends.value[send_rows]]
+        wrong_sends, first_receipts = np.unique(send_rows[is_wrong], return_index=True)
+        first_reads = read_rows[is_wrong][first_receipts]
+        for send, read in zip(wrong_sends[:KEPT_PER_TYPE].tolist(), first_reads.tolist(), strict=False):
+            findings.found(_misrouted_anomaly(facts, group, send, read))
+        findings.more(MISROUTED, Severity.VIOLATION, len(wrong_sends) - KEPT_PER_TYPE)
+
+
+def _misrouted_anomaly(facts: Facts, group: str, send: int, read: int) -> Anomaly:
+    """Return the violation for a message that a group read although its filter or its topics exclude it."""
+    history = facts.history
+    routes = history.meta.traits.routes
+    assert routes is not None
+    value = value_text(history, int(history.sends.value[send]))
+    queue = facts.queue_name(int(named_queues(history)[send]))
+    topic = split_queue(queue)[0]
+    text = f"group {group} got {value} of {topic}"
+    if routes.subscription_for(group, topic):
+        text += f" with the label {routes.label_of(topic, value)}, which its filter rejects"
+    else:
+        topics = [subscription.topic for subscription in routes.of_group(group)]
+        text += f", but subscribes only to {', '.join(topics)}"
+    ops = (int(history.sends.invoked[send]), int(history.reads.returned[read]))
+    return Anomaly(MISROUTED, Severity.VIOLATION, text, group, values=(value,), ops=ops, core=ops)

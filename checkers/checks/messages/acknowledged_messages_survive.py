@@ -48,6 +48,7 @@ def check_acknowledged_survive(facts: Facts) -> Record:
     _report_unacknowledged(facts, findings)
     _report_duplicates(facts, findings)
     _report_unstable_drains(facts, findings)
+    _report_incomplete_restart(facts, findings)
     _report_undecidable(facts, findings)
     findings.excuses += removal_excuses(facts)
     return findings.record()
@@ -171,26 +172,33 @@ def _report_never_sent(facts: Facts, findings: Findings) -> None:
     """Report delivered values that nobody sent, that were rolled back, or that have a damaged body."""
     history = facts.history
     logs = facts.logs
-    entries = history.entries
-    reads = history.reads
-    when = first_seen(history)
     unexpected = np.flatnonzero(logs.seen & ~logs.attempted)
-    unexpected = unexpected[np.argsort(when[unexpected], kind="stable")]
+    unexpected = unexpected[np.argsort(first_seen(history)[unexpected], kind="stable")]
     is_damaged = np.array([history.values[value].endswith(DAMAGED) for value in unexpected.tolist()], dtype=bool)
     rolled_back = {operation.argument for operation in operations_of(history, "rollback")} if len(unexpected) else set()
     for kind, values in (("damaged", unexpected[is_damaged]), ("unexpected", unexpected[~is_damaged])):
         for value in values[:KEPT_PER_TYPE].tolist():
-            place = int(np.flatnonzero(entries.value == value)[0])
-            read = int(entries.read[place])
-            offset = int(entries.offset[place])
-            name = value_text(history, value)
-            queue = facts.queue_name(int(reads.queue[read]))
-            ops = (int(reads.returned[read]),)
-            text = f"{queue} delivered {name.removesuffix(DAMAGED)} at {history.meta.words.position} {offset}"
-            origin = ", which was rolled back" if name in rolled_back else ", which nobody ever sent"
-            text += " with another body than was sent" if kind == "damaged" else origin
-            findings.found(Anomaly(kind, Severity.VIOLATION, text, queue, (name,), (offset,), ops, ops))
+            findings.found(_never_sent_anomaly(facts, kind, value, rolled_back))
         findings.more(kind, Severity.VIOLATION, len(values) - KEPT_PER_TYPE)
+
+
+def _never_sent_anomaly(facts: Facts, kind: str, value: int, rolled_back: set[str]) -> Anomaly:
+    """Return the violation for a damaged, rolled-back or never sent value, with its first read as evidence."""
+    history = facts.history
+    first_entry = int(np.flatnonzero(history.entries.value == value)[0])
+    read = int(history.entries.read[first_entry])
+    offset = int(history.entries.offset[first_entry])
+    name = value_text(history, value)
+    queue = facts.queue_name(int(history.reads.queue[read]))
+    text = f"{queue} delivered {name.removesuffix(DAMAGED)} at {history.meta.words.position} {offset}"
+    if kind == "damaged":
+        text += " with another body than was sent"
+    elif name in rolled_back:
+        text += ", which was rolled back"
+    else:
+        text += ", which nobody ever sent"
+    ops = (int(history.reads.returned[read]),)
+    return Anomaly(kind, Severity.VIOLATION, text, queue, values=(name,), offsets=(offset,), ops=ops, core=ops)
 
 
 def _report_unacknowledged(facts: Facts, findings: Findings) -> None:
@@ -313,26 +321,30 @@ def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
         )
 
 
+def _report_incomplete_restart(facts: Facts, findings: Findings) -> None:
+    """Make the check undecided if the lab tried to restart all nodes before the final read, and failed."""
+    if facts.drain.step(DrainRule.RESTARTED, EVERYTHING) is False:
+        detail = facts.drain.detail(DrainRule.RESTARTED, EVERYTHING)
+        findings.doubt(f"not everything was restarted before the last reading (D8): {detail}")
+
+
 def _report_undecidable(facts: Facts, findings: Findings) -> None:
-    """Report the queues that the drain did not read well enough to prove that a missing message is lost.
+    """Report the queues that the final read (the drain) covered too poorly to prove that a missing message is lost.
 
     This includes queues without an acknowledged message, since they may hold a message whose send failed.
     """
     drain = facts.drain
     history = facts.history
     configured = history.meta.queues()
-    numbers = {history.queue_numbers[name] for name in configured if name in history.queue_numbers}
-    used = sorted(numbers | {int(queue) for queue in np.unique(facts.send_queue) if queue >= 0})
-    open_queues = [queue for queue in used if not drain.decided[queue]]
-    if drain.step(DrainRule.RESTARTED, EVERYTHING) is False:
-        detail = drain.detail(DrainRule.RESTARTED, EVERYTHING)
-        findings.doubt(f"not everything was restarted before the last reading (D8): {detail}")
+    configured_numbers = {history.queue_numbers[name] for name in configured if name in history.queue_numbers}
+    used = sorted(configured_numbers | {int(queue) for queue in np.unique(facts.send_queue) if queue >= 0})
+    undecided_queues = [queue for queue in used if not drain.decided[queue]]
     untouched = [name for name in configured if name not in history.queue_numbers]
     if untouched:
         findings.doubt(f"nobody wrote to {names_text(untouched)} or read from there, so what stands there is not known")
     if total := len(used) + len(untouched):
-        findings.coverage["queues"] = 1 - (len(open_queues) + len(untouched)) / total
-    for queue in open_queues:
+        findings.coverage["queues"] = 1 - (len(undecided_queues) + len(untouched)) / total
+    for queue in undecided_queues:
         reasons = "; ".join(map(str, drain.doubts.get(queue, ())))
         text = f"{facts.queue_name(queue)}: what is missing proves nothing, because {reasons}"
         findings.found(Anomaly("undecidable", Severity.UNDECIDED, text, scope=facts.queue_name(queue)))

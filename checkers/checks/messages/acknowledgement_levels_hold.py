@@ -128,15 +128,15 @@ def check_acknowledgement_levels(facts: Facts) -> Record:
     """Check that no message is lost which the cluster's settings promised to keep under the faults of this run."""
     findings = Findings(NAME, TITLE)
     lost = facts.lost
-    gone = np.concatenate([lost.lost, lost.vanished, lost.weak])
-    open_rows = np.concatenate([lost.undecided, lost.weak_undecided])
+    lost_rows = np.concatenate([lost.lost, lost.vanished, lost.weak])
+    undecided_rows = np.concatenate([lost.undecided, lost.weak_undecided])
     judge = _Judge(facts)
-    broken, excused = judge.split_by_promise(gone)
-    undecided, _ = judge.split_by_promise(open_rows)
+    broken, excused = judge.split_by_promise(lost_rows)
+    undecided, _ = judge.split_by_promise(undecided_rows)
     _report_missing(facts, findings, "lost-promised", Severity.VIOLATION, broken)
     _report_missing(facts, findings, "promised-undecided", Severity.UNDECIDED, undecided)
     _report_missing(facts, findings, "lost-weak", Severity.NOTE, excused)
-    findings.details["durability"] = _table(facts, judge, gone, open_rows)
+    findings.details["durability"] = _table(facts, judge, lost_rows, undecided_rows)
     if weaker := weaker_promises(facts):
         findings.details["weaker promises"] = msgspec.to_builtins(weaker)
     promise = facts.history.meta.words.acknowledgement or "acknowledged message"
@@ -189,8 +189,9 @@ def _successions(facts: Facts) -> dict[str, list[tuple[int, str]]]:
     for status in facts.observed.statuses:
         if status.leads and leaders.setdefault(status.group, status.node) != status.node:
             # A deposed leader that is cut off or paused may acknowledge until that fault is over.
-            over = [w.heal_end for w in facts.cluster_windows if w.inject_begin <= status.time <= w.heal_end]
-            until = min(max([status.time, *over]) + facts.history.meta.recovery_ns, int(NEVER))
+            begun = [fault for fault in facts.cluster_windows if fault.inject_begin <= status.time]
+            heal_times = [fault.heal_end for fault in begun if status.time <= fault.heal_end]
+            until = min(max([status.time, *heal_times]) + facts.history.meta.recovery_ns, int(NEVER))
             changes.setdefault(status.group, []).append((until, status.node))
             leaders[status.group] = status.node
     return changes
@@ -201,7 +202,7 @@ def _group_of_sends(facts: Facts, groups: list[str]) -> Int:
     index_of = {name: index for index, name in enumerate(groups)}
     queues = range(len(facts.history.queues))
     group_of_queue = [index_of.get(facts.group_of(queue), -1) for queue in queues]
-    group_of_queue.append(-1)  # for the queue -1
+    group_of_queue.append(-1)  # a send to an unknown queue has the index -1, and so gets this last element
     return np.array(group_of_queue, dtype=np.int64)[facts.send_queue]
 
 
@@ -237,13 +238,14 @@ class _Judge:
         self._levels = list(facts.history.acks)
         self._last_acknowledgements = _last_acknowledgements(facts)
         self._successions = _successions(facts)
-        self._splits = [possible_splits(facts, name) for name in self.names]
+        self._two_leader_spans = [possible_splits(facts, name) for name in self.names]
         self._unpromised = _unpromised_losses(facts)
-        self._turning_points = self._times_of_changes()
+        self._change_times = self._times_of_changes()
         self._decisions: dict[tuple[Level, int, int, int, int], tuple[bool, str]] = {}
 
     def _times_of_changes(self) -> list[int]:
-        """Return the sorted times of faults and changes of leader. Like sends between two of them share a decision."""
+        """Return the sorted times of faults and changes of leader. Between two of them, the time of a send does not
+        affect whether it had to survive, so the decision can be cached."""
         times: set[int] = set()
         for window in self.facts.windows:
             times.update((window.inject_end, window.heal_end))
@@ -270,50 +272,51 @@ class _Judge:
         flushed = int(sends.flushed[row]) == 1
         if not self.facts.promised[row]:
             return Level(WEAK, False)
-        number = int(sends.ack[row])
-        name = self._levels[number] if number >= 0 else ""
+        level_number = int(sends.ack[row])
+        recorded_kind = self._levels[level_number] if level_number >= 0 else ""
         group = int(self.group[row])
-        if name in (REPLICATED, LOCAL, WEAK, "weak"):
-            return Level(WEAK if name == "weak" else name, flushed)
+        if recorded_kind in (REPLICATED, LOCAL, WEAK, "weak"):
+            return Level(WEAK if recorded_kind == "weak" else recorded_kind, flushed)
         copies = self.facts.history.meta.groups[self.names[group]].copies if group >= 0 else 1
         return Level(REPLICATED if copies >= 2 else LOCAL, flushed)
 
     def must_survive(self, row: int) -> tuple[bool, str]:
         """Tell whether a send was promised to survive what happened, and return the reason as text."""
         level = self.level(row)
-        number = int(self.group[row])
+        group = int(self.group[row])
         if level.kind == WEAK:
             return False, "that status promises nothing"
-        if number < 0:
+        if group < 0:
             return True, "its group is not known, so it counts as promised"
-        acked = self.facts.history.time_of(int(self.facts.history.sends.returned[row]))
-        if any(begin <= acked <= end for begin, end in self._splits[number]):
+        acked_ns = self.facts.history.time_of(int(self.facts.history.sends.returned[row]))
+        if any(begin <= acked_ns <= end for begin, end in self._two_leader_spans[group]):
             return False, "the settings allowed two leaders then, and keep the messages of only one"
         if row in self._unpromised:
             return False, self._unpromised[row]
         node = int(self.facts.history.sends.node[row])
-        acked_period = bisect_left(self._turning_points, acked)
-        stored_period = bisect_left(self._turning_points, self._stored_from_ns(row))
-        key = (level, number, node, acked_period, stored_period)
-        if key not in self._decisions:
-            self._decisions[key] = self._decide(row, level, number, acked)
-        return self._decisions[key]
+        acked_period = bisect_left(self._change_times, acked_ns)
+        stored_period = bisect_left(self._change_times, self._stored_from_ns(row))
+        cache_key = (level, group, node, acked_period, stored_period)
+        if cache_key not in self._decisions:
+            self._decisions[cache_key] = self._decide(row, level, group, acked_ns)
+        return self._decisions[cache_key]
 
-    def _decide(self, row: int, level: Level, number: int, acked: int) -> tuple[bool, str]:
-        """Tell whether a send had to survive, and why. `number` is its group, and `acked` the time of its answer."""
-        name = self.names[number]
-        meta = self.facts.history.meta.groups[name]
+    def _decide(self, row: int, level: Level, group_number: int, acked: int) -> tuple[bool, str]:
+        """Tell whether a send that was acknowledged at the time `acked` had to survive, and why."""
+        group = self.names[group_number]
+        meta = self.facts.history.meta.groups[group]
         if level.kind == REPLICATED:
-            return self._must_replicated_survive(level, row, name, meta, acked)
-        return self._must_local_survive(level, row, name, meta, acked)
+            return self._must_replicated_survive(level, row, group, meta, acked)
+        return self._must_local_survive(level, row, group, meta, acked)
 
     def _stored_from_ns(self, row: int) -> int:
         """Return from when on a message may have been stored. A fault may strike while the answer is on its way."""
         history = self.facts.history
-        sent, acked = (history.time_of(int(events[row])) for events in (history.sends.invoked, history.sends.returned))
+        sent = history.time_of(int(history.sends.invoked[row]))
+        acked = history.time_of(int(history.sends.returned[row]))
         return max(sent, acked - IN_FLIGHT_NS)
 
-    def _damage(self, meta: GroupMeta, stored: int, flushed: bool) -> dict[str, Window]:
+    def _destroyed_copies(self, meta: GroupMeta, stored: int, flushed: bool) -> dict[str, Window]:
         """Return the nodes whose copy may have been destroyed after it was stored, each with the fault."""
         destroyed: dict[str, Window] = {}
         for window in self.facts.windows:
@@ -326,40 +329,40 @@ class _Judge:
         return destroyed
 
     def _must_replicated_survive(
-        self, level: Level, row: int, name: str, meta: GroupMeta, acked: int
+        self, level: Level, row: int, group: str, meta: GroupMeta, acked: int
     ) -> tuple[bool, str]:
         """Tell whether a message with several promised copies had to survive, and why."""
-        if excuse := self._election_excuse(row, name, meta, acked):
+        if excuse := self._election_excuse(row, group, meta, acked):
             return False, excuse
-        if destroyed := self._damage(meta, self._stored_from_ns(row), level.flushed):
-            return self._must_survive_disk_loss(row, name, meta, sorted(destroyed))
-        may_promote_any = self.facts.history.meta.elects(name) == "by-hand" and meta.copies < len(meta.nodes)
+        if destroyed := self._destroyed_copies(meta, self._stored_from_ns(row), level.flushed):
+            return self._must_survive_disk_loss(row, group, meta, sorted(destroyed))
+        may_promote_any = self.facts.history.meta.elects(group) == "by-hand" and meta.copies < len(meta.nodes)
         if may_promote_any and (promoted := self._promoted(meta, acked)):
             return False, f"{promoted} was promoted by hand, which need not have been one of the {meta.copies} holders"
         return True, f"it was on {meta.copies} copies and no disk of the group was lost"
 
-    def _election_excuse(self, row: int, name: str, meta: GroupMeta, acked: int) -> str:
+    def _election_excuse(self, row: int, group: str, meta: GroupMeta, acked: int) -> str:
         """Return why the settings allowed a node without a replicated message to become leader; "" if they did not."""
         if meta.unclean and self._all_down(meta, acked):
             return "all replicas were down at once and unclean elections are allowed"
-        if meta.partial and (successor := self._later_master(name, self._node(row), acked)):
+        if meta.partial and (successor := self._later_master(group, self._answering_node(row), acked)):
             return f"{successor} took over, which was in sync and need not have held it"
-        elects = self.facts.history.meta.elects(name)
+        elects = self.facts.history.meta.elects(group)
         voters_without_copy = len(meta.electors) - meta.copies
         if elects == "majority":
             winner_may_lack_it = voters_without_copy >= meta.votes
         else:
             winner_may_lack_it = elects == "any" and voters_without_copy > 0
-        if winner_may_lack_it and (successor := self._successor(name, acked)):
+        if winner_may_lack_it and (successor := self._successor(group, acked)):
             return f"{successor} took over, which need not have been one of the {meta.copies} holders"
         return ""
 
-    def _must_survive_disk_loss(self, row: int, name: str, meta: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
+    def _must_survive_disk_loss(self, row: int, group: str, meta: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
         """Tell whether a replicated message had to survive although the `destroyed` nodes lost their data, and why."""
         copies = meta.copies
         voters = len(meta.electors)
         quorum = meta.votes
-        elects = self.facts.history.meta.elects(name)
+        elects = self.facts.history.meta.elects(group)
         copies_left = copies - len(destroyed)
         lost = ", ".join(destroyed)
         if elects == "majority":
@@ -371,20 +374,20 @@ class _Judge:
             return copies_left > 0, f"of {copies} copies up to {len(destroyed)} were destroyed ({lost})"
         if elects == "by-hand" and len(destroyed) < len(meta.nodes) <= copies:
             return True, f"every replica held it, and only {lost} lost its disk"
-        leader = "primary" if self._node(row) is not None else self.facts.history.meta.words.leader
+        leader = "primary" if self._answering_node(row) is not None else self.facts.history.meta.words.leader
         return False, f"{lost} lost its copy, and no majority elects the next {leader}"
 
-    def _must_local_survive(self, level: Level, row: int, name: str, meta: GroupMeta, acked: int) -> tuple[bool, str]:
+    def _must_local_survive(self, level: Level, row: int, group: str, meta: GroupMeta, acked: int) -> tuple[bool, str]:
         """Tell whether a message with only one promised copy had to survive, and why. In general it had to, unless its
         node lost its disk or another node took over."""
-        node = self._node(row)
+        node = self._answering_node(row)
         if meta.unclean:
             return False, "one copy promises nothing where unclean elections are allowed"
-        damage = self._damage(meta, self._stored_from_ns(row), level.flushed)
+        damage = self._destroyed_copies(meta, self._stored_from_ns(row), level.flushed)
         if self.facts.history.meta.claims.successor_has_all and not damage and not self._promoted(meta, acked):
             return True, "it was on every replica in sync, only those may take over, and no disk of the group was lost"
         if node is None:
-            cause = self._promoted(meta, acked) or self._successor(name, acked) or next(iter(sorted(damage)), "")
+            cause = self._promoted(meta, acked) or self._successor(group, acked) or next(iter(sorted(damage)), "")
             if cause:
                 return (
                     False,
@@ -394,26 +397,27 @@ class _Judge:
         if node in damage or node in self.facts.drain.excluded:
             return False, f"the only promised copy was on {node}, whose disk was lost"
         promoted = self._promoted(meta, acked, node)
-        other = promoted or self._later_master(name, node, acked)
-        if other:
-            return False, f"the only promised copy was on {node}, and {other} took over"
+        successor = promoted or self._later_master(group, node, acked)
+        if successor:
+            return False, f"the only promised copy was on {node}, and {successor} took over"
         return True, f"its copy was on {node}, which kept its disk, and nobody else took over"
 
-    def _node(self, row: int) -> str | None:
+    def _answering_node(self, row: int) -> str | None:
         """Return which node answered a send, if that is known."""
         history = self.facts.history
         number = int(history.sends.node[row])
         return history.meta.node_at(history.nodes[number]) if number >= 0 else None
 
-    def _later_master(self, name: str, node: str | None, acked: int) -> str:
+    def _later_master(self, group: str, node: str | None, acked: int) -> str:
         """Return a node of the group, other than `node`, that acknowledged a send made after `acked`; else ""."""
-        return next(
-            (other for last, other in self._last_acknowledgements.get(name, ()) if other != node and last > acked), ""
-        )
+        for last_send_ns, other in self._last_acknowledgements.get(group, ()):
+            if other != node and last_send_ns > acked:
+                return other
+        return ""
 
-    def _successor(self, name: str, acked: int) -> str:
+    def _successor(self, group: str, acked: int) -> str:
         """Return a node that may have replaced the leader that gave an acknowledgement; empty if there is none."""
-        return next((node for until, node in self._successions.get(name, ()) if until >= acked), "")
+        return next((node for until, node in self._successions.get(group, ()) if until >= acked), "")
 
     def _promoted(self, meta: GroupMeta, acked: int, besides: str = "") -> str:
         """Return a node other than `besides` that was promoted by hand after an acknowledgement; empty if there is
@@ -439,12 +443,12 @@ class _Judge:
         return False
 
 
-def _table(facts: Facts, judge: _Judge, gone: Int, open_rows: Int) -> list[dict[str, Any]]:
+def _table(facts: Facts, judge: _Judge, lost_rows: Int, undecided_rows: Int) -> list[dict[str, Any]]:
     """Return a table row for each group and level of acknowledgement, with its promise and its counts of messages.
-    `gone` has the lost sends, and `open_rows` the undecided ones."""
+    `lost_rows` has the lost sends, and `undecided_rows` the undecided ones."""
     meta = facts.history.meta
-    is_lost = mask_of(gone, len(facts.history.sends))
-    is_undecided = mask_of(open_rows, len(facts.history.sends))
+    is_lost = mask_of(lost_rows, len(facts.history.sends))
+    is_undecided = mask_of(undecided_rows, len(facts.history.sends))
     has_survived = ~is_lost & ~is_undecided
     sends_by_level = _sends_by_group_and_level(facts, judge)
     table: list[dict[str, Any]] = []
@@ -478,10 +482,7 @@ def _sends_by_group_and_level(facts: Facts, judge: _Judge) -> dict[tuple[int, Le
     """Return a mask of the successful sends for each pair of a group's number and a level of acknowledgement."""
     sends = facts.history.sends
     is_answered = (sends.type == OK) & (judge.group >= 0)
-    # Pack the four columns that determine the pair into one number, so that only one send per number is looked at.
-    keys = judge.group * 4 + sends.flushed + 1
-    keys = keys * 2 + facts.promised
-    keys = keys * (len(facts.history.acks) + 1) + sends.ack + 1
+    keys = _level_keys(facts, judge.group)  # for speed, the level is computed for only one send of each key
     masks: dict[tuple[int, Level], Mask] = {}
     for key in np.unique(keys[is_answered]).tolist():
         has_key = is_answered & (keys == key)
@@ -489,6 +490,18 @@ def _sends_by_group_and_level(facts: Facts, judge: _Judge) -> dict[tuple[int, Le
         pair = (int(judge.group[first_row]), judge.level(first_row))
         masks[pair] = has_key | masks.get(pair, False)
     return masks
+
+
+def _level_keys(facts: Facts, group: Int) -> Int:
+    """Return one number for each send, which is equal for sends that agree in `group`, `flushed`, `promised` and `ack`.
+
+    Each column is one digit of the number. 1 is added to those that use -1 for "unknown".
+    """
+    sends = facts.history.sends
+    with_flushed = group * 4 + sends.flushed + 1
+    with_promised = with_flushed * 2 + facts.promised
+    keys: Int = with_promised * (len(facts.history.acks) + 1) + sends.ack + 1
+    return keys
 
 
 def _losses_by_fault_kind(facts: Facts, lost: Int) -> dict[str, int]:

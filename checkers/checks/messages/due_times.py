@@ -129,4 +129,5 @@ def _report_too_late(facts: Facts, findings: Findings, worst_first: list[_Arriva
 
 
 def _report(findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> None:
+    """Add a finding about the message `value`. `ops` are the events that prove it."""
     findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))

@@ -22,12 +22,13 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 
 def check_release(facts: Facts) -> Record:
-    """Check that the broker releases each delayed or committed message, and none before its time."""
+    """Check that the broker makes each delayed or committed message visible to consumers, and none before its time."""
     findings = Findings(CHECKER.name, CHECKER.title)
     meta = facts.history.meta
     _report_stuck(facts, findings)
     _report_repeated(facts, findings)
-    if meta.delay_ns and not meta.invisible_ns:  # C24 has the deliveries of POP
+    has_pop_consumers = bool(meta.invisible_ns)  # the check received-until-acknowledged times their deliveries
+    if meta.delay_ns and not has_pop_consumers:
         first_deliveries = _first_deliveries(facts.history)
         report_early(facts, first_deliveries, findings)
         report_lateness(facts, first_deliveries, findings)
@@ -37,14 +38,14 @@ def check_release(facts: Facts) -> Record:
 
 
 def _first_deliveries(history: History) -> dict[str, Delivery]:
-    """Return the first read of each message by its value, apart from the drain's."""
+    """Return the first read of each message by its value, in order of time. The lab's final read does not count."""
     reads = history.reads
     entries = history.entries
     rows = np.flatnonzero((entries.value >= 0) & (reads.kind != DRAIN)[entries.read])
-    rows = rows[np.argsort(reads.returned[entries.read[rows]], kind="stable")]
-    _, firsts = np.unique(entries.value[rows], return_index=True)
+    rows_by_time = rows[np.argsort(reads.returned[entries.read[rows]], kind="stable")]
+    _, first_of_each_value = np.unique(entries.value[rows_by_time], return_index=True)
     deliveries = {}
-    for row in rows[np.sort(firsts)].tolist():
+    for row in rows_by_time[np.sort(first_of_each_value)].tolist():
         invoked = int(reads.invoked[entries.read[row]])
         returned = int(reads.returned[entries.read[row]])
         delivery = Delivery(history.time_of(invoked), history.time_of(returned), (invoked, returned))
@@ -53,9 +54,12 @@ def _first_deliveries(history: History) -> dict[str, Delivery]:
 
 
 def _report_stuck(facts: Facts, findings: Findings) -> None:
+    """Report messages that a broker still held back long after they were due or committed. They are violations if all
+    faults were healed, all nodes ran and no clock was shifted, and otherwise undecided."""
     history = facts.history
     sends = history.sends
-    is_healed = all(facts.drain.step(rule, ("*", "")) for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING))
+    whole_run = ("*", "")  # the scopes of the steps that concern all nodes
+    is_healed = all(facts.drain.step(rule, whole_run) for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING))
     clocks_hold = not any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows)
     severity = Severity.VIOLATION if is_healed and clocks_hold else Severity.UNDECIDED
     for stuck in stuck_messages(facts):
@@ -72,8 +76,8 @@ def _report_repeated(facts: Facts, findings: Findings) -> None:
     history = facts.history
     entries = history.entries
     rows = np.flatnonzero((entries.value >= 0) & (history.reads.kind == DRAIN)[entries.read])
-    places = np.unique(np.stack([entries.value[rows], entries.offset[rows]]), axis=1)
-    copies = np.bincount(places[0], minlength=len(history.values))[history.sends.value]
+    value_of_copy, _offsets = np.unique(np.stack([entries.value[rows], entries.offset[rows]]), axis=1)
+    copies = np.bincount(value_of_copy, minlength=len(history.values))[history.sends.value]
     repeated = np.flatnonzero(copies > np.maximum(1, history.sends.attempts))
     for row in repeated[:KEPT_PER_TYPE].tolist():
         value = history.values[int(history.sends.value[row])]

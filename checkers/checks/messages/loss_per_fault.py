@@ -46,7 +46,7 @@ class Loss:
     is_proven: bool = True
 
     def to_json(self) -> dict[str, Any]:
-        """Return plain values."""
+        """Return the loss as a row of the report. The two `rpo_` entries are intervals: [at least, at most]."""
         return {
             "fault": self.fault,
             "lost SEND_OK": self.promised,
@@ -156,12 +156,14 @@ def _longest_run(facts: Facts, lost: Int) -> int:
     rows = np.flatnonzero(facts.promised & (sends.offset >= 0))
     order = rows[np.lexsort((sends.begin[rows], sends.offset[rows], sends.queue[rows]))]
     longest = 1
-    run = 0
-    queue = -1
-    for number, bad in zip(sends.queue[order].tolist(), is_lost[order].tolist(), strict=True):
-        run = run + 1 if bad and number == queue else int(bad)
-        queue = number
-        longest = max(longest, run)
+    length = 0
+    previous_queue = -1
+    for queue, was_lost in zip(sends.queue[order].tolist(), is_lost[order].tolist(), strict=True):
+        if queue != previous_queue:
+            length = 0
+        length = length + 1 if was_lost else 0
+        longest = max(longest, length)
+        previous_queue = queue
     return longest
 
 
@@ -169,7 +171,6 @@ def check_loss(facts: Facts) -> Record:
     """Measure how many messages each fault lost and how old they were, and compare that with the plan's bounds."""
     findings = Findings(NAME, TITLE)
     measured = losses(facts)
-    bounds = facts.history.meta.bounds
     lost = facts.lost
     findings.counts["lost SEND_OK"] = len(lost.lost) + len(lost.vanished)
     findings.counts["lost weaker"] = len(lost.weak)
@@ -179,15 +180,21 @@ def check_loss(facts: Facts) -> Record:
     promise = facts.history.meta.words.an_acknowledgement
     findings.details["promise"] = f"only {promise} is a promise; acknowledged-survive decides whether one was broken"
     for loss in measured:
-        findings.metrics[f"RPO {loss.fault} messages"] = (loss.promised, loss.promised + loss.undecided)
-        findings.metrics[f"RPO {loss.fault} s"] = (round(loss.age[0], 3), round(loss.age[1], 3))
-        _check_bound(
-            facts, findings, loss, "rpo_count", loss.promised, loss.promised + loss.undecided, bounds.rpo_count
-        )
-        _check_bound(facts, findings, loss, "rpo_s", loss.age[0], loss.age[1], bounds.rpo_s)
-        _check_bound(facts, findings, loss, "lost_weak", loss.weak, loss.weak, bounds.lost_weak)
+        _judge_loss(facts, findings, loss)
     _doubt_incomplete_drain(facts, findings)
     return findings.record()
+
+
+def _judge_loss(facts: Facts, findings: Findings, loss: Loss) -> None:
+    """Record the number and the age of one fault's lost messages as intervals, and compare them with their bounds."""
+    bounds = facts.history.meta.bounds
+    most_lost = loss.promised + loss.undecided
+    least_age_s, most_age_s = loss.age
+    findings.metrics[f"RPO {loss.fault} messages"] = (loss.promised, most_lost)
+    findings.metrics[f"RPO {loss.fault} s"] = (round(least_age_s, 3), round(most_age_s, 3))
+    _check_bound(facts, findings, loss, "rpo_count", lower=loss.promised, upper=most_lost, bound=bounds.rpo_count)
+    _check_bound(facts, findings, loss, "rpo_s", lower=least_age_s, upper=most_age_s, bound=bounds.rpo_s)
+    _check_bound(facts, findings, loss, "lost_weak", lower=loss.weak, upper=loss.weak, bound=bounds.lost_weak)
 
 
 def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:

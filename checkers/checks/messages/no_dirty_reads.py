@@ -9,6 +9,7 @@ that, any fault may take back an unacknowledged message.
 
 from __future__ import annotations
 
+from itertools import product
 from typing import Any, Final
 
 import numpy as np
@@ -17,7 +18,7 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
-from checkers.history.columns import Int, mask_of
+from checkers.history.columns import Int, Mask, mask_of
 from checkers.reasons import ReasonKind
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
@@ -30,62 +31,69 @@ def check_dirty_reads(facts: Facts) -> Record:
     """Check that every message that a client has read is still in the log at the end."""
     findings = Findings(NAME, TITLE)
     history = facts.history
-    logs = facts.logs
-    drain = facts.drain
-    entries = history.entries
     findings.counts["entries judged"] = 0
-    if not bool((~drain.final)[entries.read].any()):
+    # All messages count that were read before the lab's very last read, even if their handling or the read failed.
+    is_before_final_read = (~facts.drain.final)[history.entries.read]
+    if not is_before_final_read.any():
         findings.judged_nothing = NOBODY_READ
-    if not len(entries):
+    if not len(history.entries):
         if history.meta.abilities.commits_by_majority:
             findings.doubt("nothing was read, so nothing could be taken back")
         return findings.record()
-    # If everything was restarted and drained again (D8), the first drain counts as an ordinary read. All messages that
-    # a reader got count, even if their handling failed or the answer broke off.
-    ordinary = ~drain.final
-    usable = ordinary[entries.read] & (logs.entry_row >= 0) & drain.decided[history.reads.queue[entries.read]]
-    findings.counts["entries judged"] = int(np.count_nonzero(usable))
-    total = int(np.count_nonzero(ordinary[entries.read] & (logs.entry_row >= 0)))
-    if total:
-        findings.coverage["entries read"] = int(np.count_nonzero(usable)) / total
-    if unjudged := total - findings.counts["entries judged"]:
-        text = f"{unjudged} of {total} entries were read from queues whose final content is not known"
-        findings.doubt(text, ReasonKind.NOT_READ_BACK)
-    final = logs.in_drain
-    rows = np.flatnonzero(mask_of(logs.entry_row[usable], len(logs.queue)))
-    disowned = rows[~final[rows] & (logs.value[rows] >= 0)]
-    disowned = disowned[facts.retention.beyond_limits(logs.value[disowned])]
-    kept = np.flatnonzero(final)
-    final_keys = _offset_keys(facts, kept)
-    replaced = np.isin(_offset_keys(facts, disowned), final_keys)
-    promised = logs.holds_promise[disowned]
-    excused = ~promised & logs.revocable[disowned]
-    for was_promised in (True, False):
-        for was_replaced in (True, False):
-            for is_note in (True, False):
-                mine = disowned[(promised == was_promised) & (replaced == was_replaced) & (excused == is_note)]
-                kind = ("" if was_promised else "unacked-") + ("dirty-read" if was_replaced else "vanished-read")
-                severity = Severity.NOTE if is_note else Severity.VIOLATION
-                for row in mine[:KEPT_PER_TYPE].tolist():
-                    entry = int(np.flatnonzero(usable & (logs.entry_row == row))[0])
-                    findings.found(
-                        _anomaly(
-                            facts,
-                            kind,
-                            severity,
-                            row,
-                            int(entries.read[entry]),
-                            kept[final_keys == _offset_keys(facts, row)],
-                        )
-                    )
-                findings.more(kind, severity, len(mine) - KEPT_PER_TYPE)
+    is_relevant = is_before_final_read & (facts.logs.entry_row >= 0)
+    is_final_log_known = facts.drain.decided[history.reads.queue[history.entries.read]]
+    is_judged = is_relevant & is_final_log_known
+    _record_coverage(findings, judged=int(np.count_nonzero(is_judged)), total=int(np.count_nonzero(is_relevant)))
+    _report_missing_rows(facts, findings, is_judged)
     return findings.record()
 
 
+def _record_coverage(findings: Findings, judged: int, total: int) -> None:
+    """Record how many of the messages that were read could be judged. Unless all could, the check is undecided."""
+    findings.counts["entries judged"] = judged
+    if total:
+        findings.coverage["entries read"] = judged / total
+    if unjudged := total - judged:
+        text = f"{unjudged} of {total} entries were read from queues whose final content is not known"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK)
+
+
+def _missing_rows(facts: Facts, is_judged: Mask) -> Int:
+    """Return the rows of the logs that clients read (`is_judged` marks what they got) and that the final read lacks,
+    except those that retention may have removed."""
+    logs = facts.logs
+    read_rows = np.flatnonzero(mask_of(logs.entry_row[is_judged], len(logs.queue)))
+    missing: Int = read_rows[~logs.in_drain[read_rows] & (logs.value[read_rows] >= 0)]
+    return missing[facts.retention.beyond_limits(logs.value[missing])]
+
+
+def _report_missing_rows(facts: Facts, findings: Findings, is_judged: Mask) -> None:
+    """Report messages that were read and are gone: "dirty-read" if another one has their offset now, and else
+    "vanished-read". It is only a note for an unacknowledged message that a fault was allowed to discard."""
+    logs = facts.logs
+    missing = _missing_rows(facts, is_judged)
+    final_rows = np.flatnonzero(logs.in_drain)
+    final_keys = _offset_keys(facts, final_rows)
+    replaced = np.isin(_offset_keys(facts, missing), final_keys)
+    promised = logs.holds_promise[missing]
+    excused = ~promised & logs.revocable[missing]
+    for was_promised, was_replaced, is_note in product((True, False), repeat=3):
+        rows = missing[(promised == was_promised) & (replaced == was_replaced) & (excused == is_note)]
+        kind = "dirty-read" if was_replaced else "vanished-read"
+        if not was_promised:
+            kind = f"unacked-{kind}"
+        severity = Severity.NOTE if is_note else Severity.VIOLATION
+        for row in rows[:KEPT_PER_TYPE].tolist():
+            first_read = int(facts.history.entries.read[is_judged & (logs.entry_row == row)][0])
+            replacements = final_rows[final_keys == _offset_keys(facts, row)]
+            findings.found(_anomaly(facts, kind, severity, row, first_read, replacements))
+        findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+
+
 def _offset_keys(facts: Facts, rows: Any) -> Any:
-    """Return one number for the queue and offset of each of some rows of the log table."""
-    span = int(facts.logs.offset.max()) + 1 if len(facts.logs.offset) else 1
-    return facts.logs.queue[rows].astype(np.int64) * span + facts.logs.offset[rows]
+    """Pack the queue and the offset of each of these rows of the logs into one number, to compare both at once."""
+    offset_count = int(facts.logs.offset.max()) + 1 if len(facts.logs.offset) else 1
+    return facts.logs.queue[rows].astype(np.int64) * offset_count + facts.logs.offset[rows]
 
 
 def _anomaly(facts: Facts, kind: str, severity: Severity, row: int, read: int, current_rows: Int) -> Anomaly:
@@ -102,10 +110,7 @@ def _anomaly(facts: Facts, kind: str, severity: Severity, row: int, read: int, c
         else "nothing of it is left"
     )
     words = history.meta.words
-    unacknowledged = "not acknowledged" + (f" with {words.acknowledgement}" if words.acknowledgement else "")
-    change = "a promotion" if history.meta.abilities.acknowledgements_name_node else f"a change of the {words.leader}"
-    excuse = f"; it was {unacknowledged}, and {change} or the loss of a store took it away"
-    explanation = excuse if severity is Severity.NOTE else ""
+    explanation = _excuse_text(facts) if severity is Severity.NOTE else ""
     ops = (int(reads.invoked[read]), int(reads.returned[read]))
     return Anomaly(
         kind,
@@ -118,6 +123,15 @@ def _anomaly(facts: Facts, kind: str, severity: Severity, row: int, read: int, c
         ops=ops,
         core=ops,
     )
+
+
+def _excuse_text(facts: Facts) -> str:
+    """Return the end of a sentence that says why an unacknowledged message was allowed to disappear."""
+    meta = facts.history.meta
+    words = meta.words
+    unacknowledged = "not acknowledged" + (f" with {words.acknowledgement}" if words.acknowledgement else "")
+    change = "a promotion" if meta.abilities.acknowledgements_name_node else f"a change of the {words.leader}"
+    return f"; it was {unacknowledged}, and {change} or the loss of a store took it away"
 
 
 CHECKER: Final = Checker(

@@ -34,8 +34,11 @@ def removal_excuses(facts: Facts) -> Iterator[Excuse]:
 
 
 def _excuse_for(facts: Facts, covered: Mask, source: str, command: Window | None) -> Iterator[Excuse]:
-    """Yield one excuse for the acknowledged messages among the `covered` values, if there are any. `command` is the
-    command that may have removed them, or None for a retention limit."""
+    """Yield one excuse for the absence of the acknowledged messages among the `covered` values, if there are any.
+
+    `command` is the command that may have removed them, or None for a retention limit. The excuse's `rivals` are the
+    other steps of the run that may have removed some of them.
+    """
     history = facts.history
     rows = np.flatnonzero(facts.promised & covered[history.sends.value])
     if not len(rows):

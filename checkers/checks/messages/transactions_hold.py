@@ -153,32 +153,50 @@ def _report_if_partial(facts: Facts, findings: Findings, transaction: Transactio
 
 
 def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Transaction]) -> None:
-    """Report the inputs of each stage that have several outputs, and those below its progress that have none."""
-    outputs: dict[str, dict[int, list[Part]]] = defaultdict(lambda: defaultdict(list))
-    for transaction in transactions:
-        for part in (part for part in transaction.parts if part.input is not None):
-            outputs[transaction.name][part.input or 0].append(part)
+    """Check that each stage of a read-process-write pipeline stored exactly one output for each committed input."""
     progress = {event.value["name"]: set(event.value["inputs"]) for event in facts.history.lab("pipeline-progress")}
     findings.counts["inputs processed"] = 0
-    for name, by_input in outputs.items():
-        if name not in progress:
-            findings.doubt(f"the committed progress of {name} could not be read, so it may have skipped inputs")
-        for position in sorted({*by_input, *progress.get(name, ())}):
-            parts = by_input.get(position, [])
-            there = [part for part in parts if part.is_there]
-            findings.counts["inputs processed"] += bool(there)
-            of_copies = _severity_without_progress(facts, there[:-1])
-            if len(there) > 1:
-                text = f"{name} wrote {len(there)} outputs for input {position}: {', '.join(p.value for p in there)}"
-                findings.found(_anomaly(facts, "processed-twice", of_copies, text, there))
-            if of_copies is Severity.VIOLATION:
-                continue
-            if there and name in progress and position not in progress[name]:
-                text = f"{there[-1].value} is in the topic, and {name} has not committed its input {position}"
-                findings.found(_anomaly(facts, "torn", _severity_without_progress(facts, there), text, there))
-            elif position in progress.get(name, ()) and all(part.is_missing for part in parts):
-                text = f"{name} has committed its progress past input {position}, which has no output"
-                findings.found(_anomaly(facts, "never-processed", Severity.VIOLATION, text, parts))
+    for stage, by_input in _outputs_by_stage_and_input(transactions).items():
+        committed_inputs = progress.get(stage)
+        if committed_inputs is None:
+            findings.doubt(f"the committed progress of {stage} could not be read, so it may have skipped inputs")
+        for position in sorted({*by_input, *(committed_inputs or ())}):
+            outputs = by_input.get(position, [])
+            findings.counts["inputs processed"] += any(output.is_there for output in outputs)
+            for anomaly in _input_anomalies(facts, stage, position, outputs, committed_inputs):
+                findings.found(anomaly)
+
+
+def _outputs_by_stage_and_input(transactions: Sequence[Transaction]) -> dict[str, dict[int, list[Part]]]:
+    """Group the messages that a pipeline sent by the name of their stage, and then by the position of their input."""
+    outputs: dict[str, dict[int, list[Part]]] = defaultdict(lambda: defaultdict(list))
+    for transaction in transactions:
+        for part in transaction.parts:
+            if part.input is not None:
+                outputs[transaction.name][part.input].append(part)
+    return outputs
+
+
+def _input_anomalies(
+    facts: Facts, stage: str, position: int, outputs: Sequence[Part], committed_inputs: set[int] | None
+) -> Iterator[Anomaly]:
+    """Yield the findings about the input at one position: several stored outputs, an output without a commit of the
+    input, or a commit without an output. `committed_inputs` is None if they are unknown."""
+    stored = [output for output in outputs if output.is_there]
+    if len(stored) > 1:
+        severity = _severity_without_progress(facts, stored[:-1])
+        text = f"{stage} wrote {len(stored)} outputs for input {position}: {', '.join(part.value for part in stored)}"
+        yield _anomaly(facts, "processed-twice", severity, text, stored)
+        if severity is Severity.VIOLATION:
+            return
+    if committed_inputs is None:
+        return
+    if stored and position not in committed_inputs:
+        text = f"{stored[-1].value} is in the topic, and {stage} has not committed its input {position}"
+        yield _anomaly(facts, "torn", _severity_without_progress(facts, stored), text, stored)
+    elif position in committed_inputs and all(output.is_missing for output in outputs):
+        text = f"{stage} has committed its progress past input {position}, which has no output"
+        yield _anomaly(facts, "never-processed", Severity.VIOLATION, text, outputs)
 
 
 def _severity_without_progress(facts: Facts, outputs: Sequence[Part]) -> Severity:
@@ -190,9 +208,10 @@ def _severity_without_progress(facts: Facts, outputs: Sequence[Part]) -> Severit
 
 
 def _anomaly(facts: Facts, kind: str, severity: Severity, text: str, parts: Sequence[Part]) -> Anomaly:
+    """Return a finding about some messages of transactions, with the events of their sends as evidence."""
     sends = facts.history.sends
     ops = tuple(event for part in parts for event in sends.events_of(part.row))
-    return Anomaly(kind, severity, text, "*", tuple(part.value for part in parts), (), ops, ops)
+    return Anomaly(kind, severity, text, values=tuple(part.value for part in parts), ops=ops, core=ops)
 
 
 CHECKER: Final = Checker(

@@ -64,37 +64,46 @@ def _count_at_same_offset(facts: Facts, marked: Mask) -> Int:
 
 
 def find_copies(facts: Facts) -> Copies:
-    """Find the values that stand at two or more offsets of one queue."""
+    """Find the values that stand at two or more offsets of one queue, and tell which of them retries explain."""
     logs = facts.logs
     sends = facts.history.sends
+    repeated = _repeated_rows(facts)
+    if not len(repeated):
+        return Copies(repeated, repeated)
+    values = logs.value[repeated]
+    copy_counts = np.bincount(logs.value[logs.value >= 0])[values]
+    send_rows = logs.sender[values]
+    attempts = np.where(send_rows >= 0, sends.attempts[send_rows], 1) if len(sends) else np.ones(len(repeated))
+    has_enough_attempts = (attempts > 1) & (copy_counts <= attempts)
+    is_allowed = has_enough_attempts | facts.history.meta.allows_copies
+    return Copies(violations=repeated[~is_allowed], retried=repeated[is_allowed])
+
+
+def _repeated_rows(facts: Facts) -> Int:
+    """Return the rows of the logs whose value also stands at a smaller offset of the same queue."""
+    logs = facts.logs
     rows = np.flatnonzero(logs.value >= 0)
-    order = rows[np.lexsort((logs.offset[rows], logs.queue[rows], logs.value[rows]))]
-    value = logs.value[order]
-    queue = logs.queue[order]
-    repeat = np.zeros(len(order), dtype=bool)
-    repeat[1:] = equals_next(value) & equals_next(queue)
-    again = order[repeat]
-    if not len(again):
-        return Copies(again, again)
-    copies = np.bincount(logs.value[rows], minlength=len(logs.promised))
-    sender = logs.sender[logs.value[again]]
-    attempts = np.where(sender >= 0, sends.attempts[sender], 1) if len(sends) else np.ones(len(again))
-    retried = (attempts > 1) & (copies[logs.value[again]] <= attempts) | facts.history.meta.allows_copies
-    return Copies(violations=again[~retried], retried=again[retried])
+    by_value: Int = rows[np.lexsort((logs.offset[rows], logs.queue[rows], logs.value[rows]))]
+    repeats_previous = equals_next(logs.value[by_value]) & equals_next(logs.queue[by_value])
+    return by_value[1:][repeats_previous]
 
 
 def _wrong_positions(facts: Facts) -> Mask:
     """Mark the rows of the logs whose acknowledgement named a wrong offset: the message was sent once, nobody read it
     there, and the final read found it at exactly one other offset of the queue."""
     logs = facts.logs
-    known = logs.value >= 0
-    rows_of_value = np.bincount(logs.value[known], minlength=len(logs.promised))
-    drained_queue = np.full(len(logs.promised) + 1, -1, dtype=np.int64)
-    drained_queue[logs.value[known & logs.in_drain]] = logs.queue[known & logs.in_drain]
-    wrong: Mask = known & ~logs.observed & (drained_queue[logs.value] == logs.queue)
-    wrong[wrong] = rows_of_value[logs.value[wrong]] == 2
-    wrong[wrong] = facts.history.sends.attempts[logs.sender[logs.value[wrong]]] <= 1
-    return wrong & (not facts.history.meta.allows_copies)
+    value_count = len(logs.promised)
+    is_readable = logs.value >= 0
+    in_final_read = is_readable & logs.in_drain
+    offset_counts = np.bincount(logs.value[is_readable], minlength=value_count)
+    final_queue = np.full(value_count + 1, -1, dtype=np.int64)  # the extra element is for unreadable values (-1)
+    final_queue[logs.value[in_final_read]] = logs.queue[in_final_read]
+    suspects = np.flatnonzero(is_readable & ~logs.observed & (final_queue[logs.value] == logs.queue))
+    suspects = suspects[offset_counts[logs.value[suspects]] == 2]  # the acknowledged offset and the real one
+    was_sent_once = facts.history.sends.attempts[logs.sender[logs.value[suspects]]] <= 1
+    is_wrong = np.zeros(len(logs.value), dtype=bool)
+    is_wrong[suspects[was_sent_once]] = not facts.history.meta.allows_copies
+    return is_wrong
 
 
 def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
@@ -127,7 +136,7 @@ def report_clashes(facts: Facts, findings: Findings) -> None:
     violations = clashes.violations
     if len(violations):  # `report_copies` names the cause of those that follow from a wrong position
         wrong = _wrong_positions(facts)
-        violations = violations[~wrong[violations] & ~wrong[violations - 1]]
+        violations = violations[~wrong[violations] & ~wrong[violations - 1]]  # a row clashes with the one before it
     for rows, severity in ((violations, Severity.VIOLATION), (clashes.notes, Severity.NOTE)):
         for row in rows[:KEPT_PER_TYPE].tolist():
             findings.found(_clash_anomaly(facts, severity, row))
@@ -159,8 +168,6 @@ def _clash_anomaly(facts: Facts, severity: Severity, row: int) -> Anomaly:
 def report_copies(facts: Facts, findings: Findings) -> None:
     """Report values at several offsets of one queue, and those at another one than their acknowledgement named."""
     logs = facts.logs
-    history = facts.history
-    position = facts.history.meta.words.position
     copies = find_copies(facts)
     misplaced = logs.value[_wrong_positions(facts)] if len(copies.violations) else copies.violations
     is_misplaced = np.isin(logs.value[copies.violations], misplaced)
@@ -170,20 +177,31 @@ def report_copies(facts: Facts, findings: Findings) -> None:
         (copies.retried, "retry-duplicate", Severity.NOTE),
     ):
         for row in rows[:KEPT_PER_TYPE].tolist():
-            value = int(logs.value[row])
-            places = np.flatnonzero((logs.value == value) & (logs.queue == logs.queue[row]))
-            offsets = tuple(int(offset) for offset in logs.offset[places])
-            ops = tuple(index for place in places[:4] for index in events_of_row(facts, int(place)))
-            sender = int(logs.sender[value])
-            attempts = int(history.sends.attempts[sender]) if sender >= 0 else 1
-            name = value_text(history, value)
-            queue = facts.queue_name(int(logs.queue[row]))
-            text = f"{name} stands at {position}s {', '.join(map(str, offsets))} of {queue} after {attempts} attempt(s)"
-            if kind == "wrong-position":
-                told, found = logs.offset[places[np.argsort(logs.observed[places])]]
-                text = f"{name} was acknowledged at {position} {told} of {queue}, and readers found it at {found}"
-            findings.found(Anomaly(kind, severity, text, queue, (name,), offsets, ops, ops))
+            findings.found(_copy_anomaly(facts, kind, severity, row))
         findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+
+
+def _copy_anomaly(facts: Facts, kind: str, severity: Severity, row: int) -> Anomaly:
+    """Return the finding for a row of the logs whose value has several offsets. Up to four of them are the evidence."""
+    logs = facts.logs
+    position = facts.history.meta.words.position
+    value = int(logs.value[row])
+    name = value_text(facts.history, value)
+    queue = facts.queue_name(int(logs.queue[row]))
+    copy_rows = np.flatnonzero((logs.value == value) & (logs.queue == logs.queue[row]))
+    offsets = tuple(logs.offset[copy_rows].tolist())
+    if kind == "wrong-position":
+        unread_row_first = copy_rows[np.argsort(logs.observed[copy_rows])]
+        acknowledged, found = logs.offset[unread_row_first]
+        text = f"{name} was acknowledged at {position} {acknowledged} of {queue}, and readers found it at {found}"
+    else:
+        send = int(logs.sender[value])
+        attempts = int(facts.history.sends.attempts[send]) if send >= 0 else 1
+        text = f"{name} stands at {position}s {', '.join(map(str, offsets))} of {queue} after {attempts} attempt(s)"
+    ops: tuple[int, ...] = ()
+    for copy_row in copy_rows[:4].tolist():
+        ops += events_of_row(facts, copy_row)
+    return Anomaly(kind, severity, text, queue, (name,), offsets, ops=ops, core=ops)
 
 
 def report_wrong_queues(facts: Facts, findings: Findings) -> None:
@@ -245,7 +263,8 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
 
 
 def _entries_read_in_order(facts: Facts) -> Mask:
-    """Mark the entries that show how far a reader has come: settled ones from successful reads in offset order."""
+    """Mark the entries (messages that reads returned) that show how far a reader has come: those of successful reads in
+    offset order, if they are `settled`, which means that no failover has rightly discarded them."""
     logs = facts.logs
     reads = facts.history.reads
     is_in_order = (reads.type == OK) & (reads.kind != HANDLE)

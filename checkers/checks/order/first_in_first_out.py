@@ -30,7 +30,7 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.text import seconds_text, value_text
-from checkers.history.columns import FAIL, MODE_ASSIGN, NEVER, OK, POLL, Int
+from checkers.history.columns import FAIL, MODE_ASSIGN, NEVER, OK, POLL, Int, equals_next
 from checkers.linearizability.checker import decide
 from checkers.linearizability.decision import Budget, Decision, Witness
 from checkers.linearizability.delivery_contracts import first_deliveries
@@ -83,22 +83,8 @@ def check_first_in_first_out(facts: Facts) -> Record:
     listed: list[dict[str, Any]] = []
     for stream in judged:
         rows = _judge(facts, stream)
-        decision = rows.decision
-        for witness in decision.witnesses if decision.validity is Validity.INVALID else ():
-            findings.found(_anomaly(facts, rows, witness))
-        for anomaly, count in decision.counts.items():
-            shown = sum(witness.anomaly == anomaly for witness in decision.witnesses)
-            findings.more(CLASSES.get(anomaly, "order"), Severity.VIOLATION, count - shown)
-        if decision.validity is Validity.UNKNOWN:
-            reasons = "; ".join(decision.reasons)
-            findings.doubt(f"{stream.queue_name} as {stream.consumer} read it could not be decided: {reasons}")
-        listed.append(
-            {
-                "queue": stream.queue_name, "consumer": stream.consumer, "put in": len(rows.puts),
-                "taken": len(stream.value), "redelivered": stream.again,
-                "verdict": decision.verdict, "method": decision.method,
-            }
-        )  # fmt: skip
+        _report_decision(facts, findings, rows)
+        listed.append(_table_row(rows))
     findings.counts["streams"] = len(judged)
     findings.counts["streams not judged"] = len(not_judged)
     findings.counts["deliveries"] = sum(len(stream.value) for stream in judged)
@@ -114,13 +100,43 @@ def check_first_in_first_out(facts: Facts) -> Record:
     return findings.record()
 
 
+def _report_decision(facts: Facts, findings: Findings, rows: _Rows) -> None:
+    """Add the linearizability checker's result for one queue and consumer: its violations, or why it is undecided."""
+    stream = rows.stream
+    decision = rows.decision
+    if decision.validity is Validity.INVALID:
+        for witness in decision.witnesses:
+            findings.found(_anomaly(facts, rows, witness))
+    for anomaly, count in decision.counts.items():
+        shown = sum(witness.anomaly == anomaly for witness in decision.witnesses)
+        findings.more(CLASSES.get(anomaly, "order"), Severity.VIOLATION, count - shown)
+    if decision.validity is Validity.UNKNOWN:
+        reasons = "; ".join(decision.reasons)
+        findings.doubt(f"{stream.queue_name} as {stream.consumer} read it could not be decided: {reasons}")
+
+
+def _table_row(rows: _Rows) -> dict[str, Any]:
+    """Return the report's row for one queue and consumer, with its counts of messages and its verdict."""
+    return {
+        "queue": rows.stream.queue_name,
+        "consumer": rows.stream.consumer,
+        "put in": len(rows.puts),
+        "taken": len(rows.stream.value),
+        "redelivered": rows.stream.again,
+        "verdict": rows.decision.verdict,
+        "method": rows.decision.method,
+    }
+
+
 def has_streams(facts: Facts) -> bool:
-    """Tell whether there is a stream to judge."""
-    return bool(streams(facts)[0])
+    """Tell whether some consumer read a queue in such a way that its order can be judged."""
+    judged, _ = streams(facts)
+    return bool(judged)
 
 
 def streams(facts: Facts) -> tuple[list[Stream], list[str]]:
-    """Return the streams that can be judged, and for each of the others a text with its name and the reason."""
+    """Return the streams (what one consumer read from one queue) whose order can be judged, and for each of the others
+    a text with its name and the reason."""
     judged: list[Stream] = []
     not_judged: list[str] = []
     two_masters = _groups_with_two_masters(facts)
@@ -133,9 +149,9 @@ def streams(facts: Facts) -> tuple[list[Stream], list[str]]:
             not_judged.append(f"{name}: without an assignment of its own, so others may have read between")
         elif bool((table.gaps_allowed[reads] == 1).any()):
             not_judged.append(f"{name}: by a filter or while queues moved, so messages may be left out")
-        elif _jumps(facts, reads):
+        elif _seeks_past_unread(facts, reads):
             not_judged.append(f"{name}: from a position beyond messages that it had not read")
-        elif (stream := _read(facts, queue, consumer, reads)) is not None:
+        elif (stream := _stream_of(facts, queue, consumer, reads)) is not None:
             judged.append(stream)
     return judged, not_judged
 
@@ -149,15 +165,16 @@ def _groups_with_two_masters(facts: Facts) -> dict[str, str]:
     """
     reasons: dict[str, str] = {}
     for group, meta in facts.history.meta.groups.items():
-        promoted = [
+        promotion_times = [
             window.inject_begin
             for window in facts.windows
             if window.has(Effect.PROMOTES) and window.touches(meta.nodes)
         ]
-        for ended in facts.windows:
-            before = any(ended.inject_begin < at for at in promoted)
-            if before and ended.has(Effect.ENDS_PROCESS) and not ended.injected.holds and ended.touches(meta.nodes):
-                reasons[group] = f"{ended.title} is not proven, so the old master may serve beside the promoted one"
+        for fault in facts.windows:
+            precedes_promotion = any(fault.inject_begin < time for time in promotion_times)
+            is_unproven_kill = fault.has(Effect.ENDS_PROCESS) and not fault.injected.holds
+            if precedes_promotion and is_unproven_kill and fault.touches(meta.nodes):
+                reasons[group] = f"{fault.title} is not proven, so the old master may serve beside the promoted one"
     return reasons
 
 
@@ -170,19 +187,15 @@ def _readers(facts: Facts) -> Iterator[tuple[int, str, Int]]:
     rows = np.flatnonzero(polls & ~facts.logs.alias[reads.queue]) if len(reads) else np.zeros(0, np.int64)
     if not len(rows):
         return
-    group = reads.group[rows].astype(np.int64)
-    consumer_keys = np.where(group >= 0, group, -2 - reads.process[rows].astype(np.int64))
-    key = np.stack([reads.queue[rows].astype(np.int64), consumer_keys])
-    order = np.lexsort((reads.begin[rows], *key[::-1]))
-    rows = rows[order]
-    key = key[:, order]
-    edges = np.flatnonzero((key[:, 1:] != key[:, :-1]).any(axis=0)) + 1
-    for part, at in zip(np.split(rows, edges), [0, *edges.tolist()], strict=True):
-        queue, consumer_number = (int(number) for number in key[:, at])
-        consumer = (
-            f"group {history.groups[consumer_number]}" if consumer_number >= 0 else f"process {-2 - consumer_number}"
-        )
-        yield queue, consumer, part.astype(np.int64)
+    # A consumer is a group, or a process without a group. Processes get negative keys to keep them apart from groups.
+    consumers = np.where(reads.group >= 0, reads.group, -2 - reads.process.astype(np.int64))
+    rows = rows[np.lexsort((reads.begin[rows], consumers[rows], reads.queue[rows]))]
+    is_same_as_next = equals_next(reads.queue[rows]) & equals_next(consumers[rows])
+    for of_consumer in np.split(rows, np.flatnonzero(~is_same_as_next) + 1):
+        first = of_consumer[0]
+        group = int(reads.group[first])
+        name = f"group {history.groups[group]}" if group >= 0 else f"process {int(reads.process[first])}"
+        yield int(reads.queue[first]), name, of_consumer.astype(np.int64)
 
 
 def _entries(facts: Facts, reads: Int) -> tuple[Int, Int]:
@@ -190,82 +203,105 @@ def _entries(facts: Facts, reads: Int) -> tuple[Int, Int]:
     start = facts.history.reads.start[reads]
     stop = facts.history.reads.stop[reads]
     sizes = stop - start
-    place = np.repeat(np.arange(len(reads)), sizes)
-    first = np.repeat(np.cumsum(sizes) - sizes, sizes)
-    return np.arange(int(sizes.sum())) - first + start[place], place
+    read_index = np.repeat(np.arange(len(reads)), sizes)  # the sizes [2, 3] give [0, 0, 1, 1, 1]
+    entries_before_read = np.cumsum(sizes) - sizes
+    index_in_read = np.arange(len(read_index)) - entries_before_read[read_index]  # and [0, 1, 0, 1, 2]
+    return start[read_index] + index_in_read, read_index
 
 
-def _jumps(facts: Facts, reads: Int) -> bool:
+def _seeks_past_unread(facts: Facts, reads: Int) -> bool:
     """Tell whether a reader began, or went on after a seek, beyond messages that it had never read.
 
     Only a reader that goes on from one answer to the next must get every message in between.
     """
     table = facts.history.reads
-    entry, place = _entries(facts, reads)
-    row = facts.logs.entry_row[entry]
-    rank = np.full(len(row), -1, dtype=np.int64)
-    rank[row >= 0] = facts.logs.rank[row[row >= 0]]
-    low = np.full(len(reads), NEVER, dtype=np.int64)
-    high = np.full(len(reads), -1, dtype=np.int64)
-    np.minimum.at(low, place[rank >= 0], rank[rank >= 0])
-    np.maximum.at(high, place, rank)
-    repositioned = table.clear[reads] == 1
-    repositioned[1:] |= table.process[reads][1:] != table.process[reads][:-1]
-    if len(repositioned):
-        repositioned[0] = True
-    answered = np.flatnonzero(low < NEVER)
-    if not len(answered):
+    lowest, highest = _rank_ranges(facts, reads)
+    with_messages = np.flatnonzero(lowest < NEVER)
+    if not len(with_messages):
         return False
-    moves_so_far = np.cumsum(repositioned)[answered]
-    was_moved = np.diff(moves_so_far, prepend=0) > 0
-    before = np.concatenate([[-1], np.maximum.accumulate(high[answered])[:-1]])
-    return bool((was_moved & (low[answered] > before + 1)).any())
+    is_seek = table.clear[reads] == 1
+    is_seek[0] = True
+    is_seek[1:] |= ~equals_next(table.process[reads])  # another process of the group took over
+    seeks_so_far = np.cumsum(is_seek)[with_messages]
+    follows_seek = np.diff(seeks_so_far, prepend=0) > 0
+    highest_so_far = np.maximum.accumulate(highest[with_messages])
+    first_unread = np.concatenate([[0], highest_so_far[:-1] + 1])
+    return bool((follows_seek & (lowest[with_messages] > first_unread)).any())
 
 
-def _read(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | None:
-    """Return the first deliveries of what a consumer read, None if it read nothing."""
+def _rank_ranges(facts: Facts, reads: Int) -> tuple[Int, Int]:
+    """Return the lowest and the highest rank (a message's index in its queue) that each of these reads returned. They
+    are NEVER and -1 for a read without a ranked message."""
+    entries, read_index = _entries(facts, reads)
+    log_rows = facts.logs.entry_row[entries]
+    ranks = np.full(len(log_rows), -1, dtype=np.int64)
+    ranks[log_rows >= 0] = facts.logs.rank[log_rows[log_rows >= 0]]
+    lowest = np.full(len(reads), NEVER, dtype=np.int64)
+    highest = np.full(len(reads), -1, dtype=np.int64)
+    np.minimum.at(lowest, read_index[ranks >= 0], ranks[ranks >= 0])
+    np.maximum.at(highest, read_index, ranks)
+    return lowest, highest
+
+
+def _stream_of(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | None:
+    """Return the first delivery of each message in a consumer's `reads`, or None if there is none. Unreadable messages
+    are left out, and so are those that a failover has rightly discarded (not `settled`)."""
     table = facts.history.reads
-    entry, place = _entries(facts, reads)
-    stands = facts.logs.entry_row[entry]
-    known = facts.history.entries.value[entry] >= 0
-    known[stands >= 0] &= facts.logs.settled[stands[stands >= 0]]
-    value = facts.history.entries.value[entry][known].astype(np.int64)
-    row = reads[place[known]]
-    if not len(value):
+    entries, read_index = _entries(facts, reads)
+    log_rows = facts.logs.entry_row[entries]
+    is_judged = facts.history.entries.value[entries] >= 0
+    is_judged[log_rows >= 0] &= facts.logs.settled[log_rows[log_rows >= 0]]
+    values = facts.history.entries.value[entries][is_judged].astype(np.int64)
+    read_rows = reads[read_index[is_judged]]
+    if not len(values):
         return None
-    begin = table.begin[row]
-    end = np.where(table.type[row] == OK, table.end[row], NEVER)
-    first, over = first_deliveries(value, begin, end)
+    begin = table.begin[read_rows]
+    end = np.where(table.type[read_rows] == OK, table.end[read_rows], NEVER)
+    first_begun, first_ended = first_deliveries(values, begin, end)
     return Stream(
-        queue=queue, queue_name=facts.queue_name(queue), consumer=consumer, value=value[first], begin=begin[first],
-        end=end[over], asked=table.invoked[row[first]].astype(np.int64),
-        answered=table.returned[row[over]].astype(np.int64), again=len(value) - len(first),
-    )  # fmt: skip
+        queue=queue,
+        queue_name=facts.queue_name(queue),
+        consumer=consumer,
+        value=values[first_begun],
+        begin=begin[first_begun],
+        end=end[first_ended],
+        asked=table.invoked[read_rows[first_begun]].astype(np.int64),
+        answered=table.returned[read_rows[first_ended]].astype(np.int64),
+        again=len(values) - len(first_begun),
+    )
 
 
 def _judge(facts: Facts, stream: Stream) -> _Rows:
     """Decide whether the sends to a queue and one consumer's deliveries are linearizable as a FIFO queue. A send
     without a full acknowledgement counts as never completed."""
     sends = facts.history.sends
-    to_this_queue = (sends.type != FAIL) & (facts.send_queue == stream.queue)
-    last_read_ns = facts.history.events.time[stream.answered].max()
-    expired = np.flatnonzero(facts.retention.perhaps_gone[sends.value] <= last_read_ns)
-    to_this_queue[expired] &= np.isin(sends.value[expired], stream.value)  # read-as-written judges each such skip
-    # If the client library chose the queue, and its answer is missing or belongs to the last of several attempts, the
-    # message counts as sent to the queue in which it was read.
-    queue_unknown = (facts.send_queue < 0) | ((sends.requested_queue < 0) & (sends.attempts > 1))
-    unplaced = np.flatnonzero((sends.type != FAIL) & queue_unknown & (facts.send_queue != stream.queue))
-    if len(unplaced):
-        unplaced = unplaced[np.isin(sends.value[unplaced], stream.value)]
-    puts = np.concatenate([np.flatnonzero(to_this_queue), unplaced])
-    over = np.where(facts.promised[puts] & (facts.send_queue[puts] == stream.queue), sends.end[puts], NEVER)
+    puts = _sends_to_queue(facts, stream)
+    put_ends = np.where(facts.promised[puts] & (facts.send_queue[puts] == stream.queue), sends.end[puts], NEVER)
     ops = columns(
         np.concatenate([sends.begin[puts], stream.begin]),
-        np.concatenate([over, stream.end]),
+        np.concatenate([put_ends, stream.end]),
         np.repeat([int(Code.ENQUEUE), int(Code.DEQUEUE)], [len(puts), len(stream.value)]),
         np.concatenate([sends.value[puts].astype(np.int64), stream.value]),
     )
     return _Rows(stream, puts, decide("fifo-queue", ops, budget=BUDGET))
+
+
+def _sends_to_queue(facts: Facts, stream: Stream) -> Int:
+    """Return the rows of the sends that may have put a message into the queue that a consumer read.
+
+    Two kinds count only if the consumer got their message: those that retention may have removed, and those whose
+    queue is uncertain because the client library chose it, and then got no answer or retried.
+    """
+    sends = facts.history.sends
+    to_this_queue = (sends.type != FAIL) & (facts.send_queue == stream.queue)
+    last_read_ns = facts.history.events.time[stream.answered].max()
+    expired = np.flatnonzero(facts.retention.perhaps_gone[sends.value] <= last_read_ns)
+    to_this_queue[expired] &= np.isin(sends.value[expired], stream.value)  # read-as-written judges each such skip
+    is_queue_uncertain = (facts.send_queue < 0) | ((sends.requested_queue < 0) & (sends.attempts > 1))
+    uncertain = np.flatnonzero((sends.type != FAIL) & is_queue_uncertain & (facts.send_queue != stream.queue))
+    if len(uncertain):
+        uncertain = uncertain[np.isin(sends.value[uncertain], stream.value)]
+    return np.concatenate([np.flatnonzero(to_this_queue), uncertain])
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -287,8 +323,8 @@ class _RowTexts:
             send = int(self.rows.puts[row])
             pair = (int(sends.invoked[send]), int(sends.returned[send]))
         else:
-            at = row - len(self.rows.puts)
-            pair = (int(stream.asked[at]), int(stream.answered[at]))
+            delivery = row - len(self.rows.puts)  # the rows of deliveries follow those of all sends
+            pair = (int(stream.asked[delivery]), int(stream.answered[delivery]))
         return tuple(dict.fromkeys(index for index in pair if index >= 0))
 
     def number(self, row: int) -> int:

@@ -29,25 +29,27 @@ def check_handling_order(facts: Facts) -> Record:
 
 
 def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
+    """Report each message that a group first handled before its predecessor with the same ordering key. If the group
+    handled no such pair, the check is undecided."""
     history = facts.history
     handled = occurrences(history, group, HANDLE)
-    numbers, places = np.unique(handled.value, return_index=True)
-    first_place = dict(zip(numbers.tolist(), places.tolist(), strict=True))
-    predecessors: dict[str, int] = {}
+    numbers, indices = np.unique(handled.value, return_index=True)
+    first_handling = dict(zip(numbers.tolist(), indices.tolist(), strict=True))
+    last_of_key: dict[str, int] = {}
     compared = 0
     for number in history.sends.value[facts.promised & (history.sends.sentinel == 0)].tolist():
-        if number not in first_place:
+        if number not in first_handling:
             continue
         value = history.values[number]
-        key = value.rpartition("/")[0]
-        before = predecessors.get(key)
-        predecessors[key] = number
-        if before is None:
+        key = value.rpartition("/")[0]  # a value is "run/thread/counter", and each thread has one key
+        previous = last_of_key.get(key)
+        last_of_key[key] = number
+        if previous is None:
             continue
         compared += 1
-        if first_place[number] < first_place[before]:
-            ops = (int(handled.event[first_place[number]]), int(handled.event[first_place[before]]))
-            text = f"group {group} handled {value} before {history.values[before]}, which was sent first"
+        if first_handling[number] < first_handling[previous]:
+            ops = (int(handled.event[first_handling[number]]), int(handled.event[first_handling[previous]]))
+            text = f"group {group} handled {value} before {history.values[previous]}, which was sent first"
             findings.found(Anomaly("overtook", Severity.VIOLATION, text, group, (value,), (), ops, ops))
     findings.counts[f"{group} compared"] = compared
     if not compared:

@@ -35,38 +35,38 @@ BUDGET: Final = Budget(wall_ms=None, memory_mb=500, nodes=1_000_000)
 
 
 def check_set(facts: Facts) -> Record:
-    """Run C2, set-keeps-elements: the last read of each replica has all elements that had been added, and no read has
-    others.
+    """Check that the last read of a set on each replica has all added elements, and that no read has others.
 
-    Elements that earlier reads lack are judged by C3. Each read is judged alone, together with the `add` operations
-    that explain its elements.
+    Each read is judged alone, under a key of its own, together with the `add` operations that concern it.
     """
     findings = Findings(SET_KEEPS_ELEMENTS.name, SET_KEEPS_ELEMENTS.title)
     adds: dict[Any, list[Operation]] = {}
     for add in _operations(facts, "add"):
         adds.setdefault(canonical(add.argument), []).append(add)
     reads = sorted(_operations(facts, SET_READ), key=lambda read: read.invoked)
-    last = {read.node: read for read in reads if read.outcome == "ok"}
-    if not last:
+    last_reads = {read.node: read for read in reads if read.outcome == "ok"}
+    if not last_reads:
         findings.doubt("no read of the set ended ok")
     judged: list[Operation] = []
     for read in reads:
         elements = {canonical(element) for element in read.result}
-        if last.get(read.node) is read:
-            known = {
-                element: _first_acknowledged(adds_of_element)
-                for element, adds_of_element in adds.items()
-                if element not in elements
-            }
-            elements |= {element for element, at in known.items() if at < read.invoked}
-            if unread := sum(read.invoked < at < NEVER for at in known.values()):
-                findings.doubt(f"{unread} elements were acknowledged after the last read had begun, and are not in it")
-        adds_of_read = (add for element in elements for add in adds.get(element, ()))
-        judged += [
-            replace(operation, key=f"line {read.invoked_line}")
-            for operation in (replace(read, outcome="ok"), *adds_of_read)
-        ]
+        if last_reads.get(read.node) is read:
+            absent = {element: of_element for element, of_element in adds.items() if element not in elements}
+            elements |= _acknowledged_before(read, absent, findings)
+        key = f"line {read.invoked_line}"
+        judged.append(replace(read, outcome="ok", key=key))
+        for element in elements:
+            judged += [replace(add, key=key) for add in adds.get(element, ())]
     return _judge(findings, judged, "set")
+
+
+def _acknowledged_before(last_read: Operation, absent: dict[Any, list[Operation]], findings: Findings) -> set[Any]:
+    """Of the elements that the last read lacks (`absent`, with their adds), return those that were acknowledged before
+    it began. Any that were acknowledged later make the check undecided."""
+    acknowledged_at = {element: _first_acknowledged(adds) for element, adds in absent.items()}
+    if unread := sum(last_read.invoked < time < NEVER for time in acknowledged_at.values()):
+        findings.doubt(f"{unread} elements were acknowledged after the last read had begun, and are not in it")
+    return {element for element, time in acknowledged_at.items() if time < last_read.invoked}
 
 
 def _first_acknowledged(adds: Sequence[Operation]) -> int:
@@ -75,13 +75,13 @@ def _first_acknowledged(adds: Sequence[Operation]) -> int:
 
 
 def check_set_full(facts: Facts) -> Record:
-    """Run C3, set-elements-stay: once an element is known to be in the set, all reads from some read on have it."""
+    """Check that once an element is known to be in the set, all reads from some read on have it."""
     findings = Findings(SET_ELEMENTS_STAY.name, SET_ELEMENTS_STAY.title)
     return _judge(findings, [*_operations(facts, "add"), *_operations(facts, SET_READ)], "set-full")
 
 
 def check_registers(facts: Facts) -> Record:
-    """Run C13, registers-linearizable: the register of each key is linearizable."""
+    """Check that the reads, writes and compare-and-sets of each key are linearizable."""
     operations = [operation for name in REGISTER_OPERATIONS for operation in _operations(facts, name)]
     return _judge(Findings(REGISTERS_LINEARIZABLE.name, REGISTERS_LINEARIZABLE.title), operations, "cas-register")
 

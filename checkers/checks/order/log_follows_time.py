@@ -51,41 +51,48 @@ class Ranged:
 def inversions(ops: Ranged) -> tuple[Int, Int]:
     """Return the rows of the operations that contradict an earlier one, and for each the row of the worst earlier one.
 
-    Exact and O(n log n): operations of a queue sorted by end carry the running maximum of `lo`; each operation asks for
-    the maximum among those that ended before it began.
+    Each operation allows the states `lo` to `hi` of its queue's log. It contradicts one that ended before it began and
+    needs a later state. Takes O(n log n) time.
     """
-    if not len(ops):
-        return np.zeros(0, np.int64), np.zeros(0, np.int64)
     ended = np.flatnonzero(ops.end < NEVER)
-    order = ended[np.lexsort((ops.end[ended], ops.queue[ended]))]
-    suspects: list[Int] = []
-    causes: list[Int] = []
-    queue_sorted = ops.queue[order]
-    tested = np.flatnonzero(ops.hi < _ANY)
-    tested = tested[np.argsort(ops.queue[tested], kind="stable")]
-    for queue in np.unique(ops.queue[tested]).tolist():
-        low, high = np.searchsorted(queue_sorted, [queue, queue + 1])
-        mine = order[low:high]
-        if not len(mine):
-            continue
-        highest = np.maximum.accumulate(ops.lo[mine])
-        first, last = np.searchsorted(ops.queue[tested], [queue, queue + 1])
-        later = tested[first:last]
-        before = np.searchsorted(ops.end[mine], ops.begin[later], side="left")
-        limit = np.where(before > 0, highest[np.maximum(before - 1, 0)], -1)
-        bad = np.flatnonzero(limit > ops.hi[later])
-        if len(bad):
-            rows = later[bad]
-            worst = np.searchsorted(highest, limit[bad], side="left")
-            suspects.append(rows)
-            causes.append(mine[worst])
-    if not suspects:
-        return np.zeros(0, np.int64), np.zeros(0, np.int64)
-    return np.concatenate(suspects), np.concatenate(causes)
+    ended = ended[np.lexsort((ops.end[ended], ops.queue[ended]))]
+    bounded = np.flatnonzero(ops.hi < _ANY)
+    bounded = bounded[np.argsort(ops.queue[bounded], kind="stable")]
+    ended_queues = ops.queue[ended]
+    bounded_queues = ops.queue[bounded]
+    all_later: list[Int] = [np.zeros(0, np.int64)]
+    all_earlier: list[Int] = [np.zeros(0, np.int64)]
+    for queue in np.intersect1d(ended_queues, bounded_queues).tolist():
+        ended_in_queue = ended[_slice_of(ended_queues, queue)]
+        bounded_in_queue = bounded[_slice_of(bounded_queues, queue)]
+        later, earlier = _inversions_in_queue(ops, ended_in_queue, bounded_in_queue)
+        all_later.append(later)
+        all_earlier.append(earlier)
+    return np.concatenate(all_later), np.concatenate(all_earlier)
+
+
+def _slice_of(sorted_queues: Int, queue: int) -> slice:
+    """Return the slice of a sorted array in which all elements equal `queue`."""
+    start, stop = np.searchsorted(sorted_queues, [queue, queue + 1])
+    return slice(start, stop)
+
+
+def _inversions_in_queue(ops: Ranged, by_end: Int, tested: Int) -> tuple[Int, Int]:
+    """Return the `tested` rows whose latest possible log state (`hi`) had been passed before they began, and for each
+    the row that proves it. `by_end` has the queue's completed operations in the order of their ends."""
+    state_reached = np.maximum.accumulate(ops.lo[by_end])
+    last_ended = np.searchsorted(ops.end[by_end], ops.begin[tested], side="left") - 1
+    state_at_begin = np.where(last_ended >= 0, state_reached[last_ended], -1)
+    is_inverted = state_at_begin > ops.hi[tested]
+    first_to_reach_it = np.searchsorted(state_reached, state_at_begin[is_inverted], side="left")
+    return tested[is_inverted], by_end[first_to_reach_it]
 
 
 def _appends(facts: Facts) -> Ranged:
-    """Return one operation for each settled (queue, offset, value) whose send is known."""
+    """Return an append operation for each stored message whose send is known, unless a failover rightly discarded it.
+
+    A copy at an offset that the client was not told may have been written at any later time, so its append never ends.
+    """
     logs = facts.logs
     sends = facts.history.sends
     rows = np.flatnonzero(logs.settled & (logs.value >= 0))
@@ -95,8 +102,7 @@ def _appends(facts: Facts) -> Ranged:
     if not facts.history.meta.claims.resends:  # then a single attempt has one copy, even if its answer has no offset
         is_this_copy |= (sends.offset[send] < 0) & (sends.attempts[send] == 1)
     answered = (sends.type[send] == OK) & is_this_copy
-    # A copy at an offset that the client was not told may have been written at any later time.
-    state = 2 * logs.offset[rows] + 1
+    state = 2 * logs.offset[rows] + 1  # the log is in state 2k with k messages, and in 2k + 1 during the next append
     return Ranged(
         queue=logs.queue[rows].astype(np.int64),
         begin=sends.begin[send],
@@ -109,7 +115,8 @@ def _appends(facts: Facts) -> Ranged:
 
 
 def _highest_settled(facts: Facts) -> Int:
-    """Return for each read row the highest settled offset it returned, -1 for none."""
+    """Return for each read the highest offset that it returned, or -1. Only `settled` messages count: those that no
+    failover has rightly discarded."""
     reads = facts.history.reads
     entries = facts.history.entries
     logs = facts.logs
@@ -136,14 +143,21 @@ def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
     lowest_discarded = np.full(int(logs.queue.max()) + 1, NEVER, dtype=np.int64)
     discarded = ~logs.settled & logs.rewound[logs.queue]
     np.minimum.at(lowest_discarded, logs.queue[discarded], logs.offset[discarded])
-    places = np.flatnonzero((logs.offset[rows] > lowest_discarded[logs.queue[rows]]) & (logs.value[rows] >= 0))
-    places = places[logs.sender[logs.value[rows[places]]] >= 0]
-    send = logs.sender[logs.value[rows[places]]]
-    marked[places] = (sends.attempts[send] > 1) & (facts.history.reads.end[read_rows[places]] < sends.end[send])
+    values = logs.value[rows]
+    is_above_discarded = logs.offset[rows] > lowest_discarded[logs.queue[rows]]
+    candidates = np.flatnonzero(is_above_discarded & (values >= 0))
+    candidates = candidates[logs.sender[values[candidates]] >= 0]
+    send_rows = logs.sender[values[candidates]]
+    outlasts_read = facts.history.reads.end[read_rows[candidates]] < sends.end[send_rows]
+    marked[candidates] = (sends.attempts[send_rows] > 1) & outlasts_read
     return marked
 
 
 def _reads(facts: Facts) -> Ranged:
+    """Return the reads that got messages, each with the states of the log that it allows (state 2k: k messages).
+
+    A read of offset n proves at least n + 1 messages. It sets no upper limit, since reads may lag behind.
+    """
     reads = facts.history.reads
     highest = _highest_settled(facts)
     rows = np.flatnonzero((highest >= 0) & (reads.kind != HANDLE))
@@ -158,18 +172,19 @@ def _reads(facts: Facts) -> Ranged:
     )
 
 
-def _join(parts: list[Ranged], skip: Mask) -> Ranged:
+def _join(parts: list[Ranged], is_queue_skipped: Mask) -> Ranged:
+    """Concatenate tables of operations, and leave out the operations on the skipped queues."""
     columns = {
         name: np.concatenate([getattr(part, name) for part in parts])
         for name in ("queue", "begin", "end", "lo", "hi", "event", "offset")
     }
-    kept = ~skip[columns["queue"]] if len(skip) else np.zeros(len(columns["queue"]), dtype=bool)
+    kept = ~is_queue_skipped[columns["queue"]] if len(is_queue_skipped) else np.zeros(len(columns["queue"]), dtype=bool)
     return Ranged(**{name: column[kept] for name, column in columns.items()})
 
 
 def _unreliable(facts: Facts, clashes: Clashes, findings: Findings) -> Mask:
-    """Mark the queues whose offsets contradict each other, so that their order means nothing. C6 reports the
-    contradictions."""
+    """Return a mask of the queues whose order cannot be judged: those of topics that hold duplicates (`alias`), and
+    those whose offsets contradict each other. The latter are also reported as undecided."""
     unusable = facts.logs.alias.copy()
     copied = find_copies(facts)
     queues = np.unique(np.concatenate([facts.logs.queue[clashes.violations], facts.logs.queue[copied.violations]]))
@@ -189,50 +204,61 @@ def check_log_follows_time(facts: Facts) -> Record:
     unusable = _unreliable(facts, find_clashes(facts), findings)
     ops = _join([_appends(facts), _reads(facts)], unusable)
     later, earlier = inversions(ops)
-    order = np.argsort(ops.hi[later] - ops.lo[earlier], kind="stable")
-    for place in order[:KEPT_PER_TYPE].tolist():
-        findings.found(_inversion(facts, ops, int(later[place]), int(earlier[place])))
-    findings.more("order", Severity.VIOLATION, len(order) - KEPT_PER_TYPE)
+    worst_first = np.argsort(ops.hi[later] - ops.lo[earlier], kind="stable")
+    for pair in worst_first[:KEPT_PER_TYPE].tolist():
+        findings.found(_inversion(facts, ops, int(later[pair]), int(earlier[pair])))
+    findings.more("order", Severity.VIOLATION, len(worst_first) - KEPT_PER_TYPE)
     findings.counts["operations"] = len(ops)
     if not len(ops):
         findings.judged_nothing = "no message has a known place in a log"
     findings.counts["disowned"] = int(np.count_nonzero(~facts.logs.settled))
-    if total := len(np.unique(facts.logs.queue)):
-        findings.coverage["queues"] = 1 - findings.count(Severity.UNDECIDED, "unreliable-offsets") / total
-    sends = facts.history.sends
-    if promised := int(np.count_nonzero(facts.promised)):
-        placed = facts.promised & (facts.logs.send_row >= 0)
-        findings.coverage["promised messages"] = int(np.count_nonzero(placed)) / promised
-        if not bool(placed[facts.promised].all()):
-            # Messages without an answered offset are judged by the offset at which they were read.
-            has_offset = np.zeros(len(facts.history.values), dtype=bool)
-            has_offset[facts.logs.value[facts.logs.value >= 0]] = True
-            without_offset = np.flatnonzero(facts.promised & ~placed & ~has_offset[sends.value])
-            if len(without_offset):
-                position = facts.history.meta.words.position
-                findings.doubt(f"{len(without_offset)} acknowledged messages have no known {position}")
+    _record_coverage(facts, findings)
+    _report_unknown_offsets(facts, findings)
     return findings.record()
 
 
-def _operation_text(facts: Facts, ops: Ranged, row: int) -> str:
+def _record_coverage(facts: Facts, findings: Findings) -> None:
+    """Record the share of queues that could be judged, and that of acknowledgements that named an offset."""
+    if queue_count := len(np.unique(facts.logs.queue)):
+        findings.coverage["queues"] = 1 - findings.count(Severity.UNDECIDED, "unreliable-offsets") / queue_count
+    if promised_count := int(np.count_nonzero(facts.promised)):
+        has_offset = facts.promised & (facts.logs.send_row >= 0)
+        findings.coverage["promised messages"] = int(np.count_nonzero(has_offset)) / promised_count
+
+
+def _report_unknown_offsets(facts: Facts, findings: Findings) -> None:
+    """Make the check undecided if neither its acknowledgement nor a read tells the offset of some message."""
     history = facts.history
-    index = int(ops.event[row])
+    answered_without_offset = history.sends.value[facts.promised & (facts.logs.send_row < 0)]
+    if not len(answered_without_offset):
+        return
+    has_offset = np.zeros(len(history.values), dtype=bool)
+    has_offset[facts.logs.value[facts.logs.value >= 0]] = True
+    if count := np.count_nonzero(~has_offset[answered_without_offset]):
+        findings.doubt(f"{count} acknowledged messages have no known {history.meta.words.position}")
+
+
+def _operation_text(facts: Facts, ops: Ranged, row: int) -> str:
+    """Describe a send or a read for a finding, with its time and its offset."""
+    history = facts.history
+    invocation = int(ops.event[row])
     sends = history.sends
-    at = seconds_text(history.time_of(index))
+    at = seconds_text(history.time_of(invocation))
     place = f"{history.meta.words.position} {int(ops.offset[row])}"
-    hits = np.flatnonzero(sends.invoked == index)
-    if len(hits):
-        return f"{value_text(history, int(sends.value[hits[0]]))} (sent at {at}, {place})"
+    send_rows = np.flatnonzero(sends.invoked == invocation)
+    if len(send_rows):
+        return f"{value_text(history, int(sends.value[send_rows[0]]))} (sent at {at}, {place})"
     return f"a read at {at} that returned {place}"
 
 
 def _inversion(facts: Facts, ops: Ranged, later: int, earlier: int) -> Anomaly:
+    """Return the violation for two operations of which the `earlier` one has the higher place in the log."""
     history = facts.history
     queue = int(ops.queue[later])
     first = int(ops.event[earlier])
     second = int(ops.event[later])
-    partner = history.events.partner
-    proof = tuple(int(i) for i in (first, partner[first], second, partner[second]) if i >= 0)
+    completion_of = history.events.partner
+    proof = tuple(int(event) for event in (first, completion_of[first], second, completion_of[second]) if event >= 0)
     text = (
         f"in {facts.queue_name(queue)}, {_operation_text(facts, ops, earlier)} was over before "
         f"{_operation_text(facts, ops, later)} began, and yet stands above it in the log"

@@ -87,12 +87,18 @@ def _counted(calls: Sequence[Call], model: str) -> CallResult:
     return CallResult(model, outcomes[OK], rejected, outcomes[FAIL] - rejected, outcomes[INFO], keys)
 
 
-def _checked(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:
-    """Run the linearizability checker on the calls, and add its doubts to the findings. Returns None if the model does
-    not fit the calls or raises an exception."""
-    budget = BUDGET
+def _budget(calls: Sequence[Call], model: Any) -> api.Budget:
+    """Return the limits of one search. A built-in model (given by name) searches key by key, so keys share the time."""
     if isinstance(model, str) and calls and BUDGET.wall_ms:
-        budget = replace(BUDGET, wall_ms=max(KEY_MS, BUDGET.wall_ms // len({call.key for call in calls})))
+        key_count = len({call.key for call in calls})
+        return replace(BUDGET, wall_ms=max(KEY_MS, BUDGET.wall_ms // key_count))
+    return BUDGET
+
+
+def _checked(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:
+    """Run the linearizability checker on the calls and return its result. What it leaves undecided is added to the
+    findings. Returns None if the model does not fit the calls, or if a user's own model raises an exception."""
+    budget = _budget(calls, model)
     try:
         with garbage_collection_paused():
             converted = model_operations(calls, model if isinstance(model, str) else None)
@@ -125,7 +131,7 @@ def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Fa
     culprit = example.finding.culprit or example.operations[-1]
     shown = example.most_telling(OPERATIONS_SHOWN)
     lines = {operation.invoked_line for operation in shown} | {operation.returned_line for operation in shown}
-    events = tuple(sorted(line - 1 for line in lines if line is not None))
+    events = tuple(sorted(line - 1 for line in lines if line is not None))  # lines count from 1, and events from 0
     sentence = re.sub(r" \(line \d+\)", "", example.finding.sentence)  # the example has times instead
     findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, sentence, example.key or "*", ops=events, core=events))
     findings.details["picture"] = msgspec.to_builtins(example_picture(example, checked.model_name, OPERATIONS_SHOWN))
@@ -172,7 +178,7 @@ def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits,
         last_change = _last_change_ns(facts, writes)
         reads = [call for call in succeeded if call.f in traits.reads]
         read_keys = {call.key for call in reads if (call.time or 0) >= last_change}
-    elif traits.is_own:
+    elif traits.is_own:  # of a user's own model it is not known which answers depend on the state
         return
     else:
         read_keys = _keys_shown_by_answers(calls, traits.name)
@@ -205,7 +211,7 @@ def _keys_shown_by_answers(calls: Sequence[Call], model: str) -> set[Any]:
 
 
 def _doubt_drain(facts: Facts, findings: Findings) -> None:
-    """Doubt a run whose cluster was not healed, running and ready for the final reads."""
+    """Make the check undecided if the cluster was not healed, running and ready for the final reads."""
     for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.READY):
         steps = [step for step in facts.drain.steps.values() if step.rule == rule]
         failures = [step.detail or f"{rule} failed" for step in steps if not step.ok]

@@ -14,7 +14,7 @@ import numpy as np
 from checkers.facts.facts import Facts
 from checkers.facts.subscriptions import unsubscribed_values
 from checkers.facts.text import value_text
-from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int, Mask, equals_next
+from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int, Mask, Reads, equals_next
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 LAG_QUEUES: Final = 64
@@ -36,10 +36,10 @@ def _follows_removal(facts: Facts, entries: Int) -> Mask:
     logs = facts.logs
     if not (history.meta.claims.limits or (facts.retention.by_commands.command >= 0).any()) or not len(logs.value):
         return np.zeros(len(entries), dtype=bool)
-    row = logs.entry_row[entries]
-    before = logs.value[np.maximum(row - 1, 0)]
+    log_row = logs.entry_row[entries]
+    previous_value = logs.value[np.maximum(log_row - 1, 0)]
     read_ns = history.events.time[history.reads.returned[history.entries.read[entries]]]
-    result: Mask = (row > 0) & (before >= 0) & (facts.retention.perhaps_gone[before] <= read_ns)
+    result: Mask = (log_row > 0) & (previous_value >= 0) & (facts.retention.perhaps_gone[previous_value] <= read_ns)
     return result
 
 
@@ -51,8 +51,10 @@ def _follows_consumed(facts: Facts, entries: Int) -> Mask:
     if not history.meta.claims.consuming_removes:
         return np.zeros(len(entries), dtype=bool)
     received = history.entries.value[history.reads.group[history.entries.read] >= 0]
-    waiting = np.cumsum(logs.settled & ~np.isin(logs.value, received))
-    result: Mask = waiting[logs.entry_row[entries] - 1] == waiting[logs.entry_row[entries - 1]]
+    unconsumed_so_far = np.cumsum(logs.settled & ~np.isin(logs.value, received))
+    previous_row = logs.entry_row[entries - 1]
+    last_skipped_row = logs.entry_row[entries] - 1
+    result: Mask = unconsumed_so_far[last_skipped_row] == unconsumed_so_far[previous_row]
     return result
 
 
@@ -64,8 +66,9 @@ def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
     groups = history.reads.group[history.entries.read[later]]
     for number, group in enumerate(history.groups if history.meta.traits.routes else ()):
         is_rejected = (logs.value >= 0) & unsubscribed_values(history, group)[logs.value]
-        wanted = np.cumsum(logs.settled & ~is_rejected)
-        marked |= (groups == number) & (wanted[logs.entry_row[later] - 1] == wanted[logs.entry_row[earlier]])
+        wanted_so_far = np.cumsum(logs.settled & ~is_rejected)
+        wanted_between = wanted_so_far[logs.entry_row[later] - 1] - wanted_so_far[logs.entry_row[earlier]]
+        marked |= (groups == number) & (wanted_between == 0)
     return marked
 
 
@@ -258,7 +261,8 @@ def _reads_from_offset(facts: Facts) -> Int:
 
 
 def _first_row_between(facts: Facts, queues: Int, begins: Int, ends: Int) -> Int:
-    """Return for each queue the first settled row of the logs with `begin <= offset < end`, or -1 if it has none."""
+    """Return for each queue the first row of the logs with `begin <= offset < end`, or -1 if it has none. Only
+    `settled` rows count: those that no failover has rightly discarded."""
     logs = facts.logs
     settled = np.flatnonzero(logs.settled)
     # Queue and offset are packed into one sorted key, so that one binary search serves all queues.
@@ -382,14 +386,14 @@ def _largest_lags(facts: Facts) -> Iterator[tuple[int, int, int]]:
     rows = rows[np.lexsort((reads.returned[rows], reads.queue[rows]))]
     queues = reads.queue[rows]
     for queue in np.unique(queues).tolist():
-        low, high = facts.logs.span(queue)
-        if low == high:
+        log_start, log_stop = facts.logs.span(queue)
+        if log_start == log_stop:
             continue
-        left, right = np.searchsorted(queues, [queue, queue + 1])
-        of_queue = rows[left:right]
+        reads_start, reads_stop = np.searchsorted(queues, [queue, queue + 1])
+        of_queue = rows[reads_start:reads_stop]
         read_ns = facts.history.events.time[reads.invoked[of_queue]]
-        positions = _positions(of_queue, reads.process, highest, reads.clear)
-        lags = _lags(facts.logs.offset[low:high], known_since[low:high], positions, read_ns)
+        positions = _positions(reads, of_queue, highest)
+        lags = _lags(facts.logs.offset[log_start:log_stop], known_since[log_start:log_stop], positions, read_ns)
         worst = int(lags.argmax())
         yield queue, int(lags[worst]), int(read_ns[worst])
 
@@ -409,7 +413,8 @@ def _lags(offsets: Int, known_since: Int, positions: Int, read_ns: Int) -> Int:
 
 
 def _known_since(facts: Facts) -> Int:
-    """Return for each row of the logs when an answer to a send or a read first showed it; NEVER if it is disowned."""
+    """Return for each row of the logs when an answer to a send or a read first showed it. It is NEVER for a message
+    that a failover has rightly discarded."""
     history = facts.history
     logs = facts.logs
     known_since = np.full(len(logs.queue), NEVER, dtype=np.int64)
@@ -431,17 +436,14 @@ def _highest_offsets(facts: Facts) -> Int:
     return highest
 
 
-def _positions(rows: Int, process: Int, highest: Int, clear: Int) -> Int:
-    """Return for each read the highest offset that its process had got by the end of the read, since it last changed
-    its position."""
-    position = np.full(len(rows), -1, dtype=np.int64)
-    last: dict[int, int] = {}
-    for place, (reader, top, cleared) in enumerate(
-        zip(process[rows].tolist(), highest[rows].tolist(), clear[rows].tolist(), strict=True)
-    ):
-        if cleared:
-            last.pop(reader, None)
-        if top >= 0:
-            last[reader] = max(top, last.get(reader, -1))
-        position[place] = last.get(reader, -1)
-    return position
+def _positions(reads: Reads, rows: Int, highest: Int) -> Int:
+    """Return for each of these reads the highest offset that its process had got since its last seek, or -1. `highest`
+    has the highest offset of every single read."""
+    positions = []
+    by_process: dict[int, int] = {}
+    columns = zip(reads.process[rows].tolist(), highest[rows].tolist(), reads.clear[rows].tolist(), strict=True)
+    for process, offset, follows_seek in columns:
+        previous = -1 if follows_seek else by_process.get(process, -1)
+        by_process[process] = max(offset, previous)
+        positions.append(by_process[process])
+    return np.array(positions, dtype=np.int64)

@@ -26,7 +26,7 @@ from checkers.checks.order.poll_and_send_order import (
 )
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text, value_text
-from checkers.history.columns import FAIL, HANDLE, OK, Int
+from checkers.history.columns import FAIL, HANDLE, OK, Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.READ_AS_WRITTEN
@@ -40,23 +40,23 @@ def check_read_as_written(facts: Facts) -> Record:
     report_copies(facts, findings)
     report_wrong_queues(facts, findings)
     report_lost_writes(facts, findings)
-    _unseen(facts, findings)
+    _report_unseen(facts, findings)
     report_inside_polls(facts, findings)
     report_between_polls(facts, findings)
     report_requested_offsets(facts, findings)
     report_send_order(facts, findings)
-    _aborted_reads(facts, findings)
-    _future_reads(facts, findings)
-    _handled_counts(facts, findings)
+    _report_aborted_reads(facts, findings)
+    _report_future_reads(facts, findings)
+    _count_handlings(facts, findings)
     measure_lag(facts, findings)
     findings.counts["distinct entries"] = len(facts.logs.queue)
     findings.counts["entries read"] = len(facts.history.entries)
     return findings.record()
 
 
-def _unseen(facts: Facts, findings: Findings) -> None:
-    """Report acknowledged messages that nobody had read by the end. Where the drain decides they are lost, and C1
-    reports them; elsewhere they are undecided."""
+def _report_unseen(facts: Facts, findings: Findings) -> None:
+    """Count the acknowledged messages that nobody ever read, and report those as undecided whose loss the final read
+    cannot prove. The check acknowledged-survive reports the proven losses."""
     missing = facts.lost.undecided
     undecided = missing[~facts.logs.seen[facts.history.sends.value[missing]]]
     findings.counts["unseen"] = len(undecided) + len(facts.lost.lost)
@@ -64,10 +64,8 @@ def _unseen(facts: Facts, findings: Findings) -> None:
         value = value_text(facts.history, int(facts.history.sends.value[row]))
         name = facts.queue_name(int(facts.send_queue[row]))
         ops = (int(facts.history.sends.invoked[row]), int(facts.history.sends.returned[row]))
-        findings.found(
-            Anomaly("unseen", Severity.UNDECIDED, f"{value} was acknowledged and never read from {name}", name,
-                    (value,), (), ops, ops)
-        )  # fmt: skip
+        text = f"{value} was acknowledged and never read from {name}"
+        findings.found(Anomaly("unseen", Severity.UNDECIDED, text, name, values=(value,), ops=ops, core=ops))
     findings.more("unseen", Severity.UNDECIDED, len(undecided) - KEPT_PER_TYPE)
 
 
@@ -97,8 +95,8 @@ def _read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anom
     return Anomaly(kind, Severity.VIOLATION, text, queue, (name,), (offset,), ops=ops, core=ops)
 
 
-def _aborted_reads(facts: Facts, findings: Findings) -> None:
-    """Report G1a: an ok read returned a value whose send had certainly failed."""
+def _report_aborted_reads(facts: Facts, findings: Findings) -> None:
+    """Report successful reads of a value whose send had certainly failed (an aborted read, Adya's anomaly G1a)."""
     entries = facts.history.entries
     reads = facts.history.reads
     sends = facts.history.sends
@@ -109,7 +107,7 @@ def _aborted_reads(facts: Facts, findings: Findings) -> None:
     _report_reads(facts, findings, "G1a", np.flatnonzero(bad), "although its send had certainly failed")
 
 
-def _future_reads(facts: Facts, findings: Findings) -> None:
+def _report_future_reads(facts: Facts, findings: Findings) -> None:
     """Report reads that were over before the value that they returned was sent."""
     entries = facts.history.entries
     reads = facts.history.reads
@@ -117,12 +115,12 @@ def _future_reads(facts: Facts, findings: Findings) -> None:
     if not len(sends) or not len(entries):
         return
     sender = np.where(entries.value >= 0, facts.logs.sender[entries.value], -1)
-    over = facts.history.events.position[reads.returned[entries.read]]
-    bad = (sender >= 0) & (over < sends.begin[sender])
-    _report_reads(facts, findings, "future-read", np.flatnonzero(bad), "before it was sent")
+    read_end = facts.history.events.position[reads.returned[entries.read]]
+    is_before_send = (sender >= 0) & (read_end < sends.begin[sender])
+    _report_reads(facts, findings, "future-read", np.flatnonzero(is_before_send), "before it was sent")
 
 
-def _handled_counts(facts: Facts, findings: Findings) -> None:
+def _count_handlings(facts: Facts, findings: Findings) -> None:
     """Count for each group how often its messages were handled. More than once is a note, since no group promises
     otherwise."""
     history = facts.history
@@ -130,21 +128,29 @@ def _handled_counts(facts: Facts, findings: Findings) -> None:
     entries = history.entries
     handled = (reads.kind == HANDLE) & (reads.type == OK)
     for group in np.unique(reads.group[handled]).tolist():
-        mine = (handled & (reads.group == group))[entries.read] & (entries.value >= 0)
-        counts = np.bincount(entries.value[mine])
-        times, messages = np.unique(counts[counts > 0], return_counts=True)
+        of_group = (handled & (reads.group == group))[entries.read] & (entries.value >= 0)
+        count_by_value = np.bincount(entries.value[of_group])
+        counts, messages_with_count = np.unique(count_by_value[count_by_value > 0], return_counts=True)
+        histogram = dict(zip(map(str, counts.tolist()), messages_with_count.tolist(), strict=True))
         name = history.groups[group] if group >= 0 else "?"
-        findings.details.setdefault("handled times", {})[name] = {
-            str(int(n)): int(m) for n, m in zip(times, messages, strict=True)
-        }
-        repeated = int(messages[times > 1].sum())
-        if repeated:
-            most = int(np.argmax(counts))
-            rows = np.unique(entries.read[np.flatnonzero(mine & (entries.value == most))])[:4]
-            ops = tuple(int(i) for row in rows for i in (reads.invoked[row], reads.returned[row]))
-            example = value_text(history, most)
-            text = f"group {name} handled {repeated} messages more than once, {example} {int(counts[most])} times"
-            findings.found(Anomaly("consume-count", Severity.NOTE, text, name, (example,), (), ops, ops))
+        findings.details.setdefault("handled times", {})[name] = histogram
+        if (counts > 1).any():
+            findings.found(_repeated_handling_note(facts, name, of_group, count_by_value))
+
+
+def _repeated_handling_note(facts: Facts, group: str, of_group: Mask, count_by_value: Int) -> Anomaly:
+    """Return the note that a group handled messages more than once. Its evidence is up to four handlings of the most
+    frequent one. `of_group` marks the entries that the group handled."""
+    history = facts.history
+    most_frequent = int(np.argmax(count_by_value))
+    handlings = np.unique(history.entries.read[of_group & (history.entries.value == most_frequent)])
+    ops: tuple[int, ...] = ()
+    for row in handlings[:4]:
+        ops += (int(history.reads.invoked[row]), int(history.reads.returned[row]))
+    repeated = np.count_nonzero(count_by_value > 1)
+    example = value_text(history, most_frequent)
+    text = f"group {group} handled {repeated} messages more than once, {example} {count_by_value[most_frequent]} times"
+    return Anomaly("consume-count", Severity.NOTE, text, group, values=(example,), ops=ops, core=ops)
 
 
 CHECKER: Final = Checker(

@@ -28,11 +28,12 @@ class CpuTimes:
     operation took."""
 
     def __init__(self, all_samples: Sequence[NodeSamples], done: Int, clients: Collection[str]) -> None:
+        """`done` has the end times of the run's operations, and `clients` the names of the client hosts."""
         self._clients = {samples.index for samples in all_samples if samples.node in clients}
-        self._lives: dict[str, list[NodeSamples]] = {}
+        self._samples_by_node: dict[str, list[NodeSamples]] = {}
         for samples in all_samples:
-            self._lives.setdefault(samples.node, []).append(samples)
-        self._done = done
+            self._samples_by_node.setdefault(samples.node, []).append(samples)
+        self._operation_ends = done
 
     def explains_growth(self, times: ResponseTimes, asked: Int, grown_ms: float) -> bool:
         """Tell whether a shortage of CPUs explains that response times grew: the node and its clients waited longer
@@ -42,14 +43,14 @@ class CpuTimes:
         end = int(asked[-1])
         first_half = (begin, middle)
         second_half = (middle, end)
-        of_node = self._lives.get(times.node, [])
+        of_node = self._samples_by_node.get(times.node, [])
         added_wait_ms = _added_wait_ms(of_node, first_half, second_half)
         added_wait_ms += _added_wait_ms(self._samples_of_askers(times), first_half, second_half)
-        is_dearer = self.cost(times.node, *second_half) >= DEARER * self.cost(times.node, *first_half)
+        costs_more_cpu = self.cost(times.node, *second_half) >= DEARER * self.cost(times.node, *first_half)
         added_cpu_ms = _added_cpu_rate(of_node, first_half, second_half) * (end - middle) * 1e3
         # On average, each answer of the second half is later by half of the growth.
         is_spent_computing = added_cpu_ms >= COMPUTED * grown_ms / 2 * (len(asked) / 2)
-        has_more_work = is_dearer and is_spent_computing
+        has_more_work = costs_more_cpu and is_spent_computing
         return grown_ms <= TURNS * added_wait_ms and not has_more_work
 
     def _samples_of_askers(self, times: ResponseTimes) -> list[NodeSamples]:
@@ -60,29 +61,34 @@ class CpuTimes:
         return self._samples_of(hosts)
 
     def _samples_of(self, indices: Collection[int]) -> list[NodeSamples]:
-        return [samples for samples in chain(*self._lives.values()) if samples.index in indices]
+        return [samples for samples in chain(*self._samples_by_node.values()) if samples.index in indices]
 
     def explains(self, node: str, begin: int, end: int) -> float:
-        """Return how many milliseconds of a response time a shortage of CPUs may explain."""
-        return TURNS * max((samples.wait_ms(begin, end) for samples in self._lives.get(node, ())), default=0.0)
+        """Return how many milliseconds of a response time a shortage of CPUs may explain: the node's wait for a CPU
+        between `begin` and `end`, times the number of such waits that one answer may need (`TURNS`)."""
+        return TURNS * max(
+            (samples.wait_ms(begin, end) for samples in self._samples_by_node.get(node, ())), default=0.0
+        )
 
     def costs(self, samples: NodeSamples, done: Int) -> tuple[Int, Float]:
         """Divide the operations into blocks, and return each block's end and a node's CPU milliseconds per operation.
 
         If the clients' CPU time has grown too, the machine became slower, and the result is corrected by that factor.
         """
-        edges = done[np.linspace(0, len(done) - 1, BLOCKS + 1).astype(np.int64)]
-        clients_ms = _cpu_ms_between(edges, self._samples_of(self._clients))
-        usual_ms = float(np.median(clients_ms[: BLOCKS // 4]))
-        slowdown = np.maximum(clients_ms / usual_ms, 1.0) if usual_ms > 0 else np.ones(BLOCKS)
-        node_ms = _cpu_ms_between(edges, [samples])
-        return edges[1:], node_ms / slowdown * BLOCKS / len(done)
+        block_edges = done[np.linspace(0, len(done) - 1, BLOCKS + 1).astype(np.int64)]
+        clients_ms = _cpu_ms_between(block_edges, self._samples_of(self._clients))
+        first_quarter_ms = float(np.median(clients_ms[: BLOCKS // 4]))
+        slowdown = np.maximum(clients_ms / first_quarter_ms, 1.0) if first_quarter_ms > 0 else np.ones(BLOCKS)
+        node_ms = _cpu_ms_between(block_edges, [samples])
+        return block_edges[1:], node_ms / slowdown * BLOCKS / len(done)
 
     def cost(self, node: str, begin: int, end: int) -> float:
-        """Return the CPU time of a node for each operation of the run, in milliseconds."""
-        count = int(np.count_nonzero((self._done >= begin) & (self._done <= end)))
-        used = max((samples.rate("cpu_s", begin, end) for samples in self._lives.get(node, ())), default=0.0)
-        return used * (end - begin) * 1e3 / max(count, 1)
+        """Return a node's CPU milliseconds between two times, divided by the number of operations that ended then."""
+        count = int(np.count_nonzero((self._operation_ends >= begin) & (self._operation_ends <= end)))
+        cpu_s_per_ns = max(
+            (samples.rate("cpu_s", begin, end) for samples in self._samples_by_node.get(node, ())), default=0.0
+        )
+        return cpu_s_per_ns * (end - begin) * 1e3 / max(count, 1)
 
 
 def _cpu_ms_between(edges: Int, processes: Sequence[NodeSamples]) -> Float:

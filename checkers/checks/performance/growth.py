@@ -58,7 +58,7 @@ class Trend:
         return self.end / least if least > 0 else 0.0
 
     def beyond(self, limit: Limit) -> bool:
-        """Tell whether the trend is growth by this limit."""
+        """Tell whether the rise lasts, and reaches all three thresholds of a limit: total, ratio and slope."""
         grown = self.end - self.begin
         enough = grown >= limit.total and self.end >= limit.ratio * min(self.begin, self.before)
         return self.lasting and enough and self.slope >= limit.slope
@@ -132,18 +132,24 @@ def _mostly_rises(differences: Float) -> bool:
 
 
 def growth(done: Float, value: Float, limit: Limit) -> tuple[Trend, bool] | None:
-    """Return how a figure moved and whether that is growth, in all of the run or in its later half alone."""
-    moved = trend(done, value)
-    if moved is None:
+    """Return the trend of `value` over `done` (thousands of operations) and whether it exceeds the limit; None for too
+    few points. If only the later half of the run exceeds it, the trend is that of this half."""
+    whole_run = trend(done, value)
+    if whole_run is None:
         return None
-    if moved.beyond(limit):
-        return moved, True
-    lately = later_trend(done, value)
-    return (moved, False) if lately is None or not lately.beyond(limit) else (lately, True)
+    if whole_run.beyond(limit):
+        return whole_run, True
+    later_half = later_trend(done, value)
+    if later_half is not None and later_half.beyond(limit):
+        return later_half, True
+    return whole_run, False
 
 
 def later_trend(done: Float, value: Float) -> Trend | None:
-    """Return how a figure moved in the later half of the run."""
-    late = done >= (done[0] + done[-1]) / 2
-    moved = trend(done[late], value[late])
-    return moved and replace(moved, before=float(np.nanmedian(value[~late])))
+    """Return the trend of `value` over the later half of `done` (thousands of operations), with the median of the
+    earlier half as `before`. Returns None for too few points."""
+    is_late = done >= (done[0] + done[-1]) / 2
+    later_half = trend(done[is_late], value[is_late])
+    if later_half is None:
+        return None
+    return replace(later_half, before=float(np.nanmedian(value[~is_late])))

@@ -159,26 +159,36 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
     """Return for each instant the number of its phase, and the phases' names: *before* all faults, *during* each,
     *recovery* from the end of its healing until the service is back, and *steady*."""
     names = ["before", "steady"]
-    phase = np.where(when < min((w.disturbs_from for w in facts.windows), default=int(NEVER)), 0, 1).astype(np.int64)
-    load_end = facts.span.load_end
-    found = outages(send_scope(facts, send_answers(facts)), facts.windows, (facts.span.load_begin, load_end))
-    ends: list[int] = []
-    for window, period in zip(facts.windows, fault_periods(facts.windows, load_end), strict=True):
-        over = window.heal_end if window.heal_seen else window.inject_end
-        returns = [outage.possible[1] for outage in outages_of(period, found) if outage.noticed < over + HOLD_NS]
-        ends.append(max(over, min(max(returns, default=over), load_end)))
-    for number, (window, over) in enumerate(zip(facts.windows, ends, strict=True)):
-        names += [f"during {window.id}", f"recovery {window.id}"]
-        healed = window.heal_end if window.heal_seen or not window.permanent else window.inject_end
-        phase[(when > healed) & (when <= over)] = 3 + 2 * number
-    for number, window in enumerate(facts.windows):
-        healed = window.heal_end if window.heal_seen or not window.permanent else window.inject_end
-        phase[(when >= window.disturbs_from) & (when <= healed)] = 2 + 2 * number
+    first_fault = min((fault.disturbs_from for fault in facts.windows), default=int(NEVER))
+    phase = np.where(when < first_fault, names.index("before"), names.index("steady")).astype(np.int64)
+    fault_phases = []
+    for fault, recovered in zip(facts.windows, _recovery_ends(facts), strict=True):
+        healed = fault.heal_end if fault.heal_seen or not fault.permanent else fault.inject_end
+        fault_phases.append((len(names), fault.disturbs_from, healed))
+        names.append(f"during {fault.id}")
+        phase[(when > healed) & (when <= recovered)] = len(names)
+        names.append(f"recovery {fault.id}")
+    for number, begin, end in fault_phases:  # assigned last, so that a fault overrides the recovery from another one
+        phase[(when >= begin) & (when <= end)] = number
     return phase, names
 
 
+def _recovery_ends(facts: Facts) -> list[int]:
+    """Return for each fault when it had ended and sends worked again. An outage counts until the end of the load at
+    most, and only if it was noticed before `HOLD_NS` after the end of the fault."""
+    load_end = facts.span.load_end
+    all_outages = outages(send_scope(facts, send_answers(facts)), facts.windows, (facts.span.load_begin, load_end))
+    ends: list[int] = []
+    for fault, period in zip(facts.windows, fault_periods(facts.windows, load_end), strict=True):
+        fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
+        caused = [outage for outage in outages_of(period, all_outages) if outage.noticed < fault_end + HOLD_NS]
+        outage_end = max((outage.possible[1] for outage in caused), default=fault_end)
+        ends.append(max(fault_end, min(outage_end, load_end)))
+    return ends
+
+
 def _delivered(facts: Facts) -> Int:
-    """Return for each value when an ordinary read that returned it first ended ok (NEVER: none did)."""
+    """Return for each value when a successful read first returned it, or NEVER. The lab's final read does not count."""
     history = facts.history
     reads = facts.history.reads
     entries = facts.history.entries
@@ -191,15 +201,18 @@ def _delivered(facts: Facts) -> Int:
 def _is_read(facts: Facts) -> Mask:
     """Mark the sends to queues that somebody reads during the load; of others no delivery is expected."""
     reads = facts.history.reads
-    read = np.zeros(len(facts.history.queues) + 1, dtype=bool)
+    read = np.zeros(len(facts.history.queues) + 1, dtype=bool)  # the extra element is for an unknown queue (-1)
     read[np.unique(reads.queue[(reads.kind != DRAIN) & (reads.queue >= 0)])] = True
     marked: Mask = read[facts.send_queue]
     return marked & (facts.send_queue >= 0)
 
 
 def _row(quantity: str, phase: str, took: Int, censored: int = 0) -> dict[str, Any]:
-    """Return the quantiles of one set in milliseconds. A quantile that censored messages may exceed is `[x, null]`,
-    which means above x."""
+    """Return a table row with the quantiles of the durations `took`, in milliseconds.
+
+    `censored` counts further operations that never finished. A quantile that falls among those is `[x, None]`, which
+    means above x. Without any operation it is None.
+    """
     ordered = np.sort(took) / 1e6
     total = len(ordered) + censored
     row: dict[str, Any] = {"what": quantity, "phase": phase, "count": len(ordered), "censored": censored}
@@ -207,8 +220,11 @@ def _row(quantity: str, phase: str, took: Int, censored: int = 0) -> dict[str, A
         rank = max(0, int(np.ceil(share * total)) - 1)
         if rank < len(ordered):
             row[name] = round(float(ordered[rank]), 3)
+        elif total:
+            longest_ms = round(float(ordered[-1]), 3) if len(ordered) else 0.0
+            row[name] = [longest_ms, None]
         else:
-            row[name] = [round(float(ordered[-1]), 3) if len(ordered) else 0.0, None] if total else None
+            row[name] = None
     return row
 
 
@@ -220,7 +236,7 @@ def _row_with_unpromised(promised: Int, in_vain: Int) -> dict[str, Any] | None:
     row = _row("send", "all", promised, len(in_vain))
     waited = _row("send", "all", np.concatenate([promised, in_vain]))
     for name in QUANTILES:
-        if isinstance(row[name], list):
+        if isinstance(row[name], list):  # [x, None] means above x
             row[name] = [max(row[name][0], waited[name]), None]
     return row
 
@@ -240,12 +256,13 @@ def _by_queue(facts: Facts, good: Mask, took: Int) -> list[dict[str, Any]]:
     return rows
 
 
-def _histogram(took: Int) -> list[list[float]]:
-    """Return the bins that are not empty as [upper end, count]."""
-    if not len(took):
+def _histogram(took_ns: Int) -> list[list[float]]:
+    """Return a histogram of durations as [upper end in ms, count] for each bin that is not empty. The bins grow by the
+    factor `BIN`, and begin at one microsecond."""
+    if not len(took_ns):
         return []
-    place = np.ceil(np.log(np.maximum(took / 1e6, 1e-3)) / np.log(BIN)).astype(np.int64)
-    bins, counts = np.unique(place, return_counts=True)
+    bin_numbers = np.ceil(np.log(np.maximum(took_ns / 1e6, 1e-3)) / np.log(BIN)).astype(np.int64)
+    bins, counts = np.unique(bin_numbers, return_counts=True)
     return [[round(float(BIN**number), 4), int(count)] for number, count in zip(bins, counts, strict=True)]
 
 
@@ -258,7 +275,7 @@ def _check_bounds(
             findings.doubt(f"there is no quantile {name}; there are {', '.join(QUANTILES)}")
         elif row is None:
             findings.doubt(f"no {quantity} was measured, so whether {name} is within {bound:g} ms is not known")
-        elif isinstance(row[name], list):
+        elif isinstance(row[name], list):  # [x, None] means above x
             _report_exceeded(facts, findings, f"{name} of {quantity} is above", row[name][0], bound)
         elif row[name] > bound:
             _report_exceeded(facts, findings, f"{name} of {quantity} is", row[name], bound)

@@ -88,20 +88,22 @@ def check_nodes_steady(facts: Facts) -> Record:
     findings.judged_nothing = _why_only_notes(facts)
     severity = Severity.NOTE if findings.judged_nothing else Severity.VIOLATION
 
-    done = operations(facts)
-    findings.counts["operations"] = len(done)
+    operation_ends = operations(facts)
+    findings.counts["operations"] = len(operation_ends)
     without_faults = outside_faults(facts)
-    calm = without_faults & ~facts.idle.is_idle_at(facts.history.events.time)  # an idle node answers sooner
-    delivered = deliveries(facts, calm)
-    all_times = [*response_times(facts, calm), *replication_lags(facts, calm), *delivered]
-    machine = CpuTimes(sampled, done, meta.clients)
+    is_undisturbed = without_faults & ~facts.idle.is_idle_at(facts.history.events.time)  # an idle node answers sooner
+    delivered = deliveries(facts, is_undisturbed)
+    all_times = [*response_times(facts, is_undisturbed), *replication_lags(facts, is_undisturbed), *delivered]
+    machine = CpuTimes(sampled, operation_ends, meta.clients)
 
-    if len(done) >= OPERATIONS:
-        warm_from = int(done[int(WARM * len(done))])
-        trends = _report_resources(findings, severity, facts, nodes, done)
-        trends += _report_cpu_time(findings, severity, nodes, done, machine)
-        trends += _report_slowing(findings, severity, all_times, done, machine)
-        trends += _report_partly_slowing(findings, severity, courses(facts, calm, warm_from), all_times, done, machine)
+    if len(operation_ends) >= OPERATIONS:
+        warm_from = int(operation_ends[int(WARM * len(operation_ends))])
+        trends = _report_resources(findings, severity, facts, nodes, operation_ends)
+        trends += _report_cpu_time(findings, severity, nodes, operation_ends, machine)
+        trends += _report_slowing(findings, severity, all_times, operation_ends, machine)
+        trends += _report_partly_slowing(
+            findings, severity, courses(facts, is_undisturbed, warm_from), all_times, operation_ends, machine
+        )
         findings.details["growth"] = trends
     _compare_with_peers(facts, findings, severity, all_times, machine)
     _report_unanswered(findings, severity, "unanswered", unanswered_requests(facts, without_faults, all_times))
@@ -145,12 +147,11 @@ def outside_faults(facts: Facts) -> Mask:
     """Mark the events under load that are outside of all faults, and further from each fault than the time that an
     operation may take."""
     time = facts.history.events.time
-    calm: Mask = (time >= facts.span.load_begin) & (time <= facts.span.load_end)
-    for window in facts.windows:
-        calm &= (time < window.disturbs_from - facts.history.meta.operation_timeout_ns) | (
-            time > window.heal_end + facts.history.meta.operation_timeout_ns
-        )
-    return calm
+    is_undisturbed: Mask = (time >= facts.span.load_begin) & (time <= facts.span.load_end)
+    timeout_ns = facts.history.meta.operation_timeout_ns
+    for fault in facts.windows:
+        is_undisturbed &= (time < fault.disturbs_from - timeout_ns) | (time > fault.heal_end + timeout_ns)
+    return is_undisturbed
 
 
 def operations(facts: Facts) -> Int:
@@ -164,26 +165,27 @@ def operations(facts: Facts) -> Int:
     return ended
 
 
-def _thousands(done: Int, time: Int) -> Float:
-    """Convert times to the thousands of operations that had ended by then. `done` has their sorted end times."""
-    return np.searchsorted(done, time).astype(np.float64) / 1e3
+def _thousands_done(operation_ends: Int, time: Int) -> Float:
+    """Convert times to the thousands of operations that had ended by then. `operation_ends` must be sorted."""
+    return np.searchsorted(operation_ends, time).astype(np.float64) / 1e3
 
 
 def _report_resources(
-    findings: Findings, severity: Severity, facts: Facts, nodes: Iterable[NodeSamples], done: Int
+    findings: Findings, severity: Severity, facts: Facts, nodes: Iterable[NodeSamples], operation_ends: Int
 ) -> list[dict[str, Any]]:
-    """Report nodes whose use of the machine grows."""
+    """Report nodes whose memory, files, threads or the like grow with the number of operations after the warm-up.
+    Returns a row of the table of trends for each node and resource."""
     rows = []
     for samples in nodes:
-        inside = ~facts.idle.is_idle_at(samples.time) & (samples.time <= facts.span.load_end)
-        place = _thousands(done, samples.time)
-        inside &= place >= WARM * len(done) / 1e3
+        is_measured = ~facts.idle.is_idle_at(samples.time) & (samples.time <= facts.span.load_end)
+        thousands = _thousands_done(operation_ends, samples.time)
+        is_measured &= thousands >= WARM * len(operation_ends) / 1e3
         for name, figure in FIGURES.items():
             values = samples.figures.get(name)
             limit = figure.limit
-            if name == "sockets":
+            if name == "sockets":  # each client thread may open one more connection
                 limit = replace(limit, total=limit.total + facts.history.meta.threads)
-            judged = None if values is None else growth(place[inside], values[inside], limit)
+            judged = None if values is None else growth(thousands[is_measured], values[is_measured], limit)
             if judged is None:
                 continue
             rows.append(_report_growth(findings, severity, samples, figure, *judged))
@@ -191,17 +193,18 @@ def _report_resources(
 
 
 def _report_cpu_time(
-    findings: Findings, severity: Severity, nodes: Iterable[NodeSamples], done: Int, machine: CpuTimes
+    findings: Findings, severity: Severity, nodes: Iterable[NodeSamples], operation_ends: Int, machine: CpuTimes
 ) -> list[dict[str, Any]]:
-    """Report nodes that need ever more CPU time for each operation, as one does that searches all that it has
-    stored."""
+    """Report nodes that need ever more CPU time for each operation after the warm-up. Returns a row of the table of
+    trends for each node that ran all that time."""
     rows = []
-    warm = done[int(WARM * len(done)) :]
+    after_warm_up = operation_ends[int(WARM * len(operation_ends)) :]
     for samples in nodes:
-        if samples.time[0] > warm[0] or samples.time[-1] < warm[-(len(warm) // BLOCKS)]:  # it did not run all the time
+        last_block_begin = after_warm_up[-(len(after_warm_up) // BLOCKS)]
+        if samples.time[0] > after_warm_up[0] or samples.time[-1] < last_block_begin:
             continue
-        when, cost = machine.costs(samples, warm)
-        judged = growth(_thousands(done, when), cost, WORK.limit)
+        when, cost = machine.costs(samples, after_warm_up)
+        judged = growth(_thousands_done(operation_ends, when), cost, WORK.limit)
         if judged is None:
             continue
         rows.append(_report_growth(findings, severity, samples, WORK, *judged))
@@ -209,40 +212,37 @@ def _report_cpu_time(
 
 
 def _report_growth(
-    findings: Findings, severity: Severity, samples: NodeSamples, figure: Figure, moved: Trend, growing: bool
+    findings: Findings, severity: Severity, samples: NodeSamples, figure: Figure, fitted: Trend, growing: bool
 ) -> dict[str, Any]:
     """Add a finding if a node's figure is `growing`, and return the figure's row for the table of trends."""
     if growing:
-        _report(
-            findings,
-            severity,
-            figure.finding,
-            samples.node,
-            _growth_text(samples.node, figure, moved),
-            False,
-            samples.index,
-        )
-    return _row(samples.node, figure, moved, growing)
+        text = _growth_text(samples.node, figure, fitted)
+        _report(findings, severity, figure.finding, samples.node, text, excused=False, index=samples.index)
+    return _row(samples.node, figure, fitted, growing)
 
 
 def _report_slowing(
-    findings: Findings, severity: Severity, all_times: Iterable[ResponseTimes], done: Int, machine: CpuTimes
+    findings: Findings, severity: Severity, all_times: Iterable[ResponseTimes], operation_ends: Int, machine: CpuTimes
 ) -> list[dict[str, Any]]:
-    """Report nodes whose answers take longer and longer, in the whole run or in its later half."""
+    """Report nodes whose answers take longer and longer, in the whole run or in its later half. Returns a row of the
+    table of trends for each node and kind of request."""
     rows: dict[tuple[str, str], dict[str, Any]] = {}
-    quick = [(times, points) for times in all_times if (points := _quick(times, done)) is not None]
-    for course in (trend, later_trend):
-        trends = [(times, moved) for times, points in quick if (moved := course(*points)) is not None]
-        for times, moved in trends:
+    series = [
+        (times, points) for times in all_times if (points := _quick_times_by_block(times, operation_ends)) is not None
+    ]
+    for fit in (trend, later_trend):
+        trends = [(times, fitted) for times, points in series if (fitted := fit(*points)) is not None]
+        for times, fitted in trends:
             limits = _slowdown_limits(times, trends)
             figure = Figure("latency-growth", f"time for {times.kind}", limits[0], "ms")
-            growing = any(moved.beyond(limit) for limit in limits)
+            growing = any(fitted.beyond(limit) for limit in limits)
             key = (times.node, times.kind)
+            # The later half replaces the row of the whole run only if it alone shows growth.
             if key in rows and (rows[key]["growing"] or not growing):
                 continue
-            rows[key] = _row(times.node, figure, moved, growing)
+            rows[key] = _row(times.node, figure, fitted, growing)
             if growing:
-                _report_latency_growth(findings, severity, times, figure, moved, done, machine)
+                _report_latency_growth(findings, severity, times, figure, fitted, operation_ends, machine)
     return list(rows.values())
 
 
@@ -250,26 +250,29 @@ def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes,
     """Return the limits beyond any of which response times count as growing. They allow for the slowdown of the
     nodes that do other work, which the machine has probably caused."""
     peers = {other.node for other, _ in trends if other.kind == times.kind}
-    other_ratios = [moved.ratio for other, moved in trends if other.node not in peers and moved.ratio > 0]
+    other_ratios = [fitted.ratio for other, fitted in trends if other.node not in peers and fitted.ratio > 0]
     if not other_ratios:
-        return [Limit(LONGER_MS, times.least_ms, LONGER)]
-    ratio = LONGER * max(float(np.median(other_ratios)), 1.0)
-    return [Limit(LONGER_MS, times.least_ms, ratio), Limit(CLEAR_MS, times.clear_ms, ratio)]
+        return [Limit(slope=LONGER_MS, total=times.least_ms, ratio=LONGER)]
+    machine_slowdown = max(float(np.median(other_ratios)), 1.0)
+    ratio = LONGER * machine_slowdown
+    return [
+        Limit(slope=LONGER_MS, total=times.least_ms, ratio=ratio),
+        Limit(slope=CLEAR_MS, total=times.clear_ms, ratio=ratio),
+    ]
 
 
-def _quick(times: ResponseTimes, done: Int) -> tuple[Float, Float] | None:
-    """Return the times and the durations of the quick answers, one of each for every block of answers; None if there
-    are too few."""
-    place = _thousands(done, times.asked)
-    warm = place >= WARM * len(done) / 1e3
-    place = place[warm]
-    took = times.took_ms[warm]
-    blocks = min(BLOCKS, len(took) // BLOCK)
-    if blocks < POINTS:
+def _quick_times_by_block(times: ResponseTimes, operation_ends: Int) -> tuple[Float, Float] | None:
+    """Divide the answers after the warm-up into blocks. Return the middle of each block in thousands of operations, and
+    the quantile `QUICK` of its response times; None if there are too few blocks."""
+    thousands = _thousands_done(operation_ends, times.asked)
+    is_after_warm_up = thousands >= WARM * len(operation_ends) / 1e3
+    took_ms = times.took_ms[is_after_warm_up]
+    block_count = min(BLOCKS, len(took_ms) // BLOCK)
+    if block_count < POINTS:
         return None
-    parts = zip(np.array_split(place, blocks), np.array_split(took, blocks), strict=True)
-    when, quick = np.array([(np.median(when), np.quantile(ms, QUICK)) for when, ms in parts]).T
-    return when, quick
+    middles = [np.median(block) for block in np.array_split(thousands[is_after_warm_up], block_count)]
+    quick_ms = [np.quantile(block, QUICK) for block in np.array_split(took_ms, block_count)]
+    return np.array(middles), np.array(quick_ms)
 
 
 def _report_partly_slowing(
@@ -277,20 +280,23 @@ def _report_partly_slowing(
     severity: Severity,
     slowdowns: Iterable[Course],
     all_times: Iterable[ResponseTimes],
-    done: Int,
+    operation_ends: Int,
     machine: CpuTimes,
 ) -> list[dict[str, Any]]:
-    """Report sends that take longer and longer although most sends do not."""
+    """Report subsets of sends, such as those to one queue, that take longer and longer although most sends do not.
+    `slowdowns` has a time series for each subset. Returns a row of the table of trends for each one that grows."""
     rows = []
     sends = {times.node: times for times in all_times if times.kind == SENT}
-    for course in slowdowns:
-        limit = Limit(LONGER_MS, course.least_ms, LONGER * course.longer)
-        judged = growth(_thousands(done, course.time), course.ms, limit)
-        if judged is None or not judged[1]:
+    for series in slowdowns:
+        limit = Limit(LONGER_MS, series.least_ms, LONGER * series.longer)
+        judged = growth(_thousands_done(operation_ends, series.time), series.ms, limit)
+        if judged is None:
             continue
-        figure = Figure("latency-growth", f"time for {course.label}", limit, "ms")
-        rows.append(_row(course.node, figure, judged[0], True))
-        _report_latency_growth(findings, severity, sends[course.node], figure, judged[0], done, machine)
+        fitted, growing = judged
+        if growing:
+            figure = Figure("latency-growth", f"time for {series.label}", limit, "ms")
+            rows.append(_row(series.node, figure, fitted, growing))
+            _report_latency_growth(findings, severity, sends[series.node], figure, fitted, operation_ends, machine)
     return rows
 
 
@@ -299,30 +305,31 @@ def _report_latency_growth(
     severity: Severity,
     times: ResponseTimes,
     figure: Figure,
-    moved: Trend,
-    done: Int,
+    fitted: Trend,
+    operation_ends: Int,
     machine: CpuTimes,
 ) -> None:
     """Report that a node's response times grew. It is only a note if a shortage of CPUs explains the growth."""
-    asked = times.asked[_thousands(done, times.asked) >= moved.since]
-    excused = machine.explains_growth(times, asked, moved.end - moved.begin)
-    _report(findings, severity, figure.finding, times.node, _growth_text(times.node, figure, moved), excused)
+    asked = times.asked[_thousands_done(operation_ends, times.asked) >= fitted.since]
+    excused = machine.explains_growth(times, asked, fitted.end - fitted.begin)
+    _report(findings, severity, figure.finding, times.node, _growth_text(times.node, figure, fitted), excused)
 
 
-def _row(node: str, figure: Figure, moved: Trend, growing: bool) -> dict[str, Any]:
+def _row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[str, Any]:
     """Return a row for the table of trends, in the unit of the figure."""
     return {
         "node": node,
         "what": f"{figure.label} {figure.unit}".strip(),
-        "from": round(max(moved.begin, 0) / figure.size, 3),
-        "to": round(moved.end / figure.size, 3),
-        "for 1,000 operations": round(moved.slope / figure.size, 4),
+        "from": round(max(fitted.begin, 0) / figure.size, 3),
+        "to": round(fitted.end / figure.size, 3),
+        "for 1,000 operations": round(fitted.slope / figure.size, 4),
         "growing": growing,
     }
 
 
-def _growth_text(node: str, figure: Figure, moved: Trend) -> str:
-    begin, end, slope = (f"{value / figure.size:,.3g}" for value in (max(moved.begin, 0), moved.end, moved.slope))
+def _growth_text(node: str, figure: Figure, fitted: Trend) -> str:
+    """Return a sentence such as "n1: memory grew from 20 to 35 MB, by 0.5 for 1,000 operations"."""
+    begin, end, slope = (f"{value / figure.size:,.3g}" for value in (max(fitted.begin, 0), fitted.end, fitted.slope))
     grew = f"{node}: {figure.label} grew from {begin} to {end} {figure.unit}".rstrip()
     return f"{grew}, by {slope} for 1,000 operations"
 
@@ -330,15 +337,15 @@ def _growth_text(node: str, figure: Figure, moved: Trend) -> str:
 def _report_slower(
     findings: Findings,
     severity: Severity,
-    known: Sequence[ResponseTimes],
+    all_times: Sequence[ResponseTimes],
     machine: CpuTimes,
     found_slow: set[tuple[str, str]],
 ) -> list[dict[str, Any]]:
-    """Report nodes that are much slower than their peers. `found_slow` has the nodes that were reported before, and
-    gets the new ones."""
+    """Report nodes that are much slower than their peers, and return a table of all median response times. `found_slow`
+    has the pairs (node, kind of request) that were reported before, and gets the new ones."""
     rows = []
     by_kind: dict[str, list[ResponseTimes]] = {}
-    for times in known:
+    for times in all_times:
         if len(times.asked) >= COMPARED:
             by_kind.setdefault(times.kind, []).append(times)
     for kind, same_kind in sorted(by_kind.items()):
@@ -350,10 +357,10 @@ def _report_slower(
             if slow is None or (times.node, kind) in found_slow:
                 continue
             found_slow.add((times.node, kind))
-            mine_ms, usual, label = slow
-            text = f"{times.node}: {kind} took {mine_ms:,.3g} ms, those of its peers {usual:,.3g} ms"
-            text += f" ({mine_ms / max(usual, 1e-3):,.0f} times as long; {label})"
-            excused = _lacked_cpu(machine, times, peers, margin, mine_ms - usual)
+            node_ms, peers_ms, quantile_name = slow
+            text = f"{times.node}: {kind} took {node_ms:,.3g} ms, those of its peers {peers_ms:,.3g} ms"
+            text += f" ({node_ms / max(peers_ms, 1e-3):,.0f} times as long; {quantile_name})"
+            excused = _lacked_cpu(machine, times, peers, margin, node_ms - peers_ms)
             _report(findings, severity, "slower", times.node, text, excused)
     return rows
 
@@ -383,33 +390,34 @@ def _lacked_cpu(
     node also used much more CPU time for the same work."""
     span = (int(times.asked[0]), int(times.answered[-1]))
     usual_cost = float(np.median([machine.cost(peer.node, *span) for peer in peers]))
-    is_dearer = margin == 1 and machine.cost(times.node, *span) >= DEARER * usual_cost
-    return excess_ms <= machine.explains(times.node, *span) * margin and not is_dearer
+    has_same_role = margin == 1
+    costs_more_cpu = has_same_role and machine.cost(times.node, *span) >= DEARER * usual_cost
+    return excess_ms <= machine.explains(times.node, *span) * margin and not costs_more_cpu
 
 
 def _slow(times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float) -> tuple[float, float, str] | None:
-    """Return the response time of a node, the usual one of its peers (both in milliseconds) and the name of the
-    quantile that was compared, if the node is so much slower that it is no chance; else None.
+    """Return (the node's ms, its peers' ms, name of the quantile) for the first quantile of the response times at which
+    a node is much slower than its peers; None if there is none.
 
-    The quantiles are the medians, for example, or the quickest quarters, which other work on the machine delays less.
+    `margin` widens the thresholds if the peers have another role. It is 1 if they do the same work.
     """
     if not peers:
         return None
-    for share, label in times.shares:
-        mine = float(np.quantile(times.took_ms, share))
-        usual = float(np.median([np.quantile(other.took_ms, share) for other in peers]))
-        excess_ms = mine - usual
-        is_clearly_slower = margin == 1 and mine >= CLEARLY * usual and excess_ms >= times.clear_ms
-        is_slower = mine >= SLOWER * margin * usual and excess_ms >= times.least_ms * margin**2
+    for quantile, label in times.shares:
+        node_ms = float(np.quantile(times.took_ms, quantile))
+        peers_ms = float(np.median([np.quantile(other.took_ms, quantile) for other in peers]))
+        excess_ms = node_ms - peers_ms
+        is_clearly_slower = margin == 1 and node_ms >= CLEARLY * peers_ms and excess_ms >= times.clear_ms
+        is_slower = node_ms >= SLOWER * margin * peers_ms and excess_ms >= times.least_ms * margin**2
         if is_clearly_slower or is_slower:
-            return mine, usual, label
+            return node_ms, peers_ms, label
     return None
 
 
 def _report_unanswered(
     findings: Findings, severity: Severity, kind: str, requests: Sequence[UnansweredRequest]
 ) -> None:
-    """Report requests that waited in vain."""
+    """Report requests that waited in vain while their node served others. Fewer than `FORGETFUL` are only notes."""
     if len(requests) < FORGETFUL:
         severity = Severity.NOTE
     for request in requests:
@@ -418,13 +426,14 @@ def _report_unanswered(
             f"{seconds_text(request.asked)} on"
         )
         text += f", while others were served{', ' + request.text if request.text else ''}"
-        _report(findings, severity, kind, request.node, text, False, request.index)
+        _report(findings, severity, kind, request.node, text, excused=False, index=request.index)
 
 
 def _report(
     findings: Findings, severity: Severity, kind: str, node: str, text: str, excused: bool, index: int | None = None
 ) -> None:
-    """Add a finding. If a shortage of CPUs explains it, it is a note."""
+    """Add a finding about a node, with the event `index` as evidence. If a shortage of CPUs has `excused` it, it is a
+    note."""
     if excused:
         severity = Severity.NOTE
         text = f"{text}; a shortage of CPUs explains it"

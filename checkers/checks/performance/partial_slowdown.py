@@ -45,38 +45,55 @@ class Course:
 
 
 def courses(facts: Facts, calm: Mask, since: int) -> Iterator[Course]:
-    """Yield the courses of all groups of sends that are followed from a time on."""
+    """Yield time series of how much longer some sends to a node took than the rest: the slowest few, those to each
+    queue, and those of each client. Only sends from the time `since` on and outside of faults (`calm`) count."""
     history = facts.history
-    time = facts.history.events.time
-    sends = facts.history.sends
-    for node, rows in answered_sends(facts, calm):
-        mine = rows[time[sends.invoked[rows]] >= since]
-        mine = mine[np.argsort(time[sends.invoked[mine]], kind="stable")]
-        asked = time[sends.invoked[mine]]
-        took: Float = (time[sends.returned[mine]] - asked) / 1e6
-        for share, blocks in TAILS:
-            if len(mine) * (1 - share) >= blocks:
-                yield _slowest(node, asked, took, share, blocks)
-        for key, names in (
-            (sends.queue[mine], [f"to {queue}" for queue in history.queues]),
-            (sends.process[mine] % max(history.meta.threads, 1), None),
-        ):
-            for number, course, usual in _extra_times_by_key(key, took):
-                label = f"of client {number}" if names is None else names[number]
-                when = asked[np.linspace(0, len(asked) - 1, len(course)).astype(np.int64)]
-                yield Course(node, f"{SENT} {label} beyond that of others", when, course, max(APART_MS, usual))
+    time = history.events.time
+    sends = history.sends
+    for node, answered in answered_sends(facts, calm):
+        rows = answered[time[sends.invoked[answered]] >= since]
+        rows = rows[np.argsort(time[sends.invoked[rows]], kind="stable")]
+        asked = time[sends.invoked[rows]]
+        took_ms: Float = (time[sends.returned[rows]] - asked) / 1e6
+        for quantile, blocks in TAILS:
+            if len(rows) * (1 - quantile) >= blocks:
+                yield _slowest(node, asked, took_ms, quantile, blocks)
+        for queue, extra_ms, usual_ms in _extra_times_by_key(sends.queue[rows], took_ms):
+            yield _subset_series(node, f"to {history.queues[queue]}", asked, extra_ms, usual_ms)
+        clients = sends.process[rows] % max(history.meta.threads, 1)
+        for client, extra_ms, usual_ms in _extra_times_by_key(clients, took_ms):
+            yield _subset_series(node, f"of client {client}", asked, extra_ms, usual_ms)
 
 
-def _slowest(node: str, asked: Int, took: Float, share: float, blocks: int) -> Course:
-    """Return how much longer the slowest sends took than usual ones explain."""
-    parts = np.array_split(took, blocks)
-    usual = np.array([np.median(part) for part in parts])
-    beyond = np.array([np.quantile(part, share) for part in parts]) - USUAL * usual
-    when = asked[np.linspace(0, len(asked) - 1, blocks).astype(np.int64)]
-    first, last = (float(np.median(some)) for some in (usual[: blocks // 4], usual[-(blocks // 4) :]))
-    longer = max(last / max(first, 1e-3), 1.0)
-    label = f"the slowest {1 - share:.0%} of {SENT} beyond the usual"
-    return Course(node, label, when, beyond, max(TAIL_MS, float(np.median(usual))), longer)
+def _subset_series(node: str, subset: str, asked: Int, extra_ms: Float, usual_ms: float) -> Course:
+    """Return the time series of the extra time that a subset of sends took, such as those "of client 3"."""
+    label = f"{SENT} {subset} beyond that of others"
+    return Course(node, label, _evenly_picked(asked, len(extra_ms)), extra_ms, least_ms=max(APART_MS, usual_ms))
+
+
+def _evenly_picked(times: Int, count: int) -> Int:
+    """Return `count` of the times, at equal distances in the array from its first to its last element."""
+    return times[np.linspace(0, len(times) - 1, count).astype(np.int64)]
+
+
+def _slowest(node: str, asked: Int, took_ms: Float, quantile: float, block_count: int) -> Course:
+    """Divide the sends into blocks, and return the time series of how far a high quantile of each block's durations
+    exceeds `USUAL` times its median."""
+    blocks = np.array_split(took_ms, block_count)
+    medians = np.array([np.median(block) for block in blocks])
+    excess_ms = np.array([np.quantile(block, quantile) for block in blocks]) - USUAL * medians
+    quarter = block_count // 4
+    early_ms = float(np.median(medians[:quarter]))
+    late_ms = float(np.median(medians[-quarter:]))
+    general_slowdown = max(late_ms / max(early_ms, 1e-3), 1.0)
+    return Course(
+        node=node,
+        label=f"the slowest {1 - quantile:.0%} of {SENT} beyond the usual",
+        time=_evenly_picked(asked, block_count),
+        ms=excess_ms,
+        least_ms=max(TAIL_MS, float(np.median(medians))),
+        longer=general_slowdown,
+    )
 
 
 def _extra_times_by_key(key: Int, took: Float) -> Iterator[tuple[int, Float, float]]:

@@ -7,6 +7,7 @@ ended at certain instants; in between it is taken to grow evenly.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 import numpy as np
@@ -14,7 +15,7 @@ import numpy as np
 from checkers.checks.performance.response_times import LAB, ResponseTimes
 from checkers.facts.facts import Facts
 from checkers.facts.observations import as_integer
-from checkers.history.columns import Mask
+from checkers.history.columns import Int, Mask
 
 KIND: Final = "copies of what its leader wrote"
 LEAST_MS: Final = 20.0
@@ -24,44 +25,61 @@ SHARES: Final = ((0.5, "medians"), (0.75, "the slowest quarters"))
 slow replica up to date, so the slowest quarters are compared, too."""
 
 
+@dataclass(slots=True)
+class _GroupLogs:
+    """The nodes that led a group, and the pairs (time, end of its log) that each of its nodes reported."""
+
+    leaders: set[str] = field(default_factory=set)
+    ends: dict[str, list[tuple[int, int]]] = field(default_factory=dict)
+
+
 def replication_lags(facts: Facts, calm: Mask) -> list[ResponseTimes]:
-    """Return for each replica when its leader had written what the replica was seen to hold, and when it was seen."""
-    ends: dict[str, dict[str, list[tuple[int, int]]]] = {}
-    led: dict[str, set[str]] = {}
+    """Return how long each replica lagged behind its leader, at the events outside of faults that `calm` marks. Only
+    groups count that had exactly one leader, whose log grew."""
+    lags = []
+    for group in _reported_logs(facts, calm):
+        if len(group.leaders) != 1:
+            continue
+        (leader,) = group.leaders
+        leader_times, leader_ends = _grown(group.ends[leader])
+        for node, reports in group.ends.items():
+            if node != leader and len(leader_ends) >= 2:
+                lags.append(_replica_lag(node, reports, leader_times, leader_ends))
+    return lags
+
+
+def _reported_logs(facts: Facts, is_undisturbed: Mask) -> list[_GroupLogs]:
+    """Collect each group's leaders and log ends from the status answers under load and outside of faults. The time of
+    a status is the middle between its question and its answer."""
+    groups: dict[str, _GroupLogs] = {}
     for event in facts.history.lab("status"):
-        value: Mapping[str, Any] = event.value if isinstance(event.value, Mapping) else {}
-        node = str(value.get("node"))
-        role = str(value.get("role", "")).lower()
-        end = as_integer(value.get("end", value.get("max")))
-        asked = as_integer(value.get("t_asked"))
-        if end is None or asked is None or not calm[event.index] or event.time > facts.span.load_end:
+        status: Mapping[str, Any] = event.value if isinstance(event.value, Mapping) else {}
+        node = str(status.get("node"))
+        role = str(status.get("role", "")).lower()
+        end = as_integer(status.get("end", status.get("max")))
+        asked = as_integer(status.get("t_asked"))
+        if end is None or asked is None or not is_undisturbed[event.index] or event.time > facts.span.load_end:
             continue
-        group = str(value.get("group"))
-        ends.setdefault(group, {}).setdefault(node, []).append(((asked + event.time) // 2, end))
+        group = groups.setdefault(str(status.get("group")), _GroupLogs())
+        group.ends.setdefault(node, []).append(((asked + event.time) // 2, end))
         if role == "leader" or role.endswith("master"):
-            led.setdefault(group, set()).add(node)
-    result = []
-    for group, nodes in ends.items():
-        leaders = led.get(group, set())
-        if len(leaders) != 1:
-            continue
-        (leader,) = leaders
-        when, written = _grown(nodes[leader])
-        for node, seen in nodes.items():
-            if node == leader or len(written) < 2:
-                continue
-            time, held = np.array(seen, dtype=np.int64).T
-            known = (held > written[0]) & (held < written[-1])
-            since = np.interp(held[known], written, when).astype(np.int64)
-            seen_at = np.maximum(time[known], since)
-            result.append(
-                ResponseTimes(node, KIND, since, seen_at, np.full(len(since), LAB), LEAST_MS, LEAST_MS, SHARES)
-            )
-    return result
+            group.leaders.add(node)
+    return list(groups.values())
+
+
+def _replica_lag(node: str, reports: list[tuple[int, int]], leader_times: Int, leader_ends: Int) -> ResponseTimes:
+    """Return a replica's lag at each of its `reports` (time, end of its log) as a response time: from when the leader's
+    log had that end, by interpolation, until the report."""
+    times, ends = np.array(reports, dtype=np.int64).T
+    is_in_range = (ends > leader_ends[0]) & (ends < leader_ends[-1])
+    written_at = np.interp(ends[is_in_range], leader_ends, leader_times).astype(np.int64)
+    seen_at = np.maximum(times[is_in_range], written_at)
+    hosts = np.full(len(written_at), LAB)
+    return ResponseTimes(node, KIND, written_at, seen_at, hosts, least_ms=LEAST_MS, clear_ms=LEAST_MS, shares=SHARES)
 
 
 def _grown(seen: list[tuple[int, int]]) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]:
-    """Return the instants at which a log was longer than before, and its ends then."""
+    """From pairs (time, end of a log), return the times and the ends of the first and of each new maximum."""
     when, end = np.array(sorted(seen), dtype=np.int64).T
     longer = np.concatenate([[True], end[1:] > np.maximum.accumulate(end)[:-1]])
     return when[longer], end[longer]

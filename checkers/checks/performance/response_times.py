@@ -95,84 +95,95 @@ def crosses_network(kind: str) -> bool:
 
 def response_times(facts: Facts, calm: Mask) -> list[ResponseTimes]:
     """Return all response times under load by kind and node. `calm` marks the events outside of faults."""
+    return [*_send_and_poll_times(facts, calm), *_offset_requests(facts, calm), *_status_and_route_times(facts, calm)]
+
+
+def _send_and_poll_times(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTimes]:
+    """Yield each node's response times for sends, and then for the polls of readers with assigned queues."""
     history = facts.history
-    time = facts.history.events.time
-    sends = history.sends
     reads = history.reads
-    result: list[ResponseTimes] = []
     polls = (reads.type == OK) & (reads.kind == POLL) & (reads.mode == MODE_ASSIGN) & (reads.returned >= 0)
     for kind, table, by_node in (
-        (SENT, sends, answered_sends(facts, calm)),
-        (READ, reads, _by_node(facts, calm, polls, reads)),
+        (SENT, history.sends, answered_sends(facts, is_undisturbed)),
+        (READ, reads, _by_node(facts, is_undisturbed, polls, reads)),
     ):
-        for node, mine in by_node:
-            asked = time[table.invoked[mine]]
-            answered = time[table.returned[mine]]
-            result.append(_ordered(node, kind, asked, answered, client_hosts(history, table.process[mine])))
-    result += _offset_requests(facts, calm)
-    lab_questions: dict[tuple[str, str], list[tuple[int, int]]] = {}
+        for node, rows in by_node:
+            asked = history.events.time[table.invoked[rows]]
+            answered = history.events.time[table.returned[rows]]
+            yield _ordered(node, kind, asked, answered, client_hosts(history, table.process[rows]))
+
+
+def _status_and_route_times(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTimes]:
+    """Yield each node's response times for requests for its status or for routes, under load and outside of faults."""
+    spans: dict[tuple[str, str], list[tuple[int, int]]] = {}
     for observation, node, kind in _observations(facts):
-        if observation.answered and calm[observation.index] and observation.time <= facts.span.load_end:
-            lab_questions.setdefault((node, kind), []).append((observation.asked, observation.time))
-    for (node, kind), pairs in lab_questions.items():
-        both = np.array(pairs, dtype=np.int64)
-        result.append(_ordered(node, kind, both[:, 0], both[:, 1], np.full(len(both), LAB)))
-    return result
+        if observation.answered and is_undisturbed[observation.index] and observation.time <= facts.span.load_end:
+            spans.setdefault((node, kind), []).append((observation.asked, observation.time))
+    for (node, kind), pairs in spans.items():
+        asked, answered = np.array(pairs, dtype=np.int64).T
+        yield _ordered(node, kind, asked, answered, host=np.full(len(pairs), LAB))
 
 
 def answered_sends(facts: Facts, calm: Mask) -> Iterator[tuple[str, Int]]:
-    """Yield for each node the sends that it answered at the first attempt, as rows of `Sends`."""
+    """Yield each node with the rows of the sends that it answered at the first attempt, outside of faults (`calm`)."""
     sends = facts.history.sends
     good = (sends.type == OK) & (sends.sentinel == 0) & (sends.returned >= 0) & (sends.attempts <= 1)
     yield from _by_node(facts, calm, good, sends)
 
 
-def _by_node(facts: Facts, calm: Mask, rows: Mask, table: Sends | Reads) -> Iterator[tuple[str, Int]]:
+def _by_node(facts: Facts, is_undisturbed: Mask, rows: Mask, table: Sends | Reads) -> Iterator[tuple[str, Int]]:
+    """Yield each node's name with those of the marked `rows` that it answered, under load and outside of faults."""
     history = facts.history
     time = facts.history.events.time
-    rows = rows & calm[table.invoked] & (time[np.maximum(table.returned, 0)] <= facts.span.load_end)
+    rows = rows & is_undisturbed[table.invoked] & (time[np.maximum(table.returned, 0)] <= facts.span.load_end)
     for number, address in enumerate(history.nodes):
-        mine = np.flatnonzero(rows & (table.node == number))
-        if len(mine):
-            yield history.meta.node_at(address) or address, mine
+        of_node = np.flatnonzero(rows & (table.node == number))
+        if len(of_node):
+            yield history.meta.node_at(address) or address, of_node
 
 
-def _offset_requests(facts: Facts, calm: Mask) -> Iterator[ResponseTimes]:
+def _offset_requests(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTimes]:
     """Yield the response times of what clients ask now and then: commits and fetches of offsets."""
     history = facts.history
     events = facts.history.events
-    for name, done in history.other_events.items():
+    for name, of_kind in history.other_events.items():
         by_node: dict[str, list[int]] = {}
-        for event in done:
+        for event in of_kind:
             if event.type == "ok" and isinstance(event.process, int) and event.node is not None:
                 by_node.setdefault(history.meta.node_at(event.node) or event.node, []).append(event.index)
         for node, indices in by_node.items():
             returned = np.array(indices, dtype=np.int64)
             invoked = events.partner[returned]
-            inside = (invoked >= 0) & calm[invoked] & (events.time[returned] <= facts.span.load_end)
-            invoked = invoked[inside]
-            returned = returned[inside]
+            is_measured = (invoked >= 0) & is_undisturbed[invoked] & (events.time[returned] <= facts.span.load_end)
+            invoked = invoked[is_measured]
+            returned = returned[is_measured]
             host = client_hosts(history, events.process[invoked])
             if len(invoked):
                 yield _ordered(node, f"{name} requests", events.time[invoked], events.time[returned], host)
 
 
 def _ordered(node: str, kind: str, asked: Int, answered: Int, host: Int) -> ResponseTimes:
+    """Return the response times of these requests, sorted by when they were asked."""
     order = np.argsort(asked, kind="stable")
     return ResponseTimes(node, kind, asked[order], answered[order], host[order])
 
 
 def _observations(facts: Facts) -> Iterator[tuple[Status | Route, str, str]]:
+    """Yield (observation, node, kind of request) for each request for a status or a route. The kind of a status request
+    names the node's role in its replica group, if it has one."""
     observed = facts.observed
     for status in (*observed.statuses, *observed.appointed):
-        role = "" if status.role in facts.history.meta.roles else status.role or ""  # such as "controller"
-        yield status, status.node, {"follower": FOLLOWING, "": STATE}.get(role, LEADING)
+        if not status.role or status.role in facts.history.meta.roles:  # such as "controller"
+            yield status, status.node, STATE
+        else:
+            yield status, status.node, FOLLOWING if status.role == "follower" else LEADING
     for route in observed.routes:
         yield route, route.ns, ROUTES_LAB if route.source == SIDE_CHANNEL else "routes asked by clients"
 
 
 def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> list[UnansweredRequest]:
-    """Return the requests that ended without their answer although the node served others meanwhile."""
+    """Return the requests that got no answer or a late one although the node served others meanwhile, in order of time.
+    `calm` marks the events outside of faults, and only those count."""
     requests = [
         *_unanswered_sends(facts, calm, all_times),
         *_other_operations(facts, calm, all_times),
@@ -181,7 +192,9 @@ def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTi
     return sorted(requests, key=lambda request: (request.asked, request.index))
 
 
-def _unanswered_sends(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> Iterator[UnansweredRequest]:
+def _unanswered_sends(
+    facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
+) -> Iterator[UnansweredRequest]:
     """Yield the sends that timed out or were answered late, while a node of their group served others."""
     history = facts.history
     sends = history.sends
@@ -190,7 +203,7 @@ def _unanswered_sends(facts: Facts, calm: Mask, all_times: Sequence[ResponseTime
     timed_out = _timed_out_sends(facts)
     is_late = (sends.type == OK) & (ended_at - asked_at >= WAIT_NS)
     ended_under_load = (sends.sentinel == 0) & (sends.returned >= 0) & (ended_at <= facts.span.load_end)
-    rows = np.flatnonzero((timed_out | is_late) & ended_under_load & calm[sends.invoked])
+    rows = np.flatnonzero((timed_out | is_late) & ended_under_load & is_undisturbed[sends.invoked])
     by_group = _send_times_by_group(facts, all_times)
     hosts = client_hosts(history, sends.process)
     for row in rows.tolist():
@@ -199,19 +212,22 @@ def _unanswered_sends(facts: Facts, calm: Mask, all_times: Sequence[ResponseTime
         for times in by_group.get(group, ()):
             if served_meanwhile(times, int(hosts[row]), *span):
                 text = _stored_text(facts, int(sends.value[row]))
-                yield UnansweredRequest(times.node, SENT, int(sends.invoked[row]), *span, text, not timed_out[row])
+                yield UnansweredRequest(
+                    times.node, SENT, int(sends.invoked[row]), *span, text, answered=not timed_out[row]
+                )
                 break
 
 
 def _timed_out_sends(facts: Facts) -> Mask:
     """Mark the sends that got no answer, needed a retry, or got a status such as FLUSH_DISK_TIMEOUT."""
     sends = facts.history.sends
-    is_timeout_status = np.array([name.endswith("_TIMEOUT") for name in facts.history.statuses] + [False])
-    marked: Mask = (sends.type == INFO) | (sends.attempts > 1) | is_timeout_status[sends.status]
+    timeout_statuses = [number for number, name in enumerate(facts.history.statuses) if name.endswith("_TIMEOUT")]
+    marked: Mask = (sends.type == INFO) | (sends.attempts > 1) | np.isin(sends.status, timeout_statuses)
     return marked
 
 
 def _send_times_by_group(facts: Facts, all_times: Sequence[ResponseTimes]) -> dict[str, list[ResponseTimes]]:
+    """Return the response times of sends by the broker group of their node; under "" if it has none."""
     by_group: dict[str, list[ResponseTimes]] = {}
     for times in all_times:
         if times.kind == SENT:
@@ -224,7 +240,9 @@ def _stored_text(facts: Facts, value: int) -> str:
     return "and the message was stored" if is_stored else "and the message was not stored"
 
 
-def _other_operations(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> Iterator[UnansweredRequest]:
+def _other_operations(
+    facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
+) -> Iterator[UnansweredRequest]:
     """Yield the operations other than sends that got no answer or a late one, while other requests were served."""
     events = facts.history.events
     brokers = _together([times for times in all_times if times.kind in (SENT, READ)])
@@ -236,7 +254,9 @@ def _other_operations(facts: Facts, calm: Mask, all_times: Sequence[ResponseTime
             invocation = int(events.partner[completion])
             begin = int(events.time[invocation])
             end = int(events.time[completion])
-            if calm[invocation] and _were_others_served(same_kind, brokers, int(hosts[completion]), begin, end):
+            if is_undisturbed[invocation] and _were_others_served(
+                same_kind, brokers, int(hosts[completion]), begin, end
+            ):
                 node = asked_nodes.get(completion, same_kind.node)
                 answered = bool(events.type[completion] == OK)
                 yield UnansweredRequest(node, same_kind.kind, invocation, begin, end, answered=answered)
@@ -280,22 +300,28 @@ def _were_others_served(
 
 
 def _asked_nodes(facts: Facts, name: str, all_times: Iterable[ResponseTimes]) -> dict[int, str]:
-    """Return by the event that ended an operation which node was asked, or which one serves the queue that the
-    operation concerned."""
+    """Return {event: node that was asked} for the operations with this name, as far as the node is known."""
     history = facts.history
-    reads = facts.history.reads
     node_by_event = {
         event.index: history.meta.node_at(event.node) or event.node for event in history.lab(name) if event.node
     }
     if name == "poll":
-        serving: dict[str | None, set[str]] = {}
-        for times in all_times:
-            if times.kind in (SENT, READ):
-                serving.setdefault(history.meta.group_of_node(times.node), set()).add(times.node)
-        for row in np.flatnonzero((reads.type == INFO) & (reads.queue >= 0) & (reads.returned >= 0)).tolist():
-            nodes = serving.get(facts.group_of(int(reads.queue[row])), set())
-            if len(nodes) == 1:
-                node_by_event[int(reads.returned[row])] = next(iter(nodes))
+        node_by_event |= _nodes_of_unanswered_polls(facts, all_times)
+    return node_by_event
+
+
+def _nodes_of_unanswered_polls(facts: Facts, all_times: Iterable[ResponseTimes]) -> dict[int, str]:
+    """Return {completion event: node} for each unanswered poll in whose broker group only one node served clients."""
+    reads = facts.history.reads
+    serving: dict[str | None, set[str]] = {}
+    for times in all_times:
+        if times.kind in (SENT, READ):
+            serving.setdefault(facts.history.meta.group_of_node(times.node), set()).add(times.node)
+    node_by_event = {}
+    for row in np.flatnonzero((reads.type == INFO) & (reads.queue >= 0) & (reads.returned >= 0)).tolist():
+        nodes = serving.get(facts.group_of(int(reads.queue[row])), set())
+        if len(nodes) == 1:
+            node_by_event[int(reads.returned[row])] = next(iter(nodes))
     return node_by_event
 
 
@@ -305,13 +331,17 @@ def _together(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
     for times in all_times:
         by_node.setdefault(times.node, []).append(times)
     result = []
-    for node, mine in by_node.items():
-        columns = zip(*((times.asked, times.answered, times.host) for times in mine), strict=True)
-        result.append(_ordered(node, "anything", *map(np.concatenate, columns)))
+    for node, of_node in by_node.items():
+        asked = np.concatenate([times.asked for times in of_node])
+        answered = np.concatenate([times.answered for times in of_node])
+        hosts = np.concatenate([times.host for times in of_node])
+        result.append(_ordered(node, "anything", asked, answered, hosts))
     return result
 
 
-def _unanswered_questions(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> Iterator[UnansweredRequest]:
+def _unanswered_questions(
+    facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
+) -> Iterator[UnansweredRequest]:
     """Yield the unanswered questions of the lab for state and routes.
 
     These questions are rare. So it is enough that within the whole wait the node answered one other question, and that
@@ -324,33 +354,32 @@ def _unanswered_questions(facts: Facts, calm: Mask, all_times: Sequence[Response
     for observation, node, kind in _observations(facts):
         if (
             observation.answered
-            or not calm[observation.index]
+            or not is_undisturbed[observation.index]
             or observation.time > facts.span.load_end
             or observation.time - observation.asked < WAIT_NS
         ):
             continue
-        served = any(
-            _inside(other.asked, other.answered, observation.asked, observation.time) for other in by_node.get(node, ())
-        )
-        lab_received = any(
-            _inside(other.asked, other.answered, observation.asked, observation.time) for other in by_lab
-        )
+        wait = (observation.asked, observation.time)
+        served = any(_any_served_within(other.asked, other.answered, *wait) for other in by_node.get(node, ()))
+        lab_received = any(_any_served_within(other.asked, other.answered, *wait) for other in by_lab)
         if served and lab_received:
             yield UnansweredRequest(node, kind, observation.index, observation.asked, observation.time)
 
 
 def served_meanwhile(times: ResponseTimes, host: int, begin: int, end: int) -> bool:
-    """Tell whether in every part of a wait another client of the same host asked and was answered."""
+    """Tell whether, in each of the `PARTS` equal parts of a wait, a client of the same host asked and was answered.
+    False for a wait that is too short for a timeout."""
     if end - begin < WAIT_NS:
         return False
     first, last = np.searchsorted(times.asked, (begin, end))
-    beside = times.host[first:last] == host
-    asked = times.asked[first:last][beside]
-    answered = times.answered[first:last][beside]
+    is_same_host = times.host[first:last] == host
+    asked = times.asked[first:last][is_same_host]
+    answered = times.answered[first:last][is_same_host]
     edges = np.linspace(begin, end, PARTS + 1).astype(np.int64).tolist()
-    return all(_inside(asked, answered, low, high) for low, high in pairwise(edges))
+    return all(_any_served_within(asked, answered, part_begin, part_end) for part_begin, part_end in pairwise(edges))
 
 
-def _inside(asked: Int, answered: Int, low: int, high: int) -> bool:
-    first, last = np.searchsorted(asked, (low, high))
-    return bool((answered[first:last] <= high).any())
+def _any_served_within(asked: Int, answered: Int, begin: int, end: int) -> bool:
+    """Tell whether some request was both asked and answered between two times. `asked` must be sorted."""
+    first, last = np.searchsorted(asked, (begin, end))
+    return bool((answered[first:last] <= end).any())

@@ -105,19 +105,19 @@ def _term_ids(dump: Dump) -> dict[int, str]:
     return {epoch.number: epoch.id for epoch in dump.epochs}
 
 
-def _same_terms(facts: Facts, left: Dump, right: Dump, a: Int, b: Int) -> Mask:
+def _same_terms(facts: Facts, left: Dump, right: Dump, left_terms: Int, right_terms: Int) -> Mask:
     """Mark pairs of records of one term: the same number, and the same random id where both tables know it.
 
     In a Raft group the number alone is the term: that a term had two leaders does not excuse two different records.
     """
-    same: Mask = a == b
+    same: Mask = left_terms == right_terms
     if facts.history.meta.abilities.commits_by_majority:
         return same
     left_ids = _term_ids(left)
     right_ids = _term_ids(right)
     for number in sorted(set(left_ids) & set(right_ids)):
         if left_ids[number] != right_ids[number]:
-            same = same & (a != number)
+            same = same & (left_terms != number)
     return same
 
 
@@ -131,11 +131,14 @@ def _compare_epochs(facts: Facts, left: Dump, right: Dump, pair: str, findings: 
     right_epochs = {epoch.number: epoch for epoch in right.epochs}
     for epoch in left.epochs:
         other = right_epochs.get(epoch.number)
-        if other is None or max(epoch.start, other.start) <= begin > 0:  # where a trimmed log's first term began
+        if other is None:
             continue
-        known = not raft or (epoch.id and other.id)
-        if (known and epoch.id != other.id) or epoch.start != other.start:
-            views = (f"{f'as {one.id} ' if one.id else ''}from {one.start}" for one in (epoch, other))
+        is_start_trimmed = begin > 0 and max(epoch.start, other.start) <= begin
+        if is_start_trimmed:
+            continue
+        are_ids_comparable = not raft or (epoch.id and other.id)
+        if (are_ids_comparable and epoch.id != other.id) or epoch.start != other.start:
+            views = [f"as {view.id} from {view.start}" if view.id else f"from {view.start}" for view in (epoch, other)]
             text = f"{pair} know epoch {term_text(epoch.number)} {' and '.join(views)}"
             offsets = (epoch.start, other.start)
             report_in_dumps(findings, "term-table-mismatch", Severity.VIOLATION, text, left.group, offsets, left, right)
@@ -191,7 +194,8 @@ def _report_committed_divergence(facts: Facts, pair: _LogPair, findings: Finding
 
 
 def _report_different_tails(facts: Facts, pair: _LogPair, offset: int, findings: Findings) -> None:
-    """Report two logs that differ from an offset on. It is a violation if the cluster had settled before the dumps."""
+    """Report two logs that differ from an offset on. It is a violation if the replicas had caught up with each other
+    before their logs were read, and otherwise undecided."""
     if had_become_equal(facts, pair.left.group):
         severity = Severity.VIOLATION
         ending = ", although the cluster had settled"
@@ -225,8 +229,9 @@ def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> No
 
 
 def _last_sentinel(facts: Facts, dump: Dump) -> int:
-    """Return the log offset of the last sentinel in a dump: everything before it was written before the drain ended."""
+    """Return the offset of the last acknowledged sentinel in a replica's log, or -1. A sentinel is a message with which
+    the lab marks the end of a queue for its final read."""
     sends = facts.history.sends
-    marked = sends.value[(sends.sentinel == 1) & facts.promised]
-    hits = np.flatnonzero(np.isin(dump.value, marked))
-    return int(dump.offset[hits[-1]]) if len(hits) else -1
+    sentinels = sends.value[(sends.sentinel == 1) & facts.promised]
+    rows = np.flatnonzero(np.isin(dump.value, sentinels))
+    return int(dump.offset[rows[-1]]) if len(rows) else -1

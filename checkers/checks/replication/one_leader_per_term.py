@@ -94,7 +94,8 @@ def _seconds(time_ns: int | None) -> float | None:
 
 
 def _add_doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findings: Findings) -> None:
-    """Add what is missing for a verdict. If some node was not asked all the time, a second leader could go unseen."""
+    """Make the check undecided for each gap in the evidence in which a second leader could go unseen, such as a node
+    that was not asked for its status all the time."""
     meta = facts.history.meta
     span = facts.span
     if not meta.abilities.one_leader_per_term:
@@ -109,19 +110,29 @@ def _add_doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findi
         statuses = facts.observed.of_group(group)
         if without_term := sum(s.answered and s.term is None for s in statuses):
             findings.doubt(f"{group}: {without_term} status answers do not tell their term")
-    strong = acks.strong
-    unattributed = int(np.count_nonzero(strong & ((acks.term < 0) | (acks.node < 0))))
-    if unattributed and meta.abilities.acknowledgements_name_term and not meta.invisible_ns:  # a proxy hides the node
-        findings.doubt(
-            f"{unattributed} of {int(strong.sum())} SEND_OK do not tell which node gave them, and in which term"
-        )
+    _report_unattributed_acknowledgements(facts, acks, findings)
     if count := facts.observed.unreadable.get("election", 0):
         findings.doubt(f"{count} election events could not be read")
+    _report_unknown_cuts(facts, acks, findings)
+
+
+def _report_unattributed_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
+    """Make the check undecided if full acknowledgements lack the node or the term that the system should name."""
+    meta = facts.history.meta
+    count = int(np.count_nonzero(acks.strong & ((acks.term < 0) | (acks.node < 0))))
+    proxy_hides_node = bool(meta.invisible_ns)
+    if count and meta.abilities.acknowledgements_name_term and not proxy_hides_node:
+        total = int(acks.strong.sum())
+        findings.doubt(f"{count} of {total} SEND_OK do not tell which node gave them, and in which term")
+
+
+def _report_unknown_cuts(facts: Facts, acks: Acks, findings: Findings) -> None:
+    """Make the check undecided if a send was acknowledged during a fault that does not say which links it cut."""
     for window in facts.windows:
         if not has_unknown_cut(window):
             continue
         is_during_fault = (acks.begin >= window.inject_end) & (acks.end <= window.heal_begin)
-        if (strong & is_during_fault).any():
+        if (acks.strong & is_during_fault).any():
             findings.doubt(
                 f"{window.kind} ({window.id}) does not say what it cut, so promises made inside are unjudged"
             )
@@ -145,6 +156,7 @@ def _report_two_leaders(evidence: Sequence[Claim], findings: Findings) -> None:
 
 
 def _when(claim: Claim) -> str:
+    """Return " at <time>" for the time by which a node had first shown that it led; "" if that is unknown."""
     return "" if claim.first is None else f" at {seconds_text(claim.first[1])}"
 
 
@@ -212,19 +224,22 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
             given.setdefault(vote.voter, []).append((vote.time, vote.candidate, vote.event))
     reported: set[tuple[str, str, int]] = set()
     for status in facts.observed.statuses:
-        key = (status.group, status.node, status.term if status.term is not None else -1)
-        if status.vote != "" or key in reported or key not in given:
+        voter = (status.group, status.node, status.term if status.term is not None else -1)
+        denies_voting = status.vote == ""  # None means that the status does not tell
+        if not denies_voting or voter in reported or voter not in given:
             continue
-        when, to, index = min(given[key])
-        if when >= status.asked or any(when <= lost_at <= status.time for lost_at in _lost_store(facts, status.node)):
+        voted_at, candidate, vote_event = min(given[voter])
+        if voted_at >= status.asked or any(
+            voted_at <= lost_at <= status.time for lost_at in _lost_store(facts, status.node)
+        ):
             continue
-        reported.add(key)
+        reported.add(voter)
         text = (
-            f"{status.node} of {status.group} gave its vote of term {status.term} to {to} at "
-            f"{seconds_text(when)}, and at "
+            f"{status.node} of {status.group} gave its vote of term {status.term} to {candidate} at "
+            f"{seconds_text(voted_at)}, and at "
             f"{seconds_text(status.time)}, still in that term, it has voted for nobody: it forgot its vote"
         )
-        ops = tuple(sorted({index, status.index}))
+        ops = tuple(sorted({vote_event, status.index}))
         findings.found(Anomaly("forgotten-vote", Severity.VIOLATION, text, status.group, ops=ops, core=ops))
 
 
@@ -233,9 +248,18 @@ def _lost_store(facts: Facts, node: str) -> list[int]:
     return sorted(w.inject_end for w in facts.windows if w.has(*TAKES_STORE) and node in w.targets)
 
 
-def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> None:
-    """Report nodes that were in a lower term than before, in any incarnation that still had its store."""
-    by_node: dict[str, list[tuple[int, int, int, int]]] = {}
+class _SeenTerms(NamedTuple):
+    """Observations of one node: at some time from `begin` to `end` it was in `term`, as `event` shows."""
+
+    begin: Int
+    end: Int
+    term: Int
+    event: Int
+
+
+def _seen_terms(facts: Facts, acks: Acks) -> Iterator[tuple[str, _SeenTerms]]:
+    """Yield each node with the terms that its statuses, its election log and its acknowledgements show."""
+    by_node: dict[str, list[tuple[int, int, int, int]]] = {}  # rows of (begin, end, term, event)
     for status in facts.observed.statuses:
         if status.answered and status.term is not None:
             by_node.setdefault(status.node, []).append((status.asked, status.time, status.term, status.index))
@@ -243,30 +267,38 @@ def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> No
         if ballot.time is not None:
             by_node.setdefault(ballot.node, []).append((ballot.time, ballot.time, ballot.term, ballot.index))
     for node in sorted({*by_node, *acks.nodes}):
-        rows = by_node.get(node, [])
-        low, high, term, index = (np.array([row[n] for row in rows], dtype=np.int64) for n in range(4))
-        number = acks.nodes.index(node) if node in acks.nodes else -2
-        mine = np.flatnonzero((acks.node == number) & (acks.term >= 0))
-        low = np.concatenate([low, acks.begin[mine]])
-        high = np.concatenate([high, acks.end[mine]])
-        term = np.concatenate([term, acks.term[mine]])
-        index = np.concatenate([index, facts.history.sends.returned[acks.row[mine]]])
-        store_losses = _lost_store(facts, node)
-        life = np.searchsorted(np.array(store_losses, dtype=np.int64), low, side="right")
-        for part in range(len(store_losses) + 1):
-            same_store = np.flatnonzero(life == part)
-            best, holder = prefix_maximum(high[same_store], term[same_store], low[same_store])
-            bad = np.flatnonzero(best > term[same_store])
-            for place in bad[:KEPT_PER_TYPE].tolist():
-                now = int(same_store[place])
-                before = int(same_store[holder[place]])
-                text = (
-                    f"{node} was in term {int(term[before])} at {seconds_text(int(high[before]))} and in term "
-                    f"{int(term[now])} after {seconds_text(int(low[now]))}: it forgot its term"
-                )
-                ops = (int(index[before]), int(index[now]))
-                findings.found(Anomaly("term-regression", Severity.VIOLATION, text, node, ops=ops, core=ops))
-            findings.more("term-regression", Severity.VIOLATION, len(bad) - KEPT_PER_TYPE)
+        rows = np.array(by_node.get(node, []), dtype=np.int64).reshape(-1, len(_SeenTerms._fields))
+        if node in acks.nodes:
+            of_node = np.flatnonzero((acks.node == acks.nodes.index(node)) & (acks.term >= 0))
+            events = facts.history.sends.returned[acks.row[of_node]]
+            ack_rows = np.column_stack([acks.begin[of_node], acks.end[of_node], acks.term[of_node], events])
+            rows = np.concatenate([rows, ack_rows])
+        yield node, _SeenTerms(*rows.T)
+
+
+def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> None:
+    """Report nodes that were in a lower term than before, unless they lost their store in between."""
+    for node, seen in _seen_terms(facts, acks):
+        store_losses = np.array(_lost_store(facts, node), dtype=np.int64)
+        losses_before = np.searchsorted(store_losses, seen.begin, side="right")
+        for loss_count in range(len(store_losses) + 1):
+            with_same_store = _SeenTerms(*(column[losses_before == loss_count] for column in seen))
+            _report_lower_terms(node, with_same_store, findings)
+
+
+def _report_lower_terms(node: str, seen: _SeenTerms, findings: Findings) -> None:
+    """Report each observation of a node that has a lower term than one that ended before it began."""
+    highest_before, row_of_highest = prefix_maximum(seen.end, seen.term, seen.begin)
+    regressions = np.flatnonzero(highest_before > seen.term)
+    for later in regressions[:KEPT_PER_TYPE].tolist():
+        earlier = int(row_of_highest[later])
+        text = (
+            f"{node} was in term {int(seen.term[earlier])} at {seconds_text(int(seen.end[earlier]))} and in term "
+            f"{int(seen.term[later])} after {seconds_text(int(seen.begin[later]))}: it forgot its term"
+        )
+        ops = (int(seen.event[earlier]), int(seen.event[later]))
+        findings.found(Anomaly("term-regression", Severity.VIOLATION, text, node, ops=ops, core=ops))
+    findings.more("term-regression", Severity.VIOLATION, len(regressions) - KEPT_PER_TYPE)
 
 
 def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
@@ -289,7 +321,8 @@ def _promises(facts: Facts, acks: Acks) -> Mask:
     """Mark the acknowledgements that promise replication. In a Raft group every one does, whatever level was
     recorded."""
     levels = list(facts.history.acks)
-    replicated = facts.history.sends.ack[acks.row] == (levels.index("replicated") if "replicated" in levels else -2)
+    replicated_level = levels.index("replicated") if "replicated" in levels else -2  # -2 matches no send
+    replicated = facts.history.sends.ack[acks.row] == replicated_level
     marked: Mask = acks.strong & (replicated | facts.history.meta.abilities.commits_by_majority)
     return marked
 
@@ -297,29 +330,45 @@ def _promises(facts: Facts, acks: Acks) -> Mask:
 def _report_stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Report sends that an earlier term acknowledged although they began after a later term had acknowledged a send."""
     promised = _promises(facts, acks)
-    longest = 0
-    for number, group in enumerate(acks.groups):
-        mine = np.flatnonzero((acks.group == number) & (acks.term >= 0))
-        best, holder = prefix_maximum(acks.after[mine], acks.term[mine], acks.before[mine])
-        bad = np.flatnonzero(best > acks.term[mine])
-        for strong in (True, False):
-            kind, severity = ("stale-ack", Severity.VIOLATION) if strong else ("stale-ack-weak", Severity.NOTE)
-            stale_rows = bad[promised[mine[bad]] == strong]
-            for place in stale_rows[:KEPT_PER_TYPE].tolist():
-                now = int(acks.row[mine[place]])
-                before = int(acks.row[mine[holder[place]]])
-                text = (
-                    f"{send_text(facts.history, now)}, but term {int(best[place])} of {group} had acknowledged "
-                    f"before it began: {send_text(facts.history, before)}"
-                )
-                sends = facts.history.sends
-                core = tuple(sorted(int(i) for r in (before, now) for i in (sends.invoked[r], sends.returned[r])))
-                findings.found(Anomaly(kind, severity, text, group, ops=core, core=core))
-            findings.more(kind, severity, len(stale_rows) - KEPT_PER_TYPE)
-        if len(bad):
-            longest = max(longest, int((acks.begin[mine[bad]] - acks.end[mine[holder[bad]]]).max()))
-    if longest:
-        findings.metrics["deposed leader acknowledged for s"] = round(longest / 1e9, 3)
+    longest_ns = 0
+    for group in range(len(acks.groups)):
+        stale, newer = _stale_acknowledgements(acks, group)
+        for kind, severity, pairs in (
+            ("stale-ack", Severity.VIOLATION, np.flatnonzero(promised[stale])),
+            ("stale-ack-weak", Severity.NOTE, np.flatnonzero(~promised[stale])),
+        ):
+            for pair in pairs[:KEPT_PER_TYPE].tolist():
+                findings.found(_stale_anomaly(facts, acks, kind, severity, int(stale[pair]), int(newer[pair])))
+            findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
+        if len(stale):
+            longest_ns = max(longest_ns, int((acks.begin[stale] - acks.end[newer]).max()))
+    if longest_ns:
+        findings.metrics["deposed leader acknowledged for s"] = round(longest_ns / 1e9, 3)
+
+
+def _stale_acknowledgements(acks: Acks, group: int) -> tuple[Int, Int]:
+    """Return a group's rows of `acks` whose send began after an acknowledgement of a higher term, and for each the row
+    of that acknowledgement."""
+    rows = np.flatnonzero((acks.group == group) & (acks.term >= 0))
+    highest_before, index_of_highest = prefix_maximum(
+        end=acks.after[rows], key=acks.term[rows], begin=acks.before[rows]
+    )
+    is_stale = highest_before > acks.term[rows]
+    return rows[is_stale], rows[index_of_highest[is_stale]]
+
+
+def _stale_anomaly(facts: Facts, acks: Acks, kind: str, severity: Severity, stale: int, newer: int) -> Anomaly:
+    """Return the finding for the row `stale` of `acks`, which came after the row `newer` of a higher term."""
+    history = facts.history
+    group = acks.groups[int(acks.group[stale])]
+    stale_send = int(acks.row[stale])
+    newer_send = int(acks.row[newer])
+    text = (
+        f"{send_text(history, stale_send)}, but term {int(acks.term[newer])} of {group} had acknowledged "
+        f"before it began: {send_text(history, newer_send)}"
+    )
+    ops = tuple(sorted(history.sends.events_of(newer_send) + history.sends.events_of(stale_send)))
+    return Anomaly(kind, severity, text, group, ops=ops, core=ops)
 
 
 def _report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
@@ -330,33 +379,35 @@ def _report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Find
         group = facts.history.meta.group_of_node(node)
         if not len(rows) or group is None:
             continue
-        peers = _possible_peers(facts, group, node)
-        needed = _promised_copies(facts, group)
-        possible = np.zeros(len(rows), dtype=np.int64)
-        for peer in peers:
-            possible += ~_inside(surely_unreachable(facts, node, peer), acks.begin[rows], acks.end[rows])
+        copies = _promised_copies(facts, group)
+        reachable_peers = np.zeros(len(rows), dtype=np.int64)
+        for peer in _possible_peers(facts, group, node):
+            reachable_peers += ~_inside(surely_unreachable(facts, node, peer), acks.begin[rows], acks.end[rows])
         was_down = _inside(surely_down(facts, node), acks.begin[rows], acks.end[rows])
-        bad = np.flatnonzero((possible < needed - 1) & ~was_down)
+        impossible = np.flatnonzero((reachable_peers < copies - 1) & ~was_down)
         kind = "impossible-ack"
         severity = Severity.VIOLATION
-        if facts.history.meta.elects(group) == "in-sync":
+        if facts.history.meta.elects(group) == "in-sync":  # the in-sync set may have shrunk while the send waited
             kind = "impossible-ack-weak"
             severity = Severity.NOTE
-        for place in bad[:KEPT_PER_TYPE].tolist():
-            row = int(acks.row[rows[place]])
-            window = next((w for w in facts.windows if w.inject_end <= acks.begin[rows[place]] <= w.heal_begin), None)
+        for index in impossible[:KEPT_PER_TYPE].tolist():
+            send = int(acks.row[rows[index]])
             text = (
-                f"{send_text(facts.history, row)}: that promises {needed} copies, but {node} could reach "
-                f"{int(possible[place])} other replica(s) all that time"
+                f"{send_text(facts.history, send)}: that promises {copies} copies, but {node} could reach "
+                f"{int(reachable_peers[index])} other replica(s) all that time"
             )
-            sends = facts.history.sends
-            core = (int(sends.invoked[row]), int(sends.returned[row]))
-            ops = (*core, *(window.ops if window is not None else ()))
-            findings.found(
-                Anomaly(kind, severity, text, group, ops=tuple(sorted(ops)),
-                        core=tuple(sorted(ops)), fault=window.id if window is not None else None)
-            )  # fmt: skip
-        findings.more(kind, severity, len(bad) - KEPT_PER_TYPE)
+            fault, ops = _fault_and_events(facts, send, int(acks.begin[rows[index]]))
+            findings.found(Anomaly(kind, severity, text, group, ops=ops, core=ops, fault=fault))
+        findings.more(kind, severity, len(impossible) - KEPT_PER_TYPE)
+
+
+def _fault_and_events(facts: Facts, send: int, sent_ns: int) -> tuple[str | None, tuple[int, ...]]:
+    """Return the id of the first fault that was in force when a send began (or None), and the events of both."""
+    events = facts.history.sends.events_of(send)
+    for fault in facts.windows:
+        if fault.inject_end <= sent_ns <= fault.heal_begin:
+            return fault.id, tuple(sorted((*events, *fault.ops)))
+    return None, tuple(sorted(events))
 
 
 def _possible_peers(facts: Facts, group: str, node: str) -> list[str]:
@@ -385,15 +436,16 @@ def _inside(spans: Sequence[tuple[int, int]], begin: Int, end: Int) -> Mask:
     """Mark the intervals that lie wholly inside one of the (disjoint, sorted) spans."""
     if not spans:
         return np.zeros(len(begin), dtype=bool)
-    lows = np.array([span[0] for span in spans], dtype=np.int64)
-    highs = np.array([span[1] for span in spans], dtype=np.int64)
-    place = np.searchsorted(lows, begin, side="right") - 1
-    inside: Mask = (place >= 0) & (end <= highs[np.maximum(place, 0)])
+    span_begins = np.array([span[0] for span in spans], dtype=np.int64)
+    span_ends = np.array([span[1] for span in spans], dtype=np.int64)
+    last_begun = np.searchsorted(span_begins, begin, side="right") - 1
+    inside: Mask = (last_begun >= 0) & (end <= span_ends[np.maximum(last_begun, 0)])
     return inside
 
 
 def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
-    """Measure for how long a deposed leader still called itself leader: from what is proven to what is possible."""
+    """Record for each change of leader how many seconds the old and the new one both called themselves leader, as an
+    interval [proven, possible]. The largest values become a metric."""
     answers: dict[str, list[Status]] = {}
     for status in facts.observed.statuses or facts.observed.appointed:
         if status.answered and status.term is not None:

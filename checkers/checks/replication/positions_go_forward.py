@@ -46,23 +46,27 @@ def check_positions(facts: Facts) -> Record:
     findings.counts["status answers"] = len(statuses)
     findings.counts["incarnations"] = len(incarnations)
     findings.counts["answers of serving leaders"] = len(leaders)
-    _doubts(facts, statuses, leaders, findings)
+    _report_missing_evidence(facts, statuses, leaders, findings)
     return findings.record()
 
 
-def _doubts(facts: Facts, statuses: Sequence[Status], leaders: Sequence[Status], findings: Findings) -> None:
+def _report_missing_evidence(
+    facts: Facts, statuses: Sequence[Status], leaders: Sequence[Status], findings: Findings
+) -> None:
+    """Make the check undecided where a position could have gone back unseen: if status answers are missing or lack a
+    field, or if no serving leader reported the end of a queue."""
     meta = facts.history.meta
     span = facts.span
     for doubt in status_gap_texts(facts.history, facts.observed, facts.drain.excluded, span.load_begin, span.load_end):
         findings.doubt(doubt)
     for group in sorted(meta.groups):
-        mine = [status for status in statuses if status.group == group]
+        of_group = [status for status in statuses if status.group == group]
         for name in ("incarnation", "term", "commit", "begin", "end"):
-            if missing := sum(getattr(status, name) is None for status in mine):
-                findings.doubt(f"{group}: {missing} of {len(mine)} status answers do not tell {name}")
+            if missing := sum(getattr(status, name) is None for status in of_group):
+                findings.doubt(f"{group}: {missing} of {len(of_group)} status answers do not tell {name}")
         serving = [status for status in leaders if status.group == group]
         shown = {queue for status in serving for queue in status.queues}
-        if mine and not shown:
+        if of_group and not shown:
             findings.doubt(f"{group}: no serving leader told how far its queues reach, so a rollback could go unseen")
         elif hidden := sorted(_promised_queues(facts, group) - shown):
             findings.doubt(
@@ -71,7 +75,7 @@ def _doubts(facts: Facts, statuses: Sequence[Status], leaders: Sequence[Status],
 
 
 def _promised_queues(facts: Facts, group: str) -> set[str]:
-    """Return the queues of a group in which a SEND_OK has a place."""
+    """Return the names of a broker group's queues in which a send was acknowledged with an offset."""
     sends = facts.history.sends
     used = np.unique(sends.queue[facts.promised & (sends.queue >= 0) & (sends.offset >= 0)])
     return {facts.queue_name(queue) for queue in used.tolist() if facts.group_of(queue) == group}
@@ -88,8 +92,9 @@ def _node_text(status: Status) -> str:
 def _report(
     findings: Findings, kind: str, text: str, status: Status, *other_events: int, offsets: Sequence[int] = ()
 ) -> None:
+    """Add a violation whose evidence is a status answer and the `other_events`."""
     ops = tuple(sorted({*other_events, status.index}))
-    findings.found(Anomaly(kind, Severity.VIOLATION, text, status.group, (), tuple(offsets), ops, ops))
+    findings.found(Anomaly(kind, Severity.VIOLATION, text, status.group, offsets=tuple(offsets), ops=ops, core=ops))
 
 
 def _judge_answer(status: Status, findings: Findings) -> None:
@@ -127,62 +132,77 @@ class _Maximum:
 
 
 def _preceded(statuses: Sequence[Status]) -> Iterator[tuple[Status, list[Status]]]:
-    """Yield the answers in the order of their questions, each with the answers that had arrived before its question
-    and were not yielded with an earlier one."""
+    """Yield each status in the order of the requests, with the answers that arrived between the previous request and
+    its own. A caller that accumulates those knows all statuses that are certainly older than the current one."""
     by_arrival = sorted(statuses, key=lambda answer: (answer.time, answer.index))
-    place = 0
+    next_arrival = 0
     for status in sorted(statuses, key=lambda answer: (answer.asked, answer.index)):
         arrived: list[Status] = []
-        while place < len(by_arrival) and by_arrival[place].time < status.asked:
-            arrived.append(by_arrival[place])
-            place += 1
+        while next_arrival < len(by_arrival) and by_arrival[next_arrival].time < status.asked:
+            arrived.append(by_arrival[next_arrival])
+            next_arrival += 1
         yield status, arrived
 
 
+class _Maxima:
+    """The highest positions that a node has reported since it started."""
+
+    def __init__(self) -> None:
+        self.log_end = -1
+        self.of_fields: dict[str, _Maximum] = {}
+        self.of_queues: dict[str, _Maximum] = {}  # by "min <queue>" and "max <queue>"
+
+    def add(self, status: Status) -> None:
+        """Raise the maxima to the positions in a status answer."""
+        if status.end is not None:
+            self.log_end = max(self.log_end, status.end)
+        for name, _ in _FORWARD:
+            _keep_maximum(self.of_fields, name, getattr(status, name), status)
+        for queue, (begin, end) in status.queues.items():
+            _keep_maximum(self.of_queues, f"max {queue}", end, status)
+            _keep_maximum(self.of_queues, f"min {queue}", begin, status)
+
+
+def _keep_maximum(maxima: dict[str, _Maximum], name: str, value: int | None, status: Status) -> None:
+    """Store a value with the status that showed it, if it is the highest under this name so far."""
+    if value is not None and (name not in maxima or value > maxima[name].value):
+        maxima[name] = _Maximum(value, status)
+
+
 def _judge_incarnation(statuses: Sequence[Status], findings: Findings) -> None:
-    """Report positions that went back from one answer of an incarnation to another."""
-    best: dict[str, _Maximum] = {}
-
-    def learn(name: str, value: int | None, status: Status) -> None:
-        if value is not None and (name not in best or value > best[name].value):
-            best[name] = _Maximum(value, status)
-
-    def fell(name: str, value: int | None) -> _Maximum | None:
-        highest = best.get(name)
-        return highest if highest is not None and value is not None and value < highest.value else None
-
-    top = -1
+    """Report positions that went back in the status answers that a node gave between two restarts."""
+    maxima = _Maxima()
     for status, arrived in _preceded(statuses):
         for earlier in arrived:
-            top = max(top, earlier.end if earlier.end is not None else -1)
-            for name, _ in _FORWARD:
-                learn(name, getattr(earlier, name), earlier)
-            for queue, (low, high) in earlier.queues.items():
-                learn(f"max {queue}", high, earlier)
-                learn(f"min {queue}", low, earlier)
-        if status.begin is not None and status.begin > top >= 0:
+            maxima.add(earlier)
+        if status.begin is not None and status.begin > maxima.log_end >= 0:
             # The node installed a snapshot that begins beyond all that it had: its queues begin anew with its log.
-            for name in [name for name in best if name.startswith(("max ", "min "))]:
-                del best[name]
+            maxima.of_queues.clear()
         for name, kind in _FORWARD:
-            if (old := fell(name, getattr(status, name))) is not None:
-                new = getattr(status, name)
-                text = (
-                    f"{name} of {_node_text(status)} was {old.value} at {seconds_text(old.status.time)} and {new} at "
-                    f"{seconds_text(status.time)}, without a restart in between"
-                )
-                _report(findings, kind, text, status, old.status.index, offsets=(old.value, new))
-        for queue, (low, high) in sorted(status.queues.items()):
-            for name, value in (("max", high), ("min", low)):
-                if (old := fell(f"{name} {queue}", value)) is not None:
-                    text = (
-                        f"the {name} offset of {queue} on {_node_text(status)} was {old.value} at "
-                        f"{seconds_text(old.status.time)} "
-                        f"and {value} at {seconds_text(status.time)}, without a restart in between"
-                    )
-                    _report(
-                        findings, f"queue-{name}-decrease", text, status, old.status.index, offsets=(old.value, value)
-                    )
+            highest = maxima.of_fields.get(name)
+            value = getattr(status, name)
+            if highest is not None and value is not None and value < highest.value:
+                _report_decrease(findings, kind, f"{name} of", highest, value, status)
+        _report_queue_decreases(findings, maxima, status)
+
+
+def _report_queue_decreases(findings: Findings, maxima: _Maxima, status: Status) -> None:
+    """Report the queues that end or begin at a lower offset in a status than the node had reported before."""
+    for queue, (begin, end) in sorted(status.queues.items()):
+        for name, offset in (("max", end), ("min", begin)):
+            highest = maxima.of_queues.get(f"{name} {queue}")
+            if highest is not None and offset < highest.value:
+                subject = f"the {name} offset of {queue} on"
+                _report_decrease(findings, f"queue-{name}-decrease", subject, highest, offset, status)
+
+
+def _report_decrease(findings: Findings, kind: str, subject: str, old: _Maximum, new: int, status: Status) -> None:
+    """Report that a position fell from `old` to `new`. `subject` precedes the node's name, as "term of" does."""
+    text = (
+        f"{subject} {_node_text(status)} was {old.value} at {seconds_text(old.status.time)} and {new} at "
+        f"{seconds_text(status.time)}, without a restart in between"
+    )
+    _report(findings, kind, text, status, old.status.index, offsets=(old.value, new))
 
 
 class _PromisedOffsets:
@@ -193,47 +213,59 @@ class _PromisedOffsets:
     """
 
     def __init__(self, facts: Facts) -> None:
+        """Collect the acknowledged sends that have an offset, with the queue, the term and the node of each."""
         sends = facts.history.sends
         self._facts = facts
         self._rows = np.flatnonzero(facts.promised & (sends.offset >= 0) & (sends.queue >= 0) & (sends.returned >= 0))
         self._queue = sends.queue[self._rows]
         self._term = facts.send_term[self._rows]
         nodes = [facts.history.meta.node_at(name) for name in facts.history.nodes]
-        self._numbers = {name: number for number, name in enumerate(dict.fromkeys(nodes))}
-        self._node = np.array([self._numbers[name] for name in nodes] + [-1], dtype=np.int64)[sends.node[self._rows]]
-        self._made: dict[tuple[int, int | None, int], tuple[Int, Int]] = {}
+        self._node_numbers = {name: number for number, name in enumerate(dict.fromkeys(nodes))}
+        node_of_address = [self._node_numbers[name] for name in nodes]
+        node_of_address.append(-1)  # an unknown address has the index -1
+        self._node = np.array(node_of_address, dtype=np.int64)[sends.node[self._rows]]
+        self._cached_maxima: dict[tuple[int, int | None, int], tuple[Int, Int]] = {}
 
     def before(self, queue: int, term: int, node: str, time: int) -> int:
-        """Return the row of the send with the largest offset that was promised before an instant and binds a leader of
-        a term, -1 if there is none."""
-        own = self._numbers.get(node, -2)
-        place = self._largest(queue, None, own, time)
-        if place >= 0 and not self._binds(place, term, own):
-            place = self._largest(queue, term, own, time)  # seldom: a later leader has promised more
-        return int(self._rows[place]) if place >= 0 else -1
+        """Return the row of the send with the largest offset in a queue that was acknowledged before `time`, and that
+        `node` must have as the leader of `term`; -1 if there is none."""
+        node_number = self._node_numbers.get(node, -2)  # -2 matches no send
+        index = self._largest(queue, term=None, node=node_number, time=time)
+        if index >= 0 and not self._must_have(index, term, node_number):  # seldom: a later leader has acknowledged more
+            index = self._largest(queue, term=term, node=node_number, time=time)
+        return int(self._rows[index]) if index >= 0 else -1
 
-    def _binds(self, place: int, term: int, node: int) -> bool:
+    def _must_have(self, index: int, term: int, node: int) -> bool:
         """Tell whether the leader of a term must have an acknowledged message: one of this term or an earlier one, or
         one of an unknown term that the same node acknowledged."""
-        if self._term[place] >= 0:
-            return bool(self._term[place] <= term)
-        return bool(self._node[place] == node)
+        if self._term[index] >= 0:
+            return bool(self._term[index] <= term)
+        return bool(self._node[index] == node)
 
     def _largest(self, queue: int, term: int | None, node: int, time: int) -> int:
-        """Return the place of the largest promise before an instant: of all, or of those that bind `node` in `term`."""
+        """Return the index in `_rows` of the largest offset that was acknowledged in a queue before `time`, or -1. With
+        a `term`, only the messages count that `node` must have as its leader."""
         key = (queue, term, -1 if term is None else node)
-        if key not in self._made:
-            sends = self._facts.history.sends
-            binds = True if term is None else np.where(self._term >= 0, self._term <= term, self._node == node)
-            places = np.flatnonzero((self._queue == queue) & binds)
-            times = self._facts.history.events.time[sends.returned[self._rows[places]]]
-            order = np.argsort(times, kind="stable")
-            offsets = sends.offset[self._rows[places[order]]]
-            fresh = order[offsets == np.maximum.accumulate(offsets)]
-            self._made[key] = (times[fresh], places[fresh])
-        times, places = self._made[key]
-        count = int(times.searchsorted(time))
-        return int(places[count - 1]) if count else -1
+        if key not in self._cached_maxima:
+            self._cached_maxima[key] = self._new_maxima(queue, term, node)
+        times, indices = self._cached_maxima[key]
+        count_before = int(times.searchsorted(time))
+        return int(indices[count_before - 1]) if count_before else -1
+
+    def _new_maxima(self, queue: int, term: int | None, node: int) -> tuple[Int, Int]:
+        """Return the sorted times, and the indices in `_rows`, of the acknowledgements that had a queue's largest
+        offset so far. With a `term`, only those up to that term count, and those by `node` whose term is unknown."""
+        history = self._facts.history
+        is_counted = self._queue == queue
+        if term is not None:
+            is_counted &= np.where(self._term >= 0, self._term <= term, self._node == node)
+        indices = np.flatnonzero(is_counted)
+        send_rows = self._rows[indices]
+        times = history.events.time[history.sends.returned[send_rows]]
+        by_time = np.argsort(times, kind="stable")
+        offsets = history.sends.offset[send_rows[by_time]]
+        maxima = by_time[offsets == np.maximum.accumulate(offsets)]
+        return times[maxima], indices[maxima]
 
 
 def _report_rollbacks(facts: Facts, leaders: Sequence[Status], findings: Findings) -> None:
