@@ -36,29 +36,29 @@ class ActiveFaults:
         self.network_lock = asyncio.Lock()
         """Held during a lever call and its entry here, so that no measurement falls between the two."""
         self.waiting_ended = asyncio.Event()
-        self._told_of_waits: list[asyncio.Future[None]] = []
+        self._wait_listeners: list[asyncio.Future[None]] = []
         self.roll_lock = asyncio.Lock()
         """Held during a whole roll, since no operator runs two at once."""
 
     def end_waiting(self) -> None:
-        """Let every fault that waits for a moment miss it, now and later: the load has ended."""
+        """Make all faults stop waiting for their triggers, such as ``when=elected``, since the load has ended."""
         self.waiting_ended.set()
 
     def next_wait(self) -> asyncio.Future[None]:
-        """Return a future that is done as soon as the next fault watches for its moment."""
-        self._told_of_waits.append(future := asyncio.get_running_loop().create_future())
+        """Return a future that completes when the next fault begins to wait for its trigger, such as an election."""
+        self._wait_listeners.append(future := asyncio.get_running_loop().create_future())
         return future
 
     def note_wait(self) -> None:
-        """Take note that a fault has begun to watch for its moment."""
-        futures = self._told_of_waits
-        self._told_of_waits = []
+        """Complete the futures of `next_wait`, since a fault has begun to wait for its trigger."""
+        futures = self._wait_listeners
+        self._wait_listeners = []
         for future in futures:
             if not future.done():
                 future.set_result(None)
 
     def cut(self, fault_id: str, pairs: frozenset[tuple[str, str]]) -> None:
-        """Remember that this fault intends to lose these ordered pairs (replacing what it intended before)."""
+        """Record the (source, destination) pairs of hosts that this fault cuts, in place of its earlier ones."""
         self._cuts[fault_id] = pairs
         self.generation += 1
 
@@ -68,7 +68,7 @@ class ActiveFaults:
             self.generation += 1
 
     def intended(self) -> frozenset[tuple[str, str]]:
-        """The union of all intended cuts."""
+        """Return the (source, destination) pairs of hosts whose packets some active fault is meant to drop."""
         return frozenset(pair for pairs in self._cuts.values() for pair in pairs)
 
     def worsen(self, fault_id: str, lines: Mapping[tuple[str, str], Impairment]) -> None:
@@ -77,16 +77,17 @@ class ActiveFaults:
         self.generation += 1
 
     def mend(self, fault_id: str) -> None:
-        """Forget that; nothing happens if there is none."""
+        """Forget this fault's impairments of links, such as delay or loss, if it has any."""
         if self._lines.pop(fault_id, None) is not None:
             self.generation += 1
 
     def line(self, pair: tuple[str, str], without: str = "") -> Impairment:
-        """The intended impairment of one link, by all faults together or by all but ``without``."""
-        whole = UNIMPAIRED
-        for fault_id, lines in self._lines.items():
-            whole = whole if fault_id == without else whole.then(lines.get(pair, UNIMPAIRED))
-        return whole
+        """Return the combined delay, loss etc. that the active faults put on a link, except the fault ``without``."""
+        combined = UNIMPAIRED
+        for fault_id, impairment_by_link in self._lines.items():
+            if fault_id != without:
+                combined = combined.then(impairment_by_link.get(pair, UNIMPAIRED))
+        return combined
 
     def add_nodes(self, fault_id: str, nodes: list[str]) -> None:
         """Remember the nodes that this fault affects until it is healed."""
@@ -96,9 +97,13 @@ class ActiveFaults:
         """Forget the nodes that this fault affected."""
         self._nodes_of_fault.pop(fault_id, None)
 
+    def faults_on(self, node: str) -> list[str]:
+        """Return the ids of the active faults that affect this node, oldest first."""
+        return [fault_id for fault_id, nodes in self._nodes_of_fault.items() if node in nodes]
+
     def later_faults(self, fault_id: str, node: str) -> list[str]:
         """Ids of the active faults that affected this node after this fault did, oldest first: they heal it later."""
-        on_node = [other for other, nodes in self._nodes_of_fault.items() if node in nodes]
+        on_node = self.faults_on(node)
         return on_node[on_node.index(fault_id) + 1 :] if fault_id in on_node else on_node
 
     def set_condition(self, fault_id: str, node: str, how: object) -> None:
@@ -106,7 +111,7 @@ class ActiveFaults:
         self._conditions[fault_id, node] = how
 
     def clear_condition(self, fault_id: str, node: str) -> None:
-        """Forget that; nothing happens if there is none."""
+        """Forget what this fault has set for the node's clock, disk or resource limits, if anything."""
         self._conditions.pop((fault_id, node), None)
 
     def conditions(self, node: str, kind: type[Condition]) -> list[Condition]:

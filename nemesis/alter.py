@@ -112,7 +112,7 @@ class _Attempt:
         """Send the request, and poll the brokers until all report its value or the time is over. A failed request is
         sent again.
 
-        After an interference, the brokers that still answer get only a short time.
+        Once `watch` has seen another fault or a node's exit, the brokers that still answer get only a short time.
         """
         patience = self.world.patience
         clock = asyncio.get_running_loop().time
@@ -121,8 +121,9 @@ class _Attempt:
         while True:
             await self._read_back()
             is_disturbed = watch.has_seen()
-            agree = set(self.values.values()) == {self.request.value}
-            self.is_confirmed = agree and (not self.silent or (is_disturbed and not self.failure))
+            answers_agree = set(self.values.values()) == {self.request.value}
+            is_silence_excused = is_disturbed and not self.failure
+            self.is_confirmed = answers_agree and (not self.silent or is_silence_excused)
             if is_disturbed:
                 deadline = min(deadline, clock() + patience.refuse_s)
             if self.is_confirmed or clock() >= deadline:
@@ -132,23 +133,26 @@ class _Attempt:
                 await self._send()
 
     def outcome(self, interference: str) -> tuple[Proof, str]:
-        """Return the proof of the request, and the same in words. With an ``interference``, an unconfirmed request has
-        an unknown outcome."""
+        """Return the proof that the brokers have carried out the request, and its outcome in words.
+
+        ``interference`` describes another fault or a node's exit during the request, if there was one. An unconfirmed
+        request then has an unknown outcome, and does not fail the proof.
+        """
         if self.is_confirmed:
             return Proof.of(True, reported=self.values), f"read back from {', '.join(self.values)}"
-        doubt = self._why_unconfirmed()
+        reason = self._why_unconfirmed()
         if interference:
-            proof = Proof.of(True, reported=self.values, reason=doubt, **{UNKNOWN_OUTCOME: interference})
+            proof = Proof.of(True, reported=self.values, reason=reason, **{UNKNOWN_OUTCOME: interference})
             return proof, f"the outcome is unknown, since {interference}"
-        return Proof.of(False, reported=self.values, reason=doubt), doubt
+        return Proof.of(False, reported=self.values, reason=reason), reason
 
     def _why_unconfirmed(self) -> str:
         """Return why the request is not confirmed: it failed, or brokers report another value or do not answer."""
         if self.failure:
             return f"the request failed: {self.failure}"
-        doubts = [f"{node} reports {value}" for node, value in self.values.items() if value != self.request.value]
-        doubts += [f"{node} does not tell: {reason}" for node, reason in self.silent.items()]
-        return "; ".join(doubts) or "no broker reports it"
+        reasons = [f"{node} reports {value}" for node, value in self.values.items() if value != self.request.value]
+        reasons += [f"{node} does not tell: {reason}" for node, reason in self.silent.items()]
+        return "; ".join(reasons) or "no broker reports it"
 
     async def _send(self) -> None:
         """Send the request once, and note when it was answered, and why it failed if it did."""

@@ -40,13 +40,13 @@ class Block:
         hosts = tuple(dict.fromkeys(roles[node].host for node in resolve(self._word, roles, rng)))
         if len(hosts) < 2:
             raise FaultError(f"{self._word} is one node, and a port is blocked between several")
-        if not any(_filter(world).listens(host, self._port) for host in hosts):
+        if not any(_port_filter(world).listens(host, self._port) for host in hosts):
             raise FaultError(f"none of {', '.join(hosts)} listens at port {self._port}")
         return hosts
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Block the port. Raises FaultError."""
-        ports = _filter(world)
+        ports = _port_filter(world)
         roles = await roles_for(self._word, world)
         hosts = self.hosts_among(world, roles, world.rng)
         self._fault_id = fault_id
@@ -61,45 +61,50 @@ class Block:
         pairs = self._uncut_pairs(world)
         answered = await self._answered(world, pairs)
         silent = [pair for pair in pairs if not await world.network.reachable(*pair)]
-        return Proof.of(not answered and not silent, answered=_texts(answered), unreachable=_texts(silent))
+        return Proof.of(
+            not answered and not silent, answered=_render_pairs(answered), unreachable=_render_pairs(silent)
+        )
 
     async def heal(self, world: World) -> Done:
         """Let the packets pass again."""
-        lever = await _filter(world).unblock(self._fault_id)
+        lever = await _port_filter(world).unblock(self._fault_id)
         return Done((), f"port {self._port} is reachable again", world.now_ns(), {"lever": lever})
 
     async def prove_healed(self, world: World) -> Proof:
         """Every attempt to connect is accepted or refused, unless another fault cuts the pair."""
         silent: list[Pair] = []
 
-        async def shows() -> bool:
+        async def all_are_answered() -> bool:
             pairs = self._uncut_pairs(world)
             answered = await self._answered(world, pairs)
             silent[:] = [pair for pair in pairs if pair not in answered]
             return not silent
 
-        return Proof.of(await poll(world, shows, world.patience.matrix_s), silent=_texts(silent))
+        return Proof.of(await poll(world, all_are_answered, world.patience.matrix_s), silent=_render_pairs(silent))
 
     def _uncut_pairs(self, world: World) -> list[Pair]:
+        """Return the blocked pairs of hosts that no other fault cuts in either direction."""
         cut = world.ledger.intended()
         return [(a, b) for a, b in sorted(self._pairs) if (a, b) not in cut and (b, a) not in cut]
 
     async def _answered(self, world: World, pairs: list[Pair]) -> list[Pair]:
-        answers = await asyncio.gather(*(_filter(world).is_answered(*pair, self._port) for pair in pairs))
+        """Return the pairs of hosts in which an attempt to connect to the port is accepted or refused."""
+        answers = await asyncio.gather(*(_port_filter(world).is_answered(*pair, self._port) for pair in pairs))
         return [pair for pair, is_answered in zip(pairs, answers, strict=True) if is_answered]
 
 
-def _texts(pairs: list[Pair]) -> list[str]:
+def _render_pairs(pairs: list[Pair]) -> list[str]:
     return [f"{a} -> {b}" for a, b in pairs]
 
 
-def _filter(world: World) -> PortFilter:
+def _port_filter(world: World) -> PortFilter:
     if world.ports is None:
         raise UnsupportedError("block: this network cannot filter single ports")
     return world.ports
 
 
 def _parse_block(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``block:brokers,port=9092``."""
     port = request.options.get("port", "")
     if not (port.isascii() and port.isdecimal() and len(port) <= 5 and 0 < int(port) < 2**16):
         raise CatalogueError(f"{request.text}: name a port from 1 to 65535, as in {BLOCK.example}")

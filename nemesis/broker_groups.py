@@ -44,15 +44,16 @@ class _GroupChange:
         return world.broker_groups
 
     async def _prove_routes(self, world: World, wanted: str, **evidence: object) -> Proof:
-        """Look until every name server that answers says this about the group; one must answer."""
+        """Poll the name servers until all that answer, and at least one, list the broker group in the state `wanted`,
+        such as "writable". Return the result as a proof, with `evidence` added."""
         routes: dict[str, str] = {}
 
-        async def shows() -> bool:
+        async def name_servers_agree() -> bool:
             routes.clear()
             routes.update(await self._groups(world).routes(self.asked))
             return set(routes.values()) == {wanted}
 
-        if await poll(world, shows, world.patience.member_s):
+        if await poll(world, name_servers_agree, world.patience.member_s):
             return Proof.of(True, routes=routes, **evidence)
         return Proof.of(False, routes=routes, **evidence, reason=f"the name servers do not list it as {wanted}")
 
@@ -115,6 +116,7 @@ class RemoveGroup(_GroupChange):
 
 
 def _parse_add_group(request: Request) -> FaultSpec:
+    """Return the step for a text such as ``add-group:broker-b``."""
     return request.spec(lambda _: AddGroup(request.word), shown={}, names=(request.word,))
 
 
@@ -132,6 +134,7 @@ ADD_GROUP: Final = Kind(
 
 
 def _parse_remove_group(request: Request) -> FaultSpec:
+    """Return the step for a text such as ``remove-group:broker-b``."""
     return request.spec(lambda _: RemoveGroup(request.word), shown={}, names=(request.word,))
 
 

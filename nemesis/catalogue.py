@@ -45,7 +45,7 @@ from nemesis.log_pattern import IN_SPEC, LOG, LogPattern
 from nemesis.log_pattern import without_pattern as without_pattern
 from nemesis.moments import AtMoment, Trigger
 from nemesis.option_values import CatalogueError as CatalogueError
-from nemesis.option_values import parse_after, parse_seconds, render_nearest, unknown_word
+from nemesis.option_values import awaits_election, parse_after, parse_seconds, render_nearest, unknown_word
 from nemesis.request import FaultSpec as FaultSpec
 from nemesis.request import Request, names_in
 from nemesis.shape_parsing import SHAPES as SHAPES
@@ -63,7 +63,7 @@ ELECTED_KINDS = tuple(kind.word for kind in all_kinds() if kind.elected)
 """Kinds that need groups which elect their leader."""
 _WAITING_KINDS = tuple(kind.word for kind in all_kinds() if kind.waits)
 """Kinds whose target may be `voter` or `elected`, for which they wait."""
-_WHEN = tuple(option.word for option in vocabulary.EVERY_KIND)
+_TIMING_OPTIONS = tuple(option.word for option in vocabulary.EVERY_KIND)
 """Options of every kind: at which moment, and how long after it."""
 _BLANKS = re.compile(r"\s*[\s=]\s*")
 _ROLE_WORD = re.compile(r"leader|follower|master|slave|elected|voter")
@@ -73,16 +73,19 @@ _ROLE_WORD = re.compile(r"leader|follower|master|slave|elected|voter")
 def parse(
     text: str, mask: Callable[[Mapping[str, str]], Mapping[str, str]] = dict, command: Command | None = None
 ) -> FaultSpec:
-    """Read a spec. ``mask`` returns the settings of a roll as its records may show them, and ``command`` is what a step
-    of that kind runs. Raises CatalogueError."""
-    kind, rest = _split_kind(text)
-    asked, options = _parse_options(text, kind, rest)
-    if asked.removesuffix("s") == CONSUMER and (meant := _deployment_meant(kind, options)):
-        raise CatalogueError(f"{text}: the step that does this to consumers is {meant}", meant)
-    timing = {key: options.pop(key) for key in _WHEN if key in options}
-    after_s = parse_after(text, asked, timing)
+    """Return the checked `FaultSpec` for a text such as ``kill:leader,when=elected``. Raises CatalogueError.
+
+    ``mask`` hides the secret values among the settings of a rolling restart. ``command`` is the program that a step of
+    the kind ``command`` runs.
+    """
+    kind, target_and_options = _split_kind(text)
+    target, options = _parse_options(text, kind, target_and_options)
+    if target.removesuffix("s") == CONSUMER and (suggestion := _deployment_meant(kind, options)):
+        raise CatalogueError(f"{text}: the step that does this to consumers is {suggestion}", suggestion)
+    timing = {key: options.pop(key) for key in _TIMING_OPTIONS if key in options}
+    after_s = parse_after(text, target, timing)
     timing_text = ",".join(f"{key}={value}" for key, value in timing.items())
-    request = Request(text, kind, asked, options, after_s, timing_text, mask, command)
+    request = Request(text, kind, target, options, after_s, timing_text, mask, command)
     if "when" in timing:
         return _parse_at_moment(request, timing)
     _check_needs_no_moment(text, timing)
@@ -112,26 +115,32 @@ def _check_needs_no_moment(text: str, timing: Mapping[str, str]) -> None:
 
 
 def _parse_at_moment(request: Request, timing: Mapping[str, str]) -> FaultSpec:
-    """Return a fault that waits for the moment in `timing`, and then injects the requested fault."""
+    """Return the spec of a fault with a trigger, such as ``kill:that-node,when=catching-up``.
+
+    The plain fault is wrapped in `AtMoment`, which waits for the event that the options in `timing` describe.
+    """
     text = request.text
-    asked = _target_at_moment(request)
-    inner = _parse_kind(Request(text, request.kind, asked, request.options))
+    target = _target_at_moment(request)
+    plain_spec = _parse_kind(Request(text, request.kind, target, request.options))
     trigger = _parse_trigger(text, timing, request.after_s)
-    described = ",".join(filter(None, (inner.asked, request.after_text)))
+    description = ",".join(filter(None, (plain_spec.asked, request.after_text)))
     # Faults that change a group look for its leader, and a shape without a target is around the leader.
-    changes_group = request.kind in ELECTED_KINDS or inner.effects.has(Effect.PROMOTES)
-    needs_roles = changes_group or asked in TARGETED_SHAPES or bool(_ROLE_WORD.search(inner.asked))
+    changes_group = request.kind in ELECTED_KINDS or plain_spec.effects.has(Effect.PROMOTES)
+    needs_roles = changes_group or target in TARGETED_SHAPES or bool(_ROLE_WORD.search(plain_spec.asked))
 
     def make() -> Fault:
-        fault_on_node = functools.partial(_fault_on_node, request, asked)
-        return AtMoment(inner.make(), fault_on_node, trigger, described, needs_roles=needs_roles)
+        fault_on_node = functools.partial(_fault_on_node, request, target)
+        return AtMoment(plain_spec.make(), fault_on_node, trigger, description, needs_roles=needs_roles)
 
     watched = names_in(text, trigger.of) if "of" in timing else ()
-    return dataclasses.replace(inner, asked=described, watched=watched, make=make)
+    return dataclasses.replace(plain_spec, asked=description, watched=watched, make=make)
 
 
 def _target_at_moment(request: Request) -> str:
-    """Return the target of a fault that waits for a moment. Raises CatalogueError if this fault cannot wait."""
+    """Return the target of a fault that has the option ``when=``. Raises CatalogueError if the fault cannot wait.
+
+    A fault that waits for a file operation hits the node of that operation, unless it names a target.
+    """
     text = request.text
     effects = effects_of(text)
     if effects.has(Effect.RESTARTS_PROCESS):
@@ -154,7 +163,8 @@ def _fault_on_node(request: Request, asked: str, node: str) -> Fault:
 
 
 def _deployment_meant(kind: str, options: Mapping[str, str]) -> str:
-    """Return the step that does to consumers what this fault does to nodes; empty if there is none."""
+    """Return the step to suggest for a node fault that was aimed at consumers, such as ``deploy:roll`` for
+    ``roll:consumers``; empty if there is none."""
     change = ConsumerChange.STOP if options.get("signal", "").upper().endswith("TERM") else kind
     return f"{DEPLOY}:{change}" if change in tuple(ConsumerChange) else ""
 
@@ -167,38 +177,63 @@ def _check_crash(text: str, options: Mapping[str, str]) -> None:
         raise CatalogueError(f"{text}: a node that is held takes no sends; leave out window")
 
 
-def _parse_trigger(text: str, when: Mapping[str, str], after_s: float) -> Trigger:
-    """Return the moment that the options ``when``, ``of``, ``within`` and ``nth`` describe. Raises CatalogueError."""
-    word, _, pattern = when["when"].partition(":")
+def _parse_trigger(text: str, options: Mapping[str, str], after_s: float) -> Trigger:
+    """Return the event that a fault waits for, from options such as ``when=log:snapshot*done,of=leader,within=60s``.
+
+    `text` is the whole fault, for error messages. Raises CatalogueError.
+    """
+    event, _, pattern = options["when"].partition(":")
     states: dict[str, Moment | Lag] = {state.value: state for state in (*Moment, *Lag)}
-    if word not in (LOG, FILE) and when["when"] not in states:
-        raise CatalogueError(f"{text}: when={when['when']}{render_nearest(word, list(vocabulary.MOMENTS))}")
-    of = when.get("of", "")
-    if any(part.strip().rpartition("/")[2] in (*MOMENT_WORDS, THAT_NODE) for part in of.split("+")):
-        raise CatalogueError(f"{text}: of={of} names no nodes before the moment; write names, groups or roles")
-    within_s = parse_seconds(text, "within", when["within"]) if "within" in when else None
-    if within_s == 0:
-        raise CatalogueError(f"{text}: within={when['within']} leaves no time for the moment")
-    if "nth" in when and word != FILE:
+    if event not in (LOG, FILE) and options["when"] not in states:
+        raise CatalogueError(f"{text}: when={options['when']}{render_nearest(event, list(vocabulary.MOMENTS))}")
+    watched = _parse_watched(text, options)
+    within_s = _parse_within(text, options)
+    if "nth" in options and event != FILE:
         raise CatalogueError(f"{text}: nth counts file operations, as in when={FILE}:rename:*.json")
     try:
-        if word == FILE:
-            return Trigger(FileMoment.parse(pattern, when.get("nth", "1")), of, within_s, after_s)
-        return Trigger(LogPattern.parse(pattern) if word == LOG else states[word], of, within_s, after_s)
+        if event == FILE:
+            return Trigger(FileMoment.parse(pattern, options.get("nth", "1")), watched, within_s, after_s)
+        if event == LOG:
+            return Trigger(LogPattern.parse(pattern), watched, within_s, after_s)
+        return Trigger(states[event], watched, within_s, after_s)
     except ValueError as error:
         raise CatalogueError(f"{text}: {error}") from None
 
 
+def _parse_watched(text: str, options: Mapping[str, str]) -> str:
+    """Return the option ``of``, such as ``broker-a/leader+broker-b``: the nodes whose events trigger a fault.
+
+    Raises CatalogueError for a word such as ``elected``, whose node is not known before the event.
+    """
+    watched = options.get("of", "")
+    for part in watched.split("+"):
+        _group, _, name = part.strip().rpartition("/")
+        if name in (*MOMENT_WORDS, THAT_NODE):
+            raise CatalogueError(f"{text}: of={watched} names no nodes before the moment; write names, groups or roles")
+    return watched
+
+
+def _parse_within(text: str, options: Mapping[str, str]) -> float | None:
+    """Return the option ``within``, the longest wait for a fault's trigger, in seconds; None if it is not given."""
+    if "within" not in options:
+        return None
+    within_s = parse_seconds(text, "within", options["within"])
+    if within_s == 0:
+        raise CatalogueError(f"{text}: within={options['within']} leaves no time for the moment")
+    return within_s
+
+
 def _parse_kind(request: Request) -> FaultSpec:
-    """Return the fault that a request means. Raises CatalogueError."""
+    """Check a request's target, and return the spec that the parser of its kind builds. Raises CatalogueError."""
     kind = request.kind
-    word = request.word
-    if declared_kind(kind).target and not declared_kind(kind).effects_by_word:
-        names_in(request.text, word)  # a mistake in the target is reported before one in the options
-        if kind not in _WAITING_KINDS and any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):
+    target = request.word
+    takes_target = declared_kind(kind).target and not declared_kind(kind).effects_by_word
+    if takes_target:
+        names_in(request.text, target)  # a mistake in the target is reported before one in the options
+        if kind not in _WAITING_KINDS and awaits_election(target):
             waiting = ", ".join(_WAITING_KINDS)
             raise CatalogueError(
-                f"{request.text}: {kind} cannot wait for an election; {word} is a target of {waiting} only"
+                f"{request.text}: {kind} cannot wait for an election; {target} is a target of {waiting} only"
             )
     parse_request = declared_kind(kind).parse
     if parse_request is None:
@@ -207,29 +242,38 @@ def _parse_kind(request: Request) -> FaultSpec:
     return spec
 
 
-def _guess_separators(text: str, kind: str, rest: str) -> str:
+def _guess_separators(text: str, kind: str, after_kind: str) -> str:
     """Return ``kill:leader`` for ``kill leader``: the valid spec with the same words, or "" if there is none."""
-    around = synonym(rest, WORDS) or rest
-    for meant in (_BLANKS.sub(":", text.strip()), f"partition:{kind}-{around}", f"partition:{text}"):
-        if kind_of(meant) in KINDS:
+    target = synonym(after_kind, WORDS) or after_kind
+    candidates = (
+        _BLANKS.sub(":", text.strip()),  # for "kill leader"
+        f"partition:{kind}-{target}",  # for "isolate:leader"
+        f"partition:{text}",  # for "halves"
+    )
+    for candidate in candidates:
+        if kind_of(candidate) in KINDS:
             try:
-                return parse(meant).text
+                return parse(candidate).text
             except CatalogueError:
                 continue
     return ""
 
 
-def _parse_options(text: str, kind: str, rest: str) -> tuple[str, dict[str, str]]:
-    """Split the word from its options; commas inside brackets belong to the word."""
-    end = IN_SPEC.split(rest)[0].rfind("]") + 1
-    word, *parts = (rest[end:]).split(",")
+def _parse_options(text: str, kind: str, after_kind: str) -> tuple[str, dict[str, str]]:
+    """Split ``leader,signal=TERM`` into the target ``leader`` and the options ``{"signal": "TERM"}``.
+
+    Commas inside brackets, as in ``[[a],[b]]``, belong to the target. Raises CatalogueError for an unknown option.
+    """
+    before_pattern = IN_SPEC.split(after_kind)[0]  # the pattern of when=log: or when=file: may have brackets, too
+    brackets_end = before_pattern.rfind("]") + 1  # 0 without brackets
+    target_tail, *option_texts = after_kind[brackets_end:].split(",")
     options: dict[str, str] = {}
-    for part in parts:
-        key, equals, value = part.strip().partition("=")
-        known = (*(option.word for option in declared_kind(kind).options), *_WHEN)
+    for option_text in option_texts:
+        key, equals, value = option_text.strip().partition("=")
+        known = (*(option.word for option in declared_kind(kind).options), *_TIMING_OPTIONS)
         if not equals and options.get("when", "").startswith((f"{LOG}:", f"{FILE}:")):
             raise CatalogueError(f"{text}: a comma ends the pattern; write * in its place")
         if key not in known or not equals:
             raise unknown_word(text, "option", key, known, f" of {kind}")
         options[key] = value
-    return (rest[:end] + word).strip(), options
+    return (after_kind[:brackets_end] + target_tail).strip(), options

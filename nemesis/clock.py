@@ -34,31 +34,36 @@ class Clock(ResourceFault):
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
+        """Make the target's wall clock wrong, and record that among the active faults. Return what was done."""
         description = await _clocks(world).go_wrong(target.node, self._wrong)
         world.ledger.set_condition(self._fault_id, target.node, self._wrong)
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
-        before = world.ledger.conditions(target.node, WrongTime)
+        """Set the target's clock as the newest remaining clock fault wants it, or else to the right time. Return what
+        was done."""
+        errors_before = world.ledger.conditions(target.node, WrongTime)
         world.ledger.clear_condition(self._fault_id, target.node)
-        left = world.ledger.conditions(target.node, WrongTime)
-        if left and left[-1] is before[-1]:  # what drifts would begin anew
+        remaining_errors = world.ledger.conditions(target.node, WrongTime)
+        if remaining_errors and remaining_errors[-1] is errors_before[-1]:  # setting it again would restart a drift
             return f"left the clock of {target.node} to a newer fault"
-        return await _clocks(world).go_wrong(target.node, left[-1] if left else WrongTime())
+        return await _clocks(world).go_wrong(target.node, remaining_errors[-1] if remaining_errors else WrongTime())
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """A program on the host reads a time that is wrong by as much, and the node reads the same clock."""
-        wrong_s = await _clocks(world).told(target.node)
-        seen: dict[str, object] = {"wrong_s": wrong_s, "step_s": self._wrong.step_s, "rate": self._wrong.rate}
-        return wrong_s is not None and self._wrong.may_be(wrong_s), seen
+        """Return whether the target's clock is off by the requested amount, and the measured offset as evidence."""
+        offset_s = await _clocks(world).told(target.node)
+        evidence: dict[str, object] = {"wrong_s": offset_s, "step_s": self._wrong.step_s, "rate": self._wrong.rate}
+        return offset_s is not None and self._wrong.may_be(offset_s), evidence
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """A program on the host reads the right time, or the wrong one of another active fault."""
-        wrong_s = await _clocks(world).told(target.node)
-        if wrong_s is None:  # it does not run, which another fault may answer for
-            return target.node in self._left_to_others, {"wrong_s": wrong_s}
-        others = world.ledger.conditions(target.node, WrongTime)
-        return (others[-1] if others else WrongTime()).may_be(wrong_s), {"wrong_s": wrong_s}
+        """Return whether the target's clock is right, or off only as another active fault wants, and the evidence."""
+        offset_s = await _clocks(world).told(target.node)
+        if offset_s is None:  # it does not run, which another fault may answer for
+            return target.node in self._left_to_others, {"wrong_s": offset_s}
+        other_errors = world.ledger.conditions(target.node, WrongTime)
+        no_error = WrongTime()
+        expected_error = other_errors[-1] if other_errors else no_error
+        return expected_error.may_be(offset_s), {"wrong_s": offset_s}
 
 
 def _clocks(world: World) -> Clocks:
@@ -95,6 +100,7 @@ def _parse_drift(text: str, drift: str) -> float:
 
 
 def _parse_clock(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``clock:leader,step=60s``."""
     wrong = _parse_wrong_time(request.text, request.options)
     return request.spec(lambda asked: Clock(asked, wrong, word=request.word, after_s=request.after_s))
 

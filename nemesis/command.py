@@ -10,9 +10,9 @@ from nemesis.command_lever import Command, Removal
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
 from nemesis.kind import Kind
-from nemesis.option_values import CatalogueError
+from nemesis.option_values import CatalogueError, awaits_election
 from nemesis.request import FaultSpec, Request, names_in
-from nemesis.targets import MOMENT_WORDS, THAT_NODE, resolve
+from nemesis.targets import THAT_NODE, resolve
 from nemesis.waiting import roles_for
 from nemesis.world import Role, RoleReport
 
@@ -44,7 +44,7 @@ def expanded_arguments(argv: Iterable[str], variables: Mapping[str, str]) -> tup
 
 
 def literal_arguments(argv: Iterable[str]) -> tuple[str, ...]:
-    """Return arguments that stand for these very texts, even where they look like variables."""
+    """Return the arguments with each ``${NAME}`` escaped as ``$${NAME}``, so that it is not expanded."""
     return tuple(_VARIABLE.sub(r"$\g<0>", word) for word in argv)
 
 
@@ -120,7 +120,7 @@ class CommandStep:
 def _parse_command(request: Request) -> FaultSpec:
     """Return the step for a text such as ``command:leader``, with the command that the plan gives it."""
     word = request.word
-    if any(part.rpartition("/")[2] in MOMENT_WORDS for part in word.split("+")):
+    if awaits_election(word):
         raise CatalogueError(f"{request.text}: to wait for an election, add when=elected, and name {THAT_NODE}")
     names = names_in(request.text, word) if word else ()
     return request.spec(lambda asked: CommandStep(asked, request.command, word=word), names=names)

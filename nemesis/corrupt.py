@@ -24,7 +24,7 @@ class Corrupt(ResourceFault):
         self._without_messages: set[str] = set()
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Raises MissedError if no target has a message that can be found."""
+        """Flip a bit of a stored message on each target. Raises MissedError if no target has such a message."""
         try:
             return await super().inject(world, fault_id)
         except FaultError as error:
@@ -33,27 +33,31 @@ class Corrupt(ResourceFault):
             raise
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        _bits(world)  # raises before any target is affected
+        _corruption(world)  # raises before any target is affected
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
+        """Flip one stored bit of the target, and return what was done. A target without messages is remembered."""
         try:
-            return await _bits(world).corrupt(target.node, self._fault_id)
+            return await _corruption(world).corrupt(target.node, self._fault_id)
         except NothingStoredError:
             self._without_messages.add(target.node)
             raise
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
-        return await _bits(world).restore(target.node, self._fault_id)
+        return await _corruption(world).restore(target.node, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Read again, the byte is another one."""
-        damaged = await _bits(world).damaged(target.node, self._fault_id)
+        """Return whether the corrupted byte reads back changed, and the evidence."""
+        damaged = await _corruption(world).damaged(target.node, self._fault_id)
         return damaged, {"byte": "another" if damaged else "as it was"}
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """It is as it was, and the node answers."""
-        damaged = await _bits(world).damaged(target.node, self._fault_id)
+        """Return whether the corrupted byte is restored and the node answers, and the evidence.
+
+        A node that another fault still affects need not answer.
+        """
+        damaged = await _corruption(world).damaged(target.node, self._fault_id)
         evidence: dict[str, object] = {"byte": "another" if damaged else "as it was"}
         if target.node in self._left_to_others:
             return not damaged, evidence
@@ -61,7 +65,7 @@ class Corrupt(ResourceFault):
         return not damaged and port is PortState.ANSWERS, {**evidence, "port": port.value}
 
 
-def _bits(world: World) -> Corruption:
+def _corruption(world: World) -> Corruption:
     if world.corruption is None:
         raise UnsupportedError("corrupt: what these nodes store cannot be reached")
     return world.corruption

@@ -54,10 +54,13 @@ class Direction(StrEnum):
 
 
 def parse_impairment(options: Mapping[str, str]) -> Impairment:
-    """The impairment that these options of a plan ask for. Raises ValueError with what one of them takes."""
-    shares = {name: _share(name, options[name]) for name in ("loss", "duplicate", "reorder") if name in options}
-    times = {f"{name}_s": _time(name, options[name]) for name in ("delay", "jitter") if name in options}
-    impairment = Impairment(**times, **shares, rate_bps=_rate(options["rate"]) if "rate" in options else 0.0)
+    """Return the impairment for options such as ``delay=40ms,loss=5%``, or the default delay without any.
+
+    Raises ValueError for a wrong value.
+    """
+    shares = {name: _parse_share(name, options[name]) for name in ("loss", "duplicate", "reorder") if name in options}
+    times = {f"{name}_s": _parse_time(name, options[name]) for name in ("delay", "jitter") if name in options}
+    impairment = Impairment(**times, **shares, rate_bps=_parse_rate(options["rate"]) if "rate" in options else 0.0)
     if impairment == Impairment():
         return DELAY
     if impairment.reorder and not impairment.delay_s:
@@ -98,21 +101,21 @@ class DegradedLink:
         """Impair the links. Raises FaultError if there is no other host, LeverError if the lever refuses."""
         lines = _lines(world)
         roles = await roles_for("+".join(filter(None, (self._word, self._to))), world)
-        self._word, seen = await resolve_moments(self._word, world, self._after_s)
+        self._word, election_evidence = await resolve_moments(self._word, world, self._after_s)
         targets, self._pairs = self.links_among(list(world.network.hosts()), roles, world.rng)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
-            meant = dict.fromkeys(self._pairs, self._impairment)
-            world.ledger.worsen(fault_id, meant)
+            impairment_by_link = dict.fromkeys(self._pairs, self._impairment)
+            world.ledger.worsen(fault_id, impairment_by_link)
             begun_ns = world.now_ns()
             try:
-                what = await lines.worsen(fault_id, meant)
+                description = await lines.worsen(fault_id, impairment_by_link)
             except Exception:
                 world.ledger.mend(fault_id)
                 raise
             done_ns = world.now_ns()
-        evidence = {**seen, "asked": str(self._impairment), "pairs": len(self._pairs)}
-        return Done(targets, what, done_ns, evidence, t_begun_ns=begun_ns)
+        evidence = {**election_evidence, "asked": str(self._impairment), "pairs": len(self._pairs)}
+        return Done(targets, description, done_ns, evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Probes over the degraded links show the impairment, and those over other links do not."""
@@ -131,17 +134,22 @@ class DegradedLink:
         return Done((), what, done_ns)
 
     async def _check_still_degraded(self, world: World) -> None:
+        """Probe the links before the healing, until a measurement shows that they are still impaired.
+
+        If none does, the last deviations stay in `_deviations_at_healing`, and fail the proof of the healing.
+        """
         now = asyncio.get_running_loop().time
-        until = now() + min(LAST_S, world.patience.line_s)
-        looks = 0
-        while looks < LAST_LOOKS or now() < until:
+        deadline = now() + min(LAST_S, world.patience.line_s)
+        valid_measurements = 0
+        while valid_measurements < LAST_LOOKS or now() < deadline:
             generation = world.ledger.generation
             # Traffic, a busy machine and the cuts of other faults make a link worse. Only a better one shows a lapse.
-            measurement = await _probe_once(world, self._pairs, self._impairment, self._fault_id, at_least=True)
-            self._deviations_at_healing = measurement[0]
-            if not self._deviations_at_healing:
+            deviations, _ = await _probe_once(world, self._pairs, self._impairment, self._fault_id, at_least=True)
+            self._deviations_at_healing = deviations
+            if not deviations:
                 return
-            looks += generation == world.ledger.generation  # else another fault began or ended meanwhile
+            if generation == world.ledger.generation:  # no other fault began or ended meanwhile
+                valid_measurements += 1
 
     async def prove_healed(self, world: World) -> Proof:
         """Probes show only the impairments of other faults, and this one had lasted until it was healed.
@@ -180,52 +188,64 @@ class DegradedLink:
 
 
 async def prove_deferred_links(world: World, proof: Proof) -> Proof:
-    """Return the proof that a cut has ended, unless a link is still impaired whose fault was healed during the cut."""
+    """Return the `proof` of a partition's healing, extended by the link measurements that the partition had prevented.
+
+    If a fault such as a delay is healed while all its links are cut, they can only be probed now. The returned proof
+    fails if such a link is still impaired.
+    """
     while proof.verified is Verified.TRUE:
         deferred = world.ledger.unmeasured_lines
         cut = world.ledger.intended()
-        fault_id = next((fault_id for fault_id, (pairs, _) in deferred.items() if not cut.issuperset(pairs)), None)
-        if fault_id is None:
+        measurable_faults = [fault_id for fault_id, (pairs, _) in deferred.items() if not cut.issuperset(pairs)]
+        if not measurable_faults:
             break
-        links = await prove_links(world, *deferred.pop(fault_id), fault_id, may_defer=True)
-        proof = Proof(links.verified, {**proof.evidence, f"links of {fault_id}": links.evidence})
+        fault_id = measurable_faults[0]
+        pairs, impairment = deferred.pop(fault_id)
+        links_proof = await prove_links(world, pairs, impairment, fault_id, may_defer=True)
+        proof = Proof(links_proof.verified, {**proof.evidence, f"links of {fault_id}": links_proof.evidence})
     return proof
 
 
 async def prove_links(
     world: World, pairs: tuple[Pair, ...], impairment: Impairment, fault_id: str, *, may_defer: bool = False
 ) -> Proof:
-    """Probe until these links, and some others, show what all faults together intend, or the time for it is over.
+    """Return the proof that the links in `pairs` have the delay, loss etc. that all active faults together intend.
 
-    With ``may_defer``, links that are all cut are left to `prove_deferred_links`.
+    They are probed until they do, or until a timeout. With ``may_defer``, links that other faults cut completely are
+    left to `prove_deferred_links`.
     """
-    last: list[tuple[list[str], dict[str, object]]] = []
+    last_measurement: list[tuple[list[str], dict[str, object]]] = []
 
-    async def equal() -> bool:
+    async def links_are_as_intended() -> bool:
         generation = world.ledger.generation
         if may_defer and pairs and world.ledger.intended().issuperset(pairs):
             world.ledger.unmeasured_lines[fault_id] = (pairs, impairment)
-            last[:] = [([], {"deferred": "other faults cut all these links, and their healing measures them"})]
+            last_measurement[:] = [
+                ([], {"deferred": "other faults cut all these links, and their healing measures them"})
+            ]
             return True
-        measurement = await _probe_once(world, pairs, impairment, fault_id)
-        if generation != world.ledger.generation:
+        deviations, statistics = await _probe_once(world, pairs, impairment, fault_id)
+        if generation != world.ledger.generation:  # another fault began or ended meanwhile
             return False
-        last[:] = [measurement]
-        return not measurement[0]
+        last_measurement[:] = [(deviations, statistics)]
+        return not deviations
 
     begin_ns = world.now_ns()
-    holds = await poll(world, equal, world.patience.line_s)
-    if not last:
+    holds = await poll(world, links_are_as_intended, world.patience.line_s)
+    if not last_measurement:
         return Proof.of(False, reason="other faults changed the links during every measurement")
-    mismatches, evidence = last[0]
-    took = round((world.now_ns() - begin_ns) / 1e6, 1)
-    return Proof.of(holds, **evidence, proof_ms=took, mismatches=mismatches)
+    mismatches, evidence = last_measurement[0]
+    took_ms = round((world.now_ns() - begin_ns) / 1e6, 1)
+    return Proof.of(holds, **evidence, proof_ms=took_ms, mismatches=mismatches)
 
 
 async def _probe_once(
     world: World, pairs: tuple[Pair, ...], impairment: Impairment, fault_id: str, *, at_least: bool = False
 ) -> tuple[list[str], dict[str, object]]:
-    """Probe a fault's links and a few others. Return the deviations from the intended impairments, and the figures."""
+    """Probe a fault's links and a few others. Return the deviations from the intended impairments, and the figures.
+
+    With ``at_least``, a link that is worse than intended does not count as a deviation.
+    """
     control_pairs = _control_pairs(world.network.hosts(), pairs)
     cut = world.ledger.intended()
     intended = {pair: world.ledger.line(pair) for pair in (*pairs, *control_pairs) if pair not in cut}
@@ -233,19 +253,30 @@ async def _probe_once(
         return ([] if at_least else ["other faults cut all these links"]), {}
     results = await _lines(world).cross(intended, impairment)
 
-    results_by_kind: dict[_LinkKind, list[ProbeResult]] = {}
-    for pair, result in results.items():
-        unchanged = world.ledger.line(pair, fault_id)  # without this fault
-        if unchanged == intended[pair]:  # the fault is healed, or this is a control link
-            unchanged = unchanged.then(impairment)
-        kind = _LinkKind(intended[pair], unchanged, is_forward=pair[0] < pair[1], is_target=pair in pairs)
-        results_by_kind.setdefault(kind, []).append(result)
-
     deviations = []
-    for kind, alike_results in results_by_kind.items():
+    for kind, alike_results in _results_by_kind(world, results, intended, pairs, impairment, fault_id).items():
         deviations += render_deviations(kind.intended, alike_results, kind.if_lever_failed, at_least=at_least)
     target_results = [result for pair, result in results.items() if pair in pairs]
     return deviations, probe_statistics(target_results)
+
+
+def _results_by_kind(
+    world: World,
+    results: Mapping[Pair, ProbeResult],
+    intended: Mapping[Pair, Impairment],
+    target_pairs: Sequence[Pair],
+    impairment: Impairment,
+    fault_id: str,
+) -> dict[_LinkKind, list[ProbeResult]]:
+    """Group the probe results of links that should behave alike, so that each group is judged as one sample."""
+    results_by_kind: dict[_LinkKind, list[ProbeResult]] = {}
+    for pair, result in results.items():
+        if_lever_failed = world.ledger.line(pair, without=fault_id)
+        if if_lever_failed == intended[pair]:  # the fault is healed, or this is a control link
+            if_lever_failed = if_lever_failed.then(impairment)
+        kind = _LinkKind(intended[pair], if_lever_failed, is_forward=pair[0] < pair[1], is_target=pair in target_pairs)
+        results_by_kind.setdefault(kind, []).append(result)
+    return results_by_kind
 
 
 class _LinkKind(NamedTuple):
@@ -273,35 +304,41 @@ def _lines(world: World) -> Links:
     return world.lines
 
 
-def _time(name: str, text: str) -> float:
-    measurement = _TIME.fullmatch(text)
-    seconds = float(measurement[1]) * (0.001 if measurement[2] == "ms" else 1.0) if measurement else -1.0
+def _parse_time(name: str, text: str) -> float:
+    """Return 0.04 for ``40ms``. Raises ValueError, which names the option `name`."""
+    seconds = 0.0
+    if match := _TIME.fullmatch(text):
+        number, unit = match.groups()
+        seconds = float(number) * (0.001 if unit == "ms" else 1.0)
     if not 0 < seconds <= DELAY_MOST_S:
         raise ValueError(f"{name}={text} is not a time such as 40ms, {DELAY_MOST_S:g}s at most")
     return seconds
 
 
-def _share(name: str, text: str) -> float:
-    measurement = _SHARE.fullmatch(text)
-    share = float(measurement[1]) / 100 if measurement else 0.0
+def _parse_share(name: str, text: str) -> float:
+    """Return 0.3 for ``30%``. Raises ValueError, which names the option `name`."""
+    match = _SHARE.fullmatch(text)
+    share = float(match[1]) / 100 if match else 0.0
     if not SHARE_LEAST <= share <= SHARE_MOST:
         raise ValueError(f"{name}={text} is not a share of {SHARE_LEAST:.0%} to {SHARE_MOST:.0%}, such as 30%")
     return share
 
 
-def _rate(text: str) -> float:
-    measurement = _RATE.fullmatch(text)
-    rate = float(measurement[1]) if measurement else 0.0
-    if not RATE_LEAST <= rate <= RATE_MOST:
+def _parse_rate(text: str) -> float:
+    """Return a bandwidth such as ``10mbit`` in bits per second. Raises ValueError."""
+    match = _RATE.fullmatch(text)
+    mbit = float(match[1]) if match else 0.0
+    if not RATE_LEAST <= mbit <= RATE_MOST:
         raise ValueError(f"rate={text} is not a bandwidth of {RATE_LEAST:g} to {RATE_MOST:g} Mbit/s, such as 10mbit")
-    return rate * 1e6
+    return mbit * 1e6
 
 
 def _parse_degraded_link(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``line:leader,to=follower,way=out,loss=30%``."""
     text = request.text
-    word = request.word
+    target = request.word
     options = request.options
-    to = options.get("to", "")
+    peers = options.get("to", "")
     way = options.get("way", Direction.BOTH.value)
     if way not in [known.value for known in Direction]:
         raise CatalogueError(f"{text}: way={way}{render_nearest(way, [known.value for known in Direction])}")
@@ -310,8 +347,10 @@ def _parse_degraded_link(request: Request) -> FaultSpec:
     except ValueError as error:
         raise CatalogueError(f"{text}: {error}") from None
     return request.spec(
-        lambda asked: DegradedLink(asked, impairment, word=word, to=to, way=Direction(way), after_s=request.after_s),
-        names=names_in(text, f"{word}+{to}" if to else word),
+        lambda asked: DegradedLink(
+            asked, impairment, word=target, to=peers, way=Direction(way), after_s=request.after_s
+        ),
+        names=names_in(text, f"{target}+{peers}" if peers else target),
     )
 
 

@@ -37,36 +37,36 @@ class Deploy:
         self._proof = Proof.of(True)
 
     def chosen_consumers(self, world: World) -> list[list[Member]]:
-        """Return the members of each consumer that the step would change now. Raises MissedError if there is none."""
+        """Return the consumers that this step would change now, each as the list of its threads (members).
+
+        A roll takes all, and any other change the first suitable one. Raises MissedError if there is none.
+        """
         change = self.deployment.change
         self._require_free_labels(_consumers(world))
         members = [one for one in _consumers(world).members() if self.deployment.group in ("", one.group)]
         duty = Duty.SPARE if change is ConsumerChange.ADD else Duty.CONSUMING
-        by_consumer: dict[int, list[Member]] = {}
-        for member in members:
-            if member.duty is duty:
-                by_consumer.setdefault(member.consumer, []).append(member)
-        candidates = [by_consumer[number] for number in sorted(by_consumer)]
+        candidates = _grouped_by_consumer([member for member in members if member.duty is duty])
         if change is ConsumerChange.ROLL and candidates:
             return candidates
         for candidate in candidates:
-            is_needed = change is ConsumerChange.REMOVE and _is_last(candidate, members)
-            if _runs(world, candidate) and not is_needed:
+            would_empty_a_group = change is ConsumerChange.REMOVE and _is_last(candidate, members)
+            if _hosts_run(world, candidate) and not would_empty_a_group:
                 return [candidate]
         if change is ConsumerChange.REMOVE and candidates:
             raise MissedError("each consumer is down, or is the last one of its group")
         raise MissedError("no spare consumer is left" if duty is Duty.SPARE else "no consumer is running")
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Make the change. Raises MissedError if it has no occasion."""
+        """Stop, add, remove or restart consumers, one at a time. Raises MissedError if no consumer can be changed."""
         del fault_id
         consumers = _consumers(world)
         if not world.ledger.skips_missed:
-            await poll(world, lambda: self._has_occasion(world), world.patience.moment_s)
+            await poll(world, lambda: self._can_change_a_consumer(world), world.patience.moment_s)
         async with consumers.lock:
             chosen = self.chosen_consumers(world)
             begun_ns = world.now_ns()
             if self.deployment.change is ConsumerChange.ROLL and self.deployment.labels:
+                # Stopped and spare members must have the new filter when they join later.
                 consumers.order(self._with_filter(consumers, _absent_members(consumers)))
             for members in chosen:
                 self._members += members
@@ -108,9 +108,10 @@ class Deploy:
                 raise MissedError(f"the group {member.group} still has the label {taken[0]}")
 
     def _filtered_group(self, consumers: Consumers) -> str:
+        """Return the consumer group that gets the step's new filter: the named one, or else the first."""
         return self.deployment.group or consumers.members()[0].group
 
-    async def _has_occasion(self, world: World) -> bool:
+    async def _can_change_a_consumer(self, world: World) -> bool:
         """Return whether a consumer can be changed now. Another step may have to be healed first."""
         try:
             return bool(self.chosen_consumers(world))
@@ -118,6 +119,7 @@ class Deploy:
             return False
 
     async def _change(self, world: World, members: Sequence[Member]) -> None:
+        """Make the threads of one consumer leave their groups (stop, remove), join them (add), or do both (roll)."""
         change = self.deployment.change
         if change is not ConsumerChange.ADD:
             await self._assign(world, members, Duty.SPARE if change is ConsumerChange.REMOVE else Duty.STOPPED)
@@ -134,7 +136,10 @@ class Deploy:
         ]
 
     async def _assign(self, world: World, members: Sequence[Member], duty: Duty) -> None:
-        """Give the members of one consumer a duty and wait for their reports. Without these, the proof fails."""
+        """Order the threads of one consumer to join or leave their groups, as `duty` says, and wait for their reports.
+
+        During another fault the brokers may not answer, so after a while a joining member only has to have started.
+        """
         consumers = _consumers(world)
         watch = InterferenceWatch(world)
         consumers.order([replace(member, duty=duty) for member in members])
@@ -147,13 +152,19 @@ class Deploy:
         async def is_decided() -> bool:
             if watch.has_seen() and duty is Duty.CONSUMING and world.now_ns() > patience_end_ns:
                 expected.add(Presence.STARTING)
-            return has_reported() or not _runs(world, members)
+            return has_reported() or not _hosts_run(world, members)
 
         await poll(world, is_decided, CHANGE_S)
         self._all_answered &= has_reported() and Presence.STARTING not in expected
-        if has_reported():
-            return
-        if _runs(world, members):
+        if not has_reported():
+            self._record_missing_report(world, members, duty)
+
+    def _record_missing_report(self, world: World, members: Sequence[Member], duty: Duty) -> None:
+        """Fail the step's proof, since a consumer has not confirmed that it joined or left.
+
+        If its host is down, the outcome is recorded as unknown instead, unless an earlier problem is recorded.
+        """
+        if _hosts_run(world, members):
             verb = "join" if duty is Duty.CONSUMING else "leave"
             reason = f"consumer {members[0].consumer} did not {verb} its group within {CHANGE_S:g} s"
             self._proof = Proof.of(False, reason=reason)
@@ -164,11 +175,13 @@ class Deploy:
         return tuple(dict.fromkeys(member.host for member in self._members))
 
     def _names(self) -> str:
+        """Return the changed consumers in words, such as "consumers 1, 2 of readers"."""
         numbers = dict.fromkeys(str(member.consumer) for member in self._members)
         names = f"{'consumer' if len(numbers) == 1 else 'consumers'} {', '.join(numbers)}"
         return f"{names} of {self.deployment.group}" if self.deployment.group else names
 
     def _description(self) -> str:
+        """Return what the step did, such as "restarted consumers 1, 2 with the filter paid or packed"."""
         text = f"{_PAST_TENSE[self.deployment.change]} {self._names()}"
         return f"{text} with the filter {' or '.join(self.deployment.labels)}" if self.deployment.labels else text
 
@@ -187,8 +200,16 @@ def _consumers(world: World) -> Consumers:
     return world.consumers
 
 
-def _runs(world: World, members: Sequence[Member]) -> bool:
+def _hosts_run(world: World, members: Sequence[Member]) -> bool:
     return all(world.processes.state(member.host) is NodeState.RUNNING for member in members)
+
+
+def _grouped_by_consumer(members: Sequence[Member]) -> list[list[Member]]:
+    """Return one list of members for each consumer, in the order of the consumers' numbers."""
+    by_consumer: dict[int, list[Member]] = {}
+    for member in members:
+        by_consumer.setdefault(member.consumer, []).append(member)
+    return [by_consumer[number] for number in sorted(by_consumer)]
 
 
 def _absent_members(consumers: Consumers) -> list[Member]:

@@ -34,13 +34,13 @@ _ERRORS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class DiskBehaviour:
-    """Return in which way the options make a disk fail."""
+    """The way in which a disk is to fail."""
 
     trouble: DiskFailure
     delay_s: float = DELAY_S  # of a slow one
 
     def shows(self, look: DiskProbe) -> bool:
-        """Whether a file that was written and synced met just this."""
+        """Return whether the write and fsync of a test file (`look`) ran into this kind of disk failure."""
         if self.trouble is DiskFailure.HUNG:
             return not look.answered
         if self.trouble is DiskFailure.SLOW:
@@ -51,7 +51,7 @@ class DiskBehaviour:
         return look.answered and look.error == error and look.step.startswith(step)
 
     def is_over(self, look: DiskProbe) -> bool:
-        """Whether the file met nothing of it."""
+        """Return whether the write and fsync of a test file (`look`) succeeded, and without a slow disk's delay."""
         return look.well and (self.trouble is not DiskFailure.SLOW or not self.shows(look))
 
 
@@ -70,6 +70,10 @@ class Disk(ResourceFault):
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
+        """Make the target's disk fail, and return what was done.
+
+        The number of writes that it has refused so far is kept, so that the healing can report those of this fault.
+        """
         if (refusals := await self._refusals(world, target.node)) is not None:
             self._earlier_refusals[target.node] = refusals
         description = await _disks(world).trouble(target.node, self._fault_id, self._how.trouble, self._how.delay_s)
@@ -81,39 +85,50 @@ class Disk(ResourceFault):
         return await _disks(world).mend(target.node, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """A file beside those of the node cannot be written and synced, or not in time."""
-        silence = self._how.trouble is DiskFailure.HUNG  # all others answer, and a busy machine may take its time
-        patience_s = world.patience.silent_s if silence else world.patience.resume_s + self._how.delay_s
-        looks: list[DiskProbe] = []
+        """Write and sync a test file on the target's disk. Return whether that fails as requested, and the evidence."""
+        is_hung = self._how.trouble is DiskFailure.HUNG  # all others answer, and a busy machine may take its time
+        timeout_s = world.patience.silent_s if is_hung else world.patience.resume_s + self._how.delay_s
+        last_probe: list[DiskProbe] = []
 
-        async def shows() -> bool:
-            looks[:] = [await _disks(world).look(target.node, patience_s)]
-            return self._how.shows(looks[0])
+        async def probe_shows_failure() -> bool:
+            last_probe[:] = [await _disks(world).look(target.node, timeout_s)]
+            return self._how.shows(last_probe[0])
 
-        # A node that finds its disk full may delete files just before a look, and each look fills the disk again.
-        is_shown = await poll(world, shows, world.patience.resume_s if self._how.trouble.fills else 0.0)
-        return is_shown, looks[0].told()
+        # A node that finds its disk full may delete files just before a probe, and each probe fills the disk again.
+        is_shown = await poll(world, probe_shows_failure, world.patience.resume_s if self._how.trouble.fills else 0.0)
+        return is_shown, last_probe[0].told()
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """One can, or meets what other faults do to the disk; and the node answers."""
-        looks: list[DiskProbe] = []
-        slowest_s = max((other.delay_s for other in world.ledger.conditions(target.node, DiskBehaviour)), default=0.0)
+        """Return whether the target's disk works again and its node answers, and the evidence.
 
-        async def works() -> bool:
-            looks[:] = [await _disks(world).look(target.node, world.patience.resume_s + slowest_s)]
-            others = world.ledger.conditions(target.node, DiskBehaviour)
-            if others:
-                return any(other.shows(looks[0]) for other in others)
-            return self._how.is_over(looks[0])  # a busy machine may be slow for a moment, too
-
-        over = await poll(world, works, world.patience.resume_s)
-        evidence = looks[0].told()
+        A node that another fault still affects need not answer.
+        """
+        is_repaired, probe = await self._await_repair(world, target.node)
+        evidence = probe.told()
         if (refusals := await self._refusals(world, target.node)) is not None:
             evidence["refused_writes"] = refusals - self._earlier_refusals.get(target.node, refusals)
         if target.node in self._left_to_others:
-            return over, evidence
+            return is_repaired, evidence
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.start_s)
-        return over and port is PortState.ANSWERS, {**evidence, "port": port.value}
+        return is_repaired and port is PortState.ANSWERS, {**evidence, "port": port.value}
+
+    async def _await_repair(self, world: World, node: str) -> tuple[bool, DiskProbe]:
+        """Probe a node's disk until it works, or fails as another active fault intends.
+
+        Return whether it did so in time, and the last probe.
+        """
+        last_probe: list[DiskProbe] = []
+        slowest_s = max((other.delay_s for other in world.ledger.conditions(node, DiskBehaviour)), default=0.0)
+
+        async def works() -> bool:
+            probe = await _disks(world).look(node, world.patience.resume_s + slowest_s)
+            last_probe[:] = [probe]
+            if other_failures := world.ledger.conditions(node, DiskBehaviour):
+                return any(failure.shows(probe) for failure in other_failures)
+            return self._how.is_over(probe)  # a busy machine may be slow for a moment, too
+
+        is_repaired = await poll(world, works, world.patience.resume_s)
+        return is_repaired, last_probe[0]
 
     async def _refusals(self, world: World, node: str) -> int | None:
         """Return how often the node has lacked space on a disk without FUSE so far; None for any other fault. The
@@ -134,7 +149,7 @@ def _disks(world: World) -> FailingDisks:
 
 
 def _parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviour:
-    """In which way a disk fails."""
+    """Return the disk failure for options such as ``how=slow,delay=1s``. Raises CatalogueError."""
     asked = options.get("how", DEFAULT_TROUBLE.value)
     if asked not in TROUBLES:
         raise CatalogueError(f"{text}: how={asked}{render_nearest(asked, TROUBLES)}")
@@ -147,6 +162,7 @@ def _parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviou
 
 
 def _parse_disk(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``disk:leader,how=full``."""
     how = _parse_disk_behaviour(request.text, request.options)
     shown = {"how": how.trouble.value, **request.options}  # to earlier releases a disk without `how` is a lost one
     return request.spec(lambda asked: Disk(asked, how, word=request.word, after_s=request.after_s), shown)

@@ -74,9 +74,10 @@ class Disks(Protocol):
     """Disks of single nodes, each of which loses with its power whatever was not synced."""
 
     async def arm(self, node: str, tail: Tail | CrashState = Tail.GONE) -> None:
-        """Write both canaries anew, and sync the first only. Raises LeverError if the node has no disk of its own.
+        """Prepare a power cut: write two test files on the node's disk, and sync only the first.
 
-        If a part of what is not synced shall be left, no sync succeeds from now on, so that there is something.
+        If `tail` is to keep a part of the unsynced data, no sync succeeds from now on, so that such data exists. Raises
+        LeverError if the node has no disk of its own.
         """
         ...
 
@@ -88,7 +89,7 @@ class Disks(Protocol):
         ...
 
     async def canaries(self, node: str) -> Canaries:
-        """Look for both files."""
+        """Return which of the two test files that `arm` wrote are still on the node's disk."""
         ...
 
 
@@ -125,10 +126,13 @@ class DiskProbe:
         return self.answered and not self.error and not self.refuses_mapped_write
 
     def told(self) -> dict[str, object]:
-        """As evidence."""
-        result_text = (
-            "no answer" if not self.answered else f"{self.error} at the {self.step}" if self.error else "synced"
-        )
+        """Return the result of the test file's write and fsync, as evidence for the history."""
+        if not self.answered:
+            result_text = "no answer"
+        elif self.error:
+            result_text = f"{self.error} at the {self.step}"
+        else:
+            result_text = "synced"
         evidence: dict[str, object] = {"file": result_text, "sync_ms": round(self.took_ms, 3)}
         if self.refuses_mapped_write is not None:
             evidence["mapped_write"] = "refused" if self.refuses_mapped_write else "done"
@@ -143,7 +147,7 @@ class FailingDisks(Protocol):
         ...
 
     async def mend(self, node: str, fault_id: str) -> str:
-        """End what this fault did to it."""
+        """End this fault's failure of the node's disk; return what was done."""
         ...
 
     async def look(self, node: str, timeout_s: float) -> DiskProbe:
@@ -177,7 +181,7 @@ class Corruption(Protocol):
         ...
 
     async def restore(self, node: str, fault_id: str) -> str:
-        """Put it right again."""
+        """Restore the bit that this fault has flipped; return what was done."""
         ...
 
     async def damaged(self, node: str, fault_id: str) -> bool:

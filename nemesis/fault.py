@@ -178,7 +178,7 @@ class Record:
         return UNKNOWN_OUTCOME in self.evidence
 
     def value(self) -> dict[str, object]:
-        """The ``value`` of the event that ends this half."""
+        """Return the ``value`` of the history event that marks the end of this injection or healing."""
         event_value: dict[str, object] = {
             **start_value(self.id, self.action, self.kind, self.asked),
             "targets": list(self.targets),
@@ -196,10 +196,10 @@ class Record:
 
 
 def start_value(fault_id: str, action: Action, kind: str, asked: str) -> dict[str, object]:
-    """The ``value`` of the event that begins one half of a fault.
+    """Return the ``value`` of the history event that marks the start of an injection or a healing.
 
-    It has the declared effects, too, since a run may end before the event that ends this half is written. A kind that
-    another program brings along has declared none.
+    It includes the fault's declared effects, since a run may stop before the end is recorded. A kind of fault that
+    another program defines has none.
     """
     value: dict[str, object] = {"id": fault_id, "action": action.value, "kind": kind, "asked": asked}
     if kind in MODULES:
@@ -225,12 +225,12 @@ class FaultRun:
         self.world = world
         self.injected: Record | None = None
         self.healed: Record | None = None
-        self._pulled = False  # the injection began, so there may be something to heal
+        self._injection_began = False  # if so, there may be something to heal
 
     @property
     def open(self) -> bool:
         """Whether the fault was injected, is not meant to last, and is not healed yet."""
-        return self._pulled and self.healed is None and not self.fault.permanent
+        return self._injection_began and self.healed is None and not self.fault.permanent
 
     def start_value(self, action: Action) -> dict[str, object]:
         """The ``value`` of the event to write before calling ``inject`` or ``heal``."""
@@ -240,13 +240,13 @@ class FaultRun:
         """Inject the fault and prove it. Never raises, except when cancelled."""
         if self.injected is not None:
             return self._refused(Action.INJECT, "was injected before")
-        self._pulled = True
+        self._injection_began = True
         self.injected = await self._run_half(
             Action.INJECT,
             lambda: self.fault.inject(self.world, self.id),
             lambda: self.fault.prove_injected(self.world),
         )
-        self._pulled = not self.injected.skipped
+        self._injection_began = not self.injected.skipped
         if isinstance(moment := self.injected.evidence.get("moment"), Mapping):
             self.world.ledger.moments[self.id] = moment
         return self.injected
@@ -254,7 +254,7 @@ class FaultRun:
     async def heal(self) -> Record:
         """Heal the fault and prove that. Never raises, except when cancelled; may be called again if it was not
         proven."""
-        if not self._pulled:
+        if not self._injection_began:
             return self._refused(Action.HEAL, "was never injected")
         self.healed = await self._run_half(
             Action.HEAL, lambda: self.fault.heal(self.world), lambda: self.fault.prove_healed(self.world)
@@ -264,6 +264,10 @@ class FaultRun:
     async def _run_half(
         self, action: Action, act: Callable[[], Awaitable[Done]], prove: Callable[[], Awaitable[Proof]]
     ) -> Record:
+        """Carry out an injection or a healing with `act`, verify it with `prove`, and return the record of both.
+
+        An exception of either is not raised, and becomes the reason why the record is not verified.
+        """
         done = nothing = Done((), "nothing", self.world.now_ns())
         is_missed = False
         try:
@@ -281,18 +285,18 @@ class FaultRun:
             is_missed = isinstance(error, MissedError) and action is Action.INJECT and done is nothing
         self._note_change_of_members(done, proof)
         return Record(
-            self.id,
-            action,
-            self.fault.kind,
-            self.fault.asked,
-            done.targets,
-            done.what,
-            done.t_done_ns,
-            proof.verified,
-            {**done.evidence, **proof.evidence},
-            done.cut,
-            self.fault.permanent,
-            done.t_begun_ns,
+            id=self.id,
+            action=action,
+            kind=self.fault.kind,
+            asked=self.fault.asked,
+            targets=done.targets,
+            done=done.what,
+            t_done_ns=done.t_done_ns,
+            verified=proof.verified,
+            evidence={**done.evidence, **proof.evidence},
+            cut=done.cut,
+            permanent=self.fault.permanent,
+            t_begun_ns=done.t_begun_ns,
             skipped=is_missed and self.world.ledger.skips_missed,
         )
 
@@ -307,9 +311,18 @@ class FaultRun:
             self.world.ledger.unfinished_changes[done.targets] = self.id
 
     def _refused(self, action: Action, reason: str) -> Record:
-        now = self.world.now_ns()
-        evidence: dict[str, object] = {"reason": reason}
-        return Record(self.id, action, self.fault.kind, self.fault.asked, (), "nothing", now, Verified.FALSE, evidence)
+        """Return the unverified record of an injection or a healing that was not attempted, for this reason."""
+        return Record(
+            id=self.id,
+            action=action,
+            kind=self.fault.kind,
+            asked=self.fault.asked,
+            targets=(),
+            done="nothing",
+            t_done_ns=self.world.now_ns(),
+            verified=Verified.FALSE,
+            evidence={"reason": reason},
+        )
 
 
 Incident = FaultRun

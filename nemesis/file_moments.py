@@ -104,7 +104,7 @@ class FileMoment:
 
     @classmethod
     def parse(cls, text: str, nth: str = "1") -> FileMoment:
-        """Read ``CALL:PATTERN`` and the option ``nth``. Raises ValueError with what is wrong."""
+        """Read calls and a path pattern, such as ``rename|sync:*.json``, and the option ``nth``. Raises ValueError."""
         call_text, _, pattern = text.partition(":")
         call_names = call_text.split("|")
         known_names = {call.value for call in FileCall}
@@ -118,9 +118,10 @@ class FileMoment:
 
     @property
     def text(self) -> str:
-        """The calls and the pattern, as `parse` reads them."""
-        implied = {ON_EMPTY_FILE.get(call) for call in self.calls}
-        return f"{'|'.join(call for call in FileCall if call in self.calls - implied)}:{self.pattern}"
+        """The calls and the pattern as `parse` reads them, such as ``rename|sync:*.json``."""
+        implied_calls = {ON_EMPTY_FILE.get(call) for call in self.calls}  # "write" implies "first-write"
+        named_calls = [call for call in FileCall if call in self.calls - implied_calls]
+        return f"{'|'.join(named_calls)}:{self.pattern}"
 
     def matches(self, call: FileCall, path: str) -> bool:
         """Return whether an operation fits, whichever occurrence it is."""
@@ -165,8 +166,11 @@ class FileWatch(Protocol):
 def calls_in(when: str) -> frozenset[str]:
     """Return the calls that an option such as ``when=file:rename|sync:*`` names, unchecked; none for another kind of
     moment."""
-    word, _, rest = when.partition(":")
-    return frozenset(rest.partition(":")[0].split("|")) if word == FILE else frozenset()
+    event, _, calls_and_pattern = when.partition(":")
+    if event != FILE:
+        return frozenset()
+    calls, _, _pattern = calls_and_pattern.partition(":")
+    return frozenset(calls.split("|"))
 
 
 @lru_cache(maxsize=4096)
@@ -182,16 +186,21 @@ def pattern_for(path: str) -> str:
 
 @lru_cache(maxsize=256)
 def _compile_pattern(pattern: str) -> re.Pattern[str]:
-    """Compile a pattern of paths (``*`` for any text, ``#`` for a number, ``|`` between alternatives) to a regular
-    expression.
-
-    It matches paths with a slash in front. It never goes back into a piece between two stars that has matched, so no
-    pattern takes exponential time.
-    """
-    alternatives = []
-    for alternative in pattern.split("|"):
-        whole = alternative if alternative.startswith(("/", "*")) else f"*/{alternative}"
-        first, *others = (r"\d++".join(map(re.escape, piece.split("#"))) for piece in whole.split("*"))
-        middle = "".join(f"(?>.*?{piece})" for piece in others[:-1])
-        alternatives.append(f"{first}{middle}.*{others[-1]}" if others else first)
+    """Compile path patterns with ``|`` between them to a regular expression for paths that begin with a slash."""
+    alternatives = [_path_regex(alternative) for alternative in pattern.split("|")]
     return re.compile("|".join(alternatives), re.DOTALL)
+
+
+def _path_regex(pattern: str) -> str:
+    """Return the regular expression for a pattern such as ``log/#.*``, where ``*`` is any text and ``#`` a number."""
+    if not pattern.startswith(("/", "*")):
+        pattern = f"*/{pattern}"  # it may begin in any folder
+    pieces = []
+    for between_stars in pattern.split("*"):
+        literals = map(re.escape, between_stars.split("#"))
+        pieces.append(r"\d++".join(literals))
+    if len(pieces) == 1:
+        return pieces[0]
+    first, *middle, last = pieces
+    atomic_groups = "".join(f"(?>.*?{piece})" for piece in middle)  # they rule out exponential backtracking
+    return f"{first}{atomic_groups}.*{last}"

@@ -44,22 +44,22 @@ class Finalize:
         return Done(self._brokers, f"changed {', '.join(changes)}", world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every broker that answered before reports the new levels."""
+        """Poll the brokers that answered before, and return the proof that each reports the new feature levels."""
         restarts = world.restarts
-        seen = dict[str, object]()
+        confirmed_levels = dict[str, object]()
         assert restarts is not None
 
-        async def shows() -> bool:
-            for node in (node for node in self._brokers if node not in seen):
+        async def all_have_confirmed() -> bool:
+            for node in (node for node in self._brokers if node not in confirmed_levels):
                 try:
                     features = await restarts.features(node)
                 except LeverError:
                     continue
                 if self._wanted.items() <= features.items():
-                    seen[node] = dict(self._wanted)
-            return len(seen) == len(self._brokers)
+                    confirmed_levels[node] = dict(self._wanted)
+            return len(confirmed_levels) == len(self._brokers)
 
-        return Proof.of(await poll(world, shows, world.patience.member_s), **seen)
+        return Proof.of(await poll(world, all_have_confirmed, world.patience.member_s), **confirmed_levels)
 
     async def heal(self, world: World) -> Done:
         """Nothing to heal: the step cannot be undone."""

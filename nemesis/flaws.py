@@ -87,6 +87,7 @@ class _FlawedNetwork(_FlawedLever):
         self._pairs: dict[str, frozenset[Pair]] = {}
 
     async def cut(self, fault_id: str, pairs: frozenset[Pair]) -> str:
+        """Cut the links, or with a planted flaw none or only one direction, and report success in each case."""
         if LeverFlaw.NO_CUT in self._flaws:
             return f"cut {len(pairs)} pairs"
         if LeverFlaw.HALF_CUT in self._flaws:
@@ -95,6 +96,7 @@ class _FlawedNetwork(_FlawedLever):
         return str(await self._real.cut(fault_id, pairs))
 
     async def restore(self, fault_id: str) -> str:
+        """Restore the links, or with a planted flaw none or only one direction, and report success in each case."""
         if LeverFlaw.NO_RESTORE in self._flaws:
             return "restored"
         if LeverFlaw.HALF_RESTORE in self._flaws:
@@ -104,6 +106,7 @@ class _FlawedNetwork(_FlawedLever):
 
 class _FlawedPortFilter(_FlawedLever):
     async def block(self, fault_id: str, pairs: frozenset[Pair], port: int) -> str:
+        """Block the port, or with a planted flaw only pretend to, or block it in only one direction."""
         if LeverFlaw.NO_CUT in self._flaws:
             return f"blocked {len(pairs)} pairs"
         pairs = _one_direction(pairs) if LeverFlaw.HALF_CUT in self._flaws else pairs
@@ -123,6 +126,7 @@ class _FlawedHeldConnections(_FlawedLever):
 
 class _FlawedLinks(_FlawedLever):
     async def worsen(self, fault_id: str, lines: Mapping[Pair, Impairment]) -> str:
+        """Impair the links, or with a planted flaw only pretend to, or impair only one direction."""
         if LeverFlaw.NO_WORSEN in self._flaws:
             return f"{len(lines)} pairs are worse"
         if LeverFlaw.HALF_WORSEN in self._flaws:
@@ -153,6 +157,7 @@ class _FlawedProcesses(_FlawedLever):
         return str(await self._real.start(node))
 
     async def destroy(self, node: str, fault_id: str) -> str:
+        """Kill the node and delete its store, or with a planted flaw only pretend to, or keep the store."""
         if LeverFlaw.NO_DESTROY in self._flaws:
             return f"SIGKILL {node}, deleted its store"
         if LeverFlaw.KILL_WITHOUT_DESTROY in self._flaws:
@@ -176,6 +181,7 @@ class _FlawedTermination(_FlawedLever):
         self._processes = processes
 
     async def terminate(self, node: str, grace_s: float, fault_id: str) -> str:
+        """Send SIGTERM, or with a planted flaw report that while sending nothing or SIGKILL."""
         if LeverFlaw.NO_KILL in self._flaws:
             return f"SIGTERM {node}"
         if LeverFlaw.KILL_UNASKED in self._flaws:
@@ -197,6 +203,7 @@ class _FlawedDisks(_FlawedLever):
             await self._real.disarm(node)
 
     async def lose_power(self, node: str, fault_id: str, tail: Tail | CrashState = Tail.GONE) -> str:
+        """Cut the node's power, or with a planted flaw report that and only kill it, so that unsynced data stays."""
         if LeverFlaw.NO_POWER_CUT in self._flaws:
             await self._processes.kill(node, fault_id)
             return f"cut the power of {node}"
@@ -229,6 +236,7 @@ class _FlawedCorruption(_FlawedLever):
 
 class _FlawedClocks(_FlawedLever):
     async def go_wrong(self, node: str, wrong: WrongTime) -> str:
+        """Shift or correct the node's clock, or with a planted flaw only pretend to."""
         is_repair = wrong == WrongTime()
         flaw = LeverFlaw.NO_CLOCK_REPAIR if is_repair else LeverFlaw.NO_CLOCK_FAULT
         if flaw in self._flaws:
@@ -238,6 +246,7 @@ class _FlawedClocks(_FlawedLever):
 
 class _FlawedLimits(_FlawedLever):
     async def limit(self, node: str, share: Share) -> str:
+        """Set or lift the node's resource limits, or with a planted flaw only pretend to."""
         lifts_limit = share == Share()
         flaw = LeverFlaw.NO_LIMIT_LIFTED if lifts_limit else LeverFlaw.NO_LIMIT
         if flaw in self._flaws:
@@ -270,7 +279,10 @@ class _FlawedRoles(_FlawedLever):
 
 
 def with_flawed_levers(world: World, flaws: Collection[LeverFlaw]) -> World:
-    """Return a copy of the world whose levers have these flaws. It observes correctly, and shares the active faults."""
+    """Return a copy of the world whose means of injecting faults (levers) fail silently, as `flaws` say.
+
+    That tests whether the proofs notice. The copy observes correctly, and shares the active faults.
+    """
     if not flaws:
         return world
 

@@ -26,26 +26,39 @@ class FullRestart(Roll):
     async def _roll(
         self, world: World, restarts: Restarts, fault_id: str, healings: list[asyncio.Future[Record]]
     ) -> None:
+        """Stop all targets, wait, and start them again. The future of each start is appended to `healings`.
+
+        Raises RollStoppedError if the requested order of the starts was given up for a node that may only be slow.
+        """
         roles = await self._choose_nodes(world, restarts)
         for node in self._nodes:
             await self._await_process(world, restarts, node)
+        await self._stop_by_stage(world, restarts, fault_id, roles)
+        await asyncio.sleep(self._down_s(restarts))
+        starts = [self._start_in_order(steps, restarts, healings) for steps in self._sequences(roles)]
+        order_problems = await asyncio.gather(*starts)
+        start_records = await asyncio.gather(*healings)
+        if all(record.verified is Verified.TRUE for record in start_records):
+            await restarts.restore_emptied_groups(self._nodes)
+        if any(order_problems):
+            raise RollStoppedError("; ".join(filter(None, order_problems)))
+
+    async def _stop_by_stage(
+        self, world: World, restarts: Restarts, fault_id: str, roles: Mapping[str, RoleReport]
+    ) -> None:
+        """Stop the targets: first all proxies together, then all brokers, then the nodes that brokers depend on."""
         for stage in sorted({stage_of(roles[node]) for node in self._nodes}, reverse=True):
             nodes = [node for node in self._nodes if stage_of(roles[node]) == stage]
-            steps = [self._new_step(world, restarts, fault_id, node, None) for node in nodes]
+            steps = [self._new_step(world, restarts, fault_id, node, successors=None) for node in nodes]
             await asyncio.gather(*(self.surroundings.half(step.run, Action.INJECT) for step in steps))
-        await asyncio.sleep(self._down_s(restarts))
-        doubts = await asyncio.gather(*(self._start(steps, restarts, healings) for steps in self._sequences(roles)))
-        if all(record.verified is Verified.TRUE for record in await asyncio.gather(*healings)):
-            await restarts.restore_emptied_groups(self._nodes)
-        if any(doubts):
-            raise RollStoppedError("; ".join(filter(None, doubts)))
 
     def _is_start_hindered(self) -> bool:
-        """A node may wait for one that has not been started yet."""
+        """Return whether a slow start is excused: another fault is active, or some node has not been started yet."""
         return super()._is_start_hindered() or not all(step.restart.is_started for step in self._steps)
 
     def _sequences(self, roles: Mapping[str, RoleReport]) -> list[list[Step]]:
-        """Return the steps in lists that start independently of each other."""
+        """Group the nodes' restarts into lists that start in parallel: one for each role with ``start=ordered``, and
+        otherwise one for each node."""
         sequences: dict[object, list[Step]] = {}
         for step in self._steps:
             report = roles[step.restart.node]
@@ -53,27 +66,31 @@ class FullRestart(Roll):
             sequences.setdefault(key, []).append(step)
         return [*sequences.values()]
 
-    async def _start(self, steps: Sequence[Step], restarts: Restarts, healings: list[asyncio.Future[Record]]) -> str:
-        """Start each node when the port of the one before is open, and record a node that waits for later ones.
+    async def _start_in_order(
+        self, steps: Sequence[Step], restarts: Restarts, healings: list[asyncio.Future[Record]]
+    ) -> str:
+        """Start each node when the port of the one before is open. If a port stays closed, start all the others.
 
-        Return why the order was given up, if it remains open whether a node has waited or was slow.
+        If all then come up quickly, that node had waited for the others, which is recorded. If some are slow, the cause
+        is unknown, and a text about the broken order is returned. In all other cases the result is empty.
         """
         for number, step in enumerate(steps, 1):
-            healing = self._begin_healing(step, restarts, healings)
-            later = steps[number:]
-            if not later or await _opens_port(step):
+            start = self._begin_healing(step, restarts, healings)
+            later_steps = steps[number:]
+            if not later_steps or await _opens_port(step):
                 continue
-            others = [self._begin_healing(one, restarts, healings) for one in later]
-            _, slow = await asyncio.wait([healing, *others], timeout=ALONE_S / USUAL_START_FACTOR)
-            if slow:
+            later_starts = [self._begin_healing(one, restarts, healings) for one in later_steps]
+            _, unfinished = await asyncio.wait([start, *later_starts], timeout=ALONE_S / USUAL_START_FACTOR)
+            if unfinished:
                 return f"{step.restart.node} opened no port in {ALONE_S:g} s, so the others were started out of order"
             if not step.restart.failure:
-                restarts.report_blocked_start(step.restart.node, step.run.id, [one.restart.node for one in later])
+                restarts.report_blocked_start(step.restart.node, step.run.id, [one.restart.node for one in later_steps])
             break
         return ""
 
 
 async def _opens_port(step: Step) -> bool:
+    """Wait up to `ALONE_S`, and return whether the node has opened its port or its start has ended by then."""
     try:
         async with asyncio.timeout(ALONE_S):
             return await step.restart.has_open_port.wait()

@@ -15,9 +15,9 @@ from nemesis.effects import Effect, Effects
 from nemesis.fault import NO_EFFECT, Done, FaultError, MissedError, Proof, UnsupportedError
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.network_levers import HeldConnections, HoldProbe
-from nemesis.option_values import CatalogueError
+from nemesis.option_values import CatalogueError, awaits_election
 from nemesis.request import FaultSpec, Request, names_in
-from nemesis.targets import MOMENT_WORDS, PRODUCER, THAT_NODE, resolve
+from nemesis.targets import PRODUCER, THAT_NODE, resolve
 from nemesis.waiting import poll, roles_for
 from nemesis.world import Pair, RoleReport, World
 
@@ -62,13 +62,14 @@ class Hold:
         return tuple(targets), list(pairs.values())
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Open probe connections, and hold them with all others. Raises MissedError if none of them can be opened."""
+        """Drop the packets of the targets' open TCP connections, including test connections that are opened first.
+
+        Raises MissedError if no test connection can be opened.
+        """
         holds = _holds(world)
         roles = await roles_for("+".join(filter(None, (self._word, self._to))), world)
         targets, pairs = self.pairs_among(world.network.hosts(), roles, world.rng)
-        probed = _uncut(world, pairs)[:PROBES_MAX]
-        probes = await asyncio.gather(*(holds.probe(fault_id, pair) for pair in probed))
-        self._probes = {pair: probe for pair, probe in zip(probed, probes, strict=True) if probe is not None}
+        self._probes = await _open_probes(world, fault_id, pairs)
         if not self._probes:
             raise MissedError(f"other faults cut all links of {', '.join(targets)}")
         self._fault_id = fault_id
@@ -76,18 +77,24 @@ class Hold:
         count = await holds.hold(fault_id, frozenset(pairs))
         what = f"{count} open connection{'' if count == 1 else 's'} of {', '.join(targets)} deliver nothing"
         producers = {report.host for report in roles.values() if PRODUCER in report.clients}
-        evidence: dict[str, object] = {"connections": count, "holds_producers": any(map(producers.intersection, pairs))}
+        holds_producers = any(producers.intersection(pair) for pair in pairs)
+        evidence: dict[str, object] = {"connections": count, "holds_producers": holds_producers}
         return Done(targets, what, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Each probe writes to its old connection, closes it, and writes to a new one. Only the latter arrives."""
+        """Return the proof that test bytes arrive over new connections, and none over the old ones that are held."""
         for probe in self._probes.values():
             probe.send()
-        missing = await self._await_probes(world, of_old=False)
-        early = self._arrived_on_old()
-        overtaken = [pair for pair, probe in self._probes.items() if probe.arrivals().new]
-        holds = bool(overtaken) and not missing and not early
-        return Proof.of(holds, probes=len(self._probes), not_held=_texts(early), new_lost=_texts(missing))
+        lost_on_new = await self._await_probes(world, of_old=False)
+        arrived_on_old = self._arrived_on_old()
+        arrived_on_new = [pair for pair, probe in self._probes.items() if probe.arrivals().new]
+        is_proven = bool(arrived_on_new) and not lost_on_new and not arrived_on_old
+        return Proof.of(
+            is_proven,
+            probes=len(self._probes),
+            not_held=_render_pairs(arrived_on_old),
+            new_lost=_render_pairs(lost_on_new),
+        )
 
     async def heal(self, world: World) -> Done:
         """Count the connections that their clients have given up, and let all packets pass again."""
@@ -99,18 +106,27 @@ class Hold:
         return Done((), what, world.now_ns(), {"lever": lever, "abandoned": self._abandoned})
 
     async def prove_healed(self, world: World) -> Proof:
-        """The bytes of each closed probe connection arrive only now, after those of the newer one."""
+        """Return the proof that the test bytes in the held connections arrive now, and had not arrived before.
+
+        Its evidence says so if the fault has tested nothing, since no request is known to have arrived late.
+        """
         try:
             missing = await self._await_probes(world, of_old=True)
             late = [pair for pair in self._arrived_on_old() if pair not in self._early]
         finally:
             await _holds(world).end(self._fault_id)
-        no_effect = ALL_CUT if not late else "" if self._abandoned else NOT_ABANDONED
-        holds = not missing and not self._early
-        notes = {NO_EFFECT: no_effect} if holds and no_effect else {}
-        return Proof.of(holds, late=len(late), not_held=_texts(self._early), still_held=_texts(missing), **notes)
+        is_proven = not missing and not self._early
+        notes: dict[str, str] = {}
+        if is_proven and not late:
+            notes[NO_EFFECT] = ALL_CUT
+        elif is_proven and not self._abandoned:
+            notes[NO_EFFECT] = NOT_ABANDONED
+        return Proof.of(
+            is_proven, late=len(late), not_held=_render_pairs(self._early), still_held=_render_pairs(missing), **notes
+        )
 
     def _arrived_on_old(self) -> list[Pair]:
+        """Return the pairs of hosts whose test connection from before the hold has delivered its bytes."""
         return [pair for pair, probe in self._probes.items() if probe.arrivals().old]
 
     async def _await_probes(self, world: World, *, of_old: bool) -> list[Pair]:
@@ -126,12 +142,20 @@ class Hold:
         return missing
 
 
+async def _open_probes(world: World, fault_id: str, pairs: Sequence[Pair]) -> dict[Pair, HoldProbe]:
+    """Open test connections between a few pairs of hosts that no fault cuts, and return those that have opened."""
+    probed_pairs = _uncut(world, pairs)[:PROBES_MAX]
+    probes = await asyncio.gather(*(_holds(world).probe(fault_id, pair) for pair in probed_pairs))
+    return {pair: probe for pair, probe in zip(probed_pairs, probes, strict=True) if probe is not None}
+
+
 def _uncut(world: World, pairs: Sequence[Pair]) -> list[Pair]:
+    """Return the pairs of hosts that no active fault cuts in either direction."""
     cut = world.ledger.intended()
     return [(a, b) for a, b in pairs if (a, b) not in cut and (b, a) not in cut]
 
 
-def _texts(pairs: Sequence[Pair]) -> list[str]:
+def _render_pairs(pairs: Sequence[Pair]) -> list[str]:
     return [f"{a} -> {b}" for a, b in pairs]
 
 
@@ -142,14 +166,15 @@ def _holds(world: World) -> HeldConnections:
 
 
 def _parse_hold(request: Request) -> FaultSpec:
-    word = request.word
-    to = request.options.get("to")
-    if to is not None and any(part.rpartition("/")[2] in MOMENT_WORDS for part in to.split("+")):
+    """Return the fault for a text such as ``hold:leader,to=followers``."""
+    target = request.word
+    peers = request.options.get("to")
+    if peers is not None and awaits_election(peers):
         raise CatalogueError(
             f"{request.text}: hold cannot wait for an election; add when=elected, and name {THAT_NODE}"
         )
-    names = names_in(request.text, word if to is None else f"{word}+{to}")
-    return request.spec(lambda asked: Hold(asked, word=word, to=to or ""), names=names)
+    names = names_in(request.text, target if peers is None else f"{target}+{peers}")
+    return request.spec(lambda asked: Hold(asked, word=target, to=peers or ""), names=names)
 
 
 HOLD: Final = Kind(

@@ -38,12 +38,12 @@ class Impairment:
         """This impairment and another one together, as packets meet them one after the other."""
         rates = [rate for rate in (self.rate_bps, other.rate_bps) if rate]
         return Impairment(
-            self.delay_s + other.delay_s,
-            self.jitter_s + other.jitter_s,
-            1 - (1 - self.loss) * (1 - other.loss),
-            1 - (1 - self.duplicate) * (1 - other.duplicate),
-            max(self.reorder, other.reorder),
-            min(rates, default=0.0),
+            delay_s=self.delay_s + other.delay_s,
+            jitter_s=self.jitter_s + other.jitter_s,
+            loss=1 - (1 - self.loss) * (1 - other.loss),
+            duplicate=1 - (1 - self.duplicate) * (1 - other.duplicate),
+            reorder=max(self.reorder, other.reorder),
+            rate_bps=min(rates, default=0.0),
         )
 
     @property

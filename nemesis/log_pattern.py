@@ -25,7 +25,7 @@ class LogPattern:
 
     @classmethod
     def parse(cls, text: str) -> LogPattern:
-        """Read a pattern. Raises ValueError with what is wrong."""
+        """Read a pattern such as ``snapshot*done|elected``. Raises ValueError with what is wrong."""
         if len(text) > PATTERN_MOST:
             raise ValueError(f"the pattern has {len(text)} characters; at most {PATTERN_MOST} are allowed")
         if found := _REGULAR_EXPRESSION.search(text):
@@ -46,7 +46,10 @@ class LogPattern:
 
 
 def without_pattern(spec: str) -> str:
-    """Return a fault without its pattern, whose words are the server's and mean nothing to the lab."""
+    """Return a fault's text without its log or file pattern: ``kill,when=log`` for ``kill,when=log:elected``.
+
+    The words in a pattern are the server's, and must not be taken for targets.
+    """
     return IN_SPEC.sub("", spec)
 
 

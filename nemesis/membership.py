@@ -41,8 +41,9 @@ class Transfer:
         members = _members(world)
         roles = await roles_for(LEADER, world)
         nodes = resolve(self.asked, roles, world.rng)
-        if self.asked.rpartition("/")[2] == RESTARTED:
-            roles = await _roles_with(nodes[0], world)
+        _group, _, target_word = self.asked.rpartition("/")
+        if target_word == RESTARTED:
+            roles = await _await_roles_with(nodes[0], world)
             if _leads_newest_terms(roles[nodes[0]], roles):
                 self._leading = nodes[0]
                 return Done(nodes, f"{nodes[0]} leads already", world.now_ns())
@@ -50,11 +51,11 @@ class Transfer:
             _check_is_follower(node, roles[node])
         self._before = {node: _followed_terms(roles[node], roles) for node in nodes}
         begun_ns = world.now_ns()
-        said = [await members.transfer(node) for node in nodes]
+        descriptions = [await members.transfer(node) for node in nodes]
         evidence: dict[str, object] = {
             "terms_before": {node: max(terms.values()) for node, terms in self._before.items()}
         }
-        return Done(nodes, "; ".join(said), world.now_ns(), evidence, t_begun_ns=begun_ns)
+        return Done(nodes, "; ".join(descriptions), world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Wait until every target has led a newer term in each group in which it followed."""
@@ -110,7 +111,7 @@ class Add:
 
     async def prove_injected(self, world: World) -> Proof:
         """Every member that answers reports a committed configuration in which the node votes, the node too."""
-        return await _prove(world, self._groups, self._node, votes=True)
+        return await _prove_in_all(world, self._groups, self._node, votes=True)
 
     async def heal(self, world: World) -> Done:
         """Take the node out again; its process runs on and must not disturb the group."""
@@ -122,7 +123,7 @@ class Add:
 
     async def prove_healed(self, world: World) -> Proof:
         """Every other member that answers reports a committed configuration without the node."""
-        return await _prove(world, self._groups, self._node, votes=self.permanent)
+        return await _prove_in_all(world, self._groups, self._node, votes=self.permanent)
 
 
 class Remove:
@@ -147,8 +148,10 @@ class Remove:
         self._node = ""
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Remove one node. Raises FaultError if the word means several or one that does not vote, or if an earlier
-        change of members is half done."""
+        """Remove one node from its replication groups. With ``by=elected``, wait for a new leader and ask that one.
+
+        Raises FaultError unless the target is a single voter, and if an earlier change of members is half done.
+        """
         del fault_id
         members = _members(world)
         roles = await roles_for(LEADER, world)
@@ -156,20 +159,25 @@ class Remove:
         if len(nodes) != 1:
             raise FaultError(f"{self._word} means {len(nodes)} nodes, and members are removed one at a time")
         self._node = nodes[0]
-        self._groups = _groups_on_nodes_of(roles, group := roles[self._node].group)
-        known = [one for name in self._groups for one in (await members.configurations(name)).values()]
-        if not any(self._node in configuration.voters for configuration in known):
+        group = roles[self._node].group
+        self._groups = _groups_on_nodes_of(roles, group)
+        if not await _is_voter(members, self._groups, self._node):
             raise FaultError(f"{self._node} is not a voter of {group}")
-        seen = [await moment_of(world, Moment.ELECTED, self._groups[0])] if self._by_elected else []
+        new_leader = ""
+        evidence: dict[str, object] = {}
+        if self._by_elected:
+            election = await moment_of(world, Moment.ELECTED, self._groups[0])
+            new_leader = election.node
+            evidence = election_evidence(election)
         check_removal_allowed(world, self._node)
         begun_ns = world.now_ns()
         self._was_requested = True
-        what = await members.leave(self._node, stop=self._stop, by=seen[0].node if seen else "")
-        return Done(nodes, what, world.now_ns(), election_evidence(*seen) if seen else {}, t_begun_ns=begun_ns)
+        description = await members.leave(self._node, stop=self._stop, by=new_leader)
+        return Done(nodes, description, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Every other member that answers reports a committed configuration without the node."""
-        return await _prove(world, self._groups, self._node, votes=False)
+        return await _prove_in_all(world, self._groups, self._node, votes=False)
 
     async def heal(self, world: World) -> Done:
         """Add the node again if it shall come back; it keeps its disk."""
@@ -182,19 +190,28 @@ class Remove:
 
     async def prove_healed(self, world: World) -> Proof:
         """Wait until the members agree that the node votes again, or, after a permanent removal, that it does not."""
-        return await _prove(world, self._groups, self._node, votes=not self.permanent)
+        return await _prove_in_all(world, self._groups, self._node, votes=not self.permanent)
 
 
-async def _roles_with(node: str, world: World) -> Mapping[str, RoleReport]:
+async def _is_voter(members: Members, groups: Sequence[str], node: str) -> bool:
+    """Return whether any member of these groups reports a configuration in which the node votes."""
+    configurations: list[Configuration] = []
+    for group in groups:
+        configuration_by_member = await members.configurations(group)
+        configurations.extend(configuration_by_member.values())
+    return any(node in configuration.voters for configuration in configurations)
+
+
+async def _await_roles_with(node: str, world: World) -> Mapping[str, RoleReport]:
     """Return the roles when a node that has just started answers and the groups have leaders, or at the time limit."""
-    seen: list[Mapping[str, RoleReport]] = []
+    last_roles: list[Mapping[str, RoleReport]] = []
 
     async def has_joined() -> bool:
-        seen[:] = [roles := await world.roles.roles()]
+        last_roles[:] = [roles := await world.roles.roles()]
         return roles[node].alive and has_leader(LEADER, roles)
 
     await poll(world, has_joined, world.patience.start_s)
-    return seen[0]
+    return last_roles[0]
 
 
 def _leads_newest_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> bool:
@@ -251,8 +268,11 @@ def _groups_on_nodes_of(roles: Mapping[str, RoleReport], name: str) -> list[str]
     return sorted(groups) or [name]
 
 
-async def _prove(world: World, groups: Sequence[str], node: str, *, votes: bool) -> Proof:
-    """Return the proof of the first group that does not show the change, or else that of the last one."""
+async def _prove_in_all(world: World, groups: Sequence[str], node: str, *, votes: bool) -> Proof:
+    """Prove that `node` is a voter in each group, or with ``votes=False`` in none.
+
+    Return the first proof that fails, or else that of the last group.
+    """
     proof = Proof.of(False)
     for group in groups:
         if (proof := await _prove_in(world, group, node, votes=votes)).verified is not Verified.TRUE:
@@ -263,19 +283,19 @@ async def _prove(world: World, groups: Sequence[str], node: str, *, votes: bool)
 async def _prove_in(world: World, group: str, node: str, *, votes: bool) -> Proof:
     """Wait until the members of a group agree that `node` is a voter, or with ``votes=False`` that it is none."""
     members = _members(world)
-    last: dict[str, Configuration] = {}
+    last_answers: dict[str, Configuration] = {}
 
-    async def shows() -> bool:
-        last.clear()
-        last.update(await members.configurations(group))
-        return _agreed(last, node, votes=votes)
+    async def members_agree() -> bool:
+        last_answers.clear()
+        last_answers.update(await members.configurations(group))
+        return _agreed(last_answers, node, votes=votes)
 
-    holds = bool(node) and await poll(world, shows, world.patience.member_s)
-    said = {
+    holds = bool(node) and await poll(world, members_agree, world.patience.member_s)
+    evidence = {
         name: {"voters": sorted(one.voters), "learners": sorted(one.learners), "committed": one.committed}
-        for name, one in last.items()
+        for name, one in last_answers.items()
     }
-    return Proof.of(holds, configurations=said)
+    return Proof.of(holds, configurations=evidence)
 
 
 def _agreed(known: Mapping[str, Configuration], node: str, *, votes: bool) -> bool:
@@ -340,9 +360,10 @@ TRANSFER: Final = Kind(
 
 
 def _parse_add(request: Request) -> FaultSpec:
+    """Return the step for a text such as ``add:broker-a,back=yes``."""
     back = request.switch("back")
     group = request.asked
-    return request.spec(lambda _: Add(group, back=back), {}, (group,) if group else ())
+    return request.spec(lambda _: Add(group, back=back), shown={}, names=(group,) if group else ())
 
 
 _ADDITION: Final = (Effect.ADDS_MEMBER, Need.MEMBERSHIP, Need.SPARE_NODE, Need.RUNNING_TARGET)
@@ -362,6 +383,7 @@ ADD: Final = Kind(
 
 
 def _parse_remove(request: Request) -> FaultSpec:
+    """Return the step for a text such as ``remove:follower,back=yes,stop=no,by=elected``."""
     back = request.switch("back")
     stop = request.switch("stop", "yes")
     by = request.options.get("by", "")

@@ -48,7 +48,7 @@ class AtMoment:
         self._make = make
         self._trigger = trigger
         self._needs_roles = needs_roles
-        self._has_come = False
+        self._was_triggered = False
         self._held: tuple[FileTrap, FileOperation] | None = None
         self._is_moment_lost = False  # another fault has restarted the node that was held
         self.kind = inner.kind
@@ -56,19 +56,23 @@ class AtMoment:
         self.permanent = inner.permanent
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Wait for the moment, then inject. Raises what the fault raises, and MomentMissedError."""
+        """Wait for the trigger, such as an election or a log line, then inject the wrapped fault.
+
+        Return what it did, with the trigger as further evidence. Raises what the fault raises, and MomentMissedError.
+        """
         with contextlib.ExitStack() as at_end:
             earlier_roles = asyncio.ensure_future(world.roles.roles())  # the wait begins without their answer
             at_end.callback(earlier_roles.cancel)
-            node, seen = await self._moment(world, earlier_roles, at_end)
+            node, trigger_evidence = await self._await_trigger(world, earlier_roles, at_end)
             moment_ns = world.now_ns()
             await asyncio.sleep(self._trigger.after_s)
             if not self._needs_roles:
                 world = dataclasses.replace(world, roles=_EarlierRoles(world, await earlier_roles))
             self.inner = self._make(node)
-            self._has_come = True
+            self._was_triggered = True
             if self._held is not None and isinstance(self.inner, Terminate):  # a node must run to shut down
-                self._held[0].release()
+                file_trap, _operation = self._held
+                file_trap.release()
             begun_ns = world.now_ns()
             done = await self.inner.inject(world, fault_id)
         if self._held is not None:
@@ -76,34 +80,40 @@ class AtMoment:
             begun_ns = moment_ns  # a held node may answer nobody, so the fault has acted since then
         elif done.t_begun_ns is not None:
             begun_ns = done.t_begun_ns
-        return dataclasses.replace(done, evidence={**seen, **done.evidence}, t_begun_ns=begun_ns)
+        return dataclasses.replace(done, evidence={**trigger_evidence, **done.evidence}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """The fault's own proof; it must have struck the process that was held, if one was."""
+        """Return the wrapped fault's proof, or a failed one if the process that triggered it was replaced first."""
         if self._is_moment_lost:
             return Proof.of(False, reason="the node was started again between its file operation and the fault")
         return await self.inner.prove_injected(world)
 
     async def heal(self, world: World) -> Done:
-        """The fault's own healing."""
-        return await self.inner.heal(world) if self._has_come else Done((), "nothing to heal", world.now_ns())
+        """Heal the wrapped fault, if its trigger has occurred."""
+        return await self.inner.heal(world) if self._was_triggered else Done((), "nothing to heal", world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """The fault's own proof."""
-        return await self.inner.prove_healed(world) if self._has_come else Proof.of(True)
+        """Return the wrapped fault's proof of healing; one that holds if its trigger never occurred."""
+        return await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
 
     def _at_operation(self, world: World, done: Done, trap: FileTrap, operation: FileOperation) -> Done:
-        """Return what was done, with the operation, and count a crash at it."""
+        """Return `done` with the file operation that triggered the fault added to its description.
+
+        Also note whether that node was restarted meanwhile, and tell `trap` if it has crashed at the operation.
+        """
         self._is_moment_lost = world.processes.incarnation(operation.node) != operation.incarnation
         if operation.node in done.targets and not self._is_moment_lost and not isinstance(self.inner, Terminate):
             trap.note_crash(operation)
         what = f"{done.what}, when {operation.node} was about to {operation.action}"
         return dataclasses.replace(done, what=what)
 
-    async def _moment(
+    async def _await_trigger(
         self, world: World, roles: Awaitable[Mapping[str, RoleReport]], at_end: contextlib.ExitStack
     ) -> tuple[str, dict[str, object]]:
-        """Wait; return the node that the moment is about, and the evidence. ``at_end`` lets a held node go on."""
+        """Wait for the event of the option ``when=``. Return the node at which it occurred, and the evidence.
+
+        A node that comes to an awaited file operation stays blocked there until ``at_end`` is closed.
+        """
         state = self._trigger.state
         within_s = self._trigger.within_s
         nodes = await self._watched_nodes(world, roles)
@@ -119,21 +129,13 @@ class AtMoment:
             operation = await in_time(world, trap.operation(), _missed_text(state), nodes, within_s)
             self._held = trap, operation
             return operation.node, {"moment": operation.evidence()}
-        if world.watch is None:
-            raise UnsupportedError("when: the nodes of this cluster cannot be watched")
-        if isinstance(state, LogPattern):
-            word = LOG
-            what = f"logged a line with {state.text!r}"
-            coming = world.watch.logged(state, nodes)
-        else:
-            word = state.value
-            what = f"was {state.value.replace('-', ' ')}"
-            coming = world.watch.lagging(state, nodes)
-        sighting = await in_time(world, coming, what, nodes, within_s)
-        return sighting.node, {"moment": {"word": word, "node": sighting.node, "saw": sighting.saw}}
+        return await _await_log_or_lag(world, state, nodes, within_s)
 
     async def _watched_nodes(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> tuple[str, ...]:
-        """Return the nodes that ``of`` means when the wait begins. An empty result means all nodes."""
+        """Return the nodes whose events can trigger the fault, from an option such as ``of=leader+broker-b``.
+
+        The name of a group stands for all its nodes. An empty result means all nodes of the cluster.
+        """
         words = [word.strip() for word in self._trigger.of.split("+") if word]
         if set(words) <= set(world.processes.nodes()):
             return tuple(words)
@@ -141,6 +143,24 @@ class AtMoment:
         groups = _group_names(reports)
         targets = [f"{word}/all" if word in groups else word for word in words]
         return resolve("+".join(targets), reports, world.rng)
+
+
+async def _await_log_or_lag(
+    world: World, awaited: LogPattern | Lag, nodes: tuple[str, ...], within_s: float | None
+) -> tuple[str, dict[str, object]]:
+    """Wait until a watched node logs a matching line, or lags as `awaited` says. Return that node and the evidence."""
+    if world.watch is None:
+        raise UnsupportedError("when: the nodes of this cluster cannot be watched")
+    if isinstance(awaited, LogPattern):
+        event_name = LOG
+        description = f"logged a line with {awaited.text!r}"
+        watching = world.watch.logged(awaited, nodes)
+    else:
+        event_name = awaited.value
+        description = f"was {awaited.value.replace('-', ' ')}"
+        watching = world.watch.lagging(awaited, nodes)
+    sighting = await in_time(world, watching, description, nodes, within_s)
+    return sighting.node, {"moment": {"word": event_name, "node": sighting.node, "saw": sighting.saw}}
 
 
 def _group_names(reports: Mapping[str, RoleReport]) -> set[str]:
@@ -153,10 +173,11 @@ def _group_names(reports: Mapping[str, RoleReport]) -> set[str]:
 
 
 def _missed_text(moment: FileMoment) -> str:
-    """Return what no node has done if this moment is missed."""
+    """Return the words that follow "nobody" in the error for an awaited file operation that never occurred."""
     if moment.nth is None:
         return f"came to a new kind of the file operation {moment.text}"
-    return f"came to the file operation {moment.text}{f' {moment.nth} times' if moment.nth > 1 else ''}"
+    repetitions = f" {moment.nth} times" if moment.nth > 1 else ""
+    return f"came to the file operation {moment.text}{repetitions}"
 
 
 class _EarlierRoles:
@@ -181,5 +202,6 @@ class _EarlierRoles:
 
 
 def _with_state(report: RoleReport, state: NodeState) -> RoleReport:
+    """Return a node's report, updated to the state of its process. A paused one is `running`, but not `alive`."""
     is_running = state is NodeState.RUNNING
     return dataclasses.replace(report, alive=is_running, running=is_running or state is NodeState.PAUSED)

@@ -69,12 +69,14 @@ class Partition:
         self._fault_id = ""
         self._pairs: frozenset[Pair] = frozenset()
         self._proven = False
-        self._lapsed: tuple[str, ...] | None = ()  # what passed the cut when it was healed; None: could not be seen
+        self._leaks_at_healing: (
+            tuple[str, ...] | None
+        ) = ()  # what passed the cut when it was healed; None: could not be seen
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Cut the links. Raises FaultError if the shape cuts nothing here, and LeverError if the lever refuses."""
         roles = await roles_for(self._word, world)  # asked before the moment comes, since asking takes time
-        self._word, seen = await resolve_moments(self._word, world, self._after_s)
+        self._word, election_evidence = await resolve_moments(self._word, world, self._after_s)
         cut = self.plan(world, roles)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
@@ -88,7 +90,12 @@ class Partition:
                 world.ledger.restore(fault_id)
                 raise
             done_ns = world.now_ns()
-        evidence = {**seen, "sides": [list(side) for side in cut.sides], "pairs_cut": len(cut.pairs), "lever": lever}
+        evidence = {
+            **election_evidence,
+            "sides": [list(side) for side in cut.sides],
+            "pairs_cut": len(cut.pairs),
+            "lever": lever,
+        }
         return Done(cut.targets, self._render_cut(cut), done_ns, evidence, cut.pairs, begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
@@ -99,7 +106,7 @@ class Partition:
 
     async def heal(self, world: World) -> Done:
         """Measure once more whether the links are still cut, then restore them. The cuts of other faults stay."""
-        self._lapsed = await self._passing(world) if self._proven else ()
+        self._leaks_at_healing = await self._leaking_links(world) if self._proven else ()
         async with world.ledger.network_lock:
             lever = await world.network.restore(self._fault_id)
             world.ledger.restore(self._fault_id)
@@ -111,35 +118,41 @@ class Partition:
     async def prove_healed(self, world: World) -> Proof:
         """Prove that only the cuts of other faults remain, and that this cut had lasted until its healing."""
         proof = await prove_deferred_links(world, await prove_matrix(world))
-        if self._lapsed == ():
+        if self._leaks_at_healing == ():
             return proof
-        reason = "when it was healed the cut could not be seen" if self._lapsed is None else "the cut had not lasted"
-        return Proof.of(False, **{**proof.evidence, "reason": reason, "lapsed": list(self._lapsed or ())})
+        reason = (
+            "when it was healed the cut could not be seen"
+            if self._leaks_at_healing is None
+            else "the cut had not lasted"
+        )
+        return Proof.of(False, **{**proof.evidence, "reason": reason, "lapsed": list(self._leaks_at_healing or ())})
 
     def _render_cut(self, cut: Cut) -> str:
         """Describe the cut in a few words, for reports."""
         side, *others = (_render_hosts(side) for side in cut.sides)
-        free = Stand.FREE in (self._clients, self._name_servers)
+        spares_some_hosts = Stand.FREE in (self._clients, self._name_servers)
         match self._shape:
             case Shape.RING:
                 return f"each of {side} hears a majority, and no two the same one"
             case Shape.ONE_WAY_IN:
-                return f"nothing reaches {side}" + (f" from {others[0]}" if free else "")
+                return f"nothing reaches {side}" + (f" from {others[0]}" if spares_some_hosts else "")
             case Shape.ONE_WAY_OUT:
-                return f"nothing comes from {side}" + (f" to {others[0]}" if free else "")
+                return f"nothing comes from {side}" + (f" to {others[0]}" if spares_some_hosts else "")
             case Shape.NAME_SERVERS:
                 return f"{_render_hosts(cut.targets)} cut off, each by itself"
             case Shape.REPLICATION:
                 return f"{_render_hosts(cut.targets)} do not reach the others of their group"
             case Shape.BRIDGE:
-                (between,) = set(cut.sides[0]) & set(cut.sides[1])
-                a, b = (_render_hosts([host for host in side if host != between]) for side in cut.sides)
-                return f"{a} cut off from {b}; {between} hears both"
-        if len({host for one in cut.sides for host in one}) < sum(map(len, cut.sides)):
+                (bridge_host,) = set(cut.sides[0]) & set(cut.sides[1])
+                a, b = (_render_hosts([host for host in side if host != bridge_host]) for side in cut.sides)
+                return f"{a} cut off from {b}; {bridge_host} hears both"
+        listed_hosts = [host for hosts in cut.sides for host in hosts]
+        sides_overlap = len(set(listed_hosts)) < len(listed_hosts)
+        if sides_overlap:
             return f"only these reach each other: {'; '.join((side, *others))}"
         return f"{side} cut off from {' and from '.join(others)}"
 
-    async def _passing(self, world: World) -> tuple[str, ...] | None:
+    async def _leaking_links(self, world: World) -> tuple[str, ...] | None:
         """Return the links of this cut on which packets pass, as ``a -> b``; None if they cannot be measured.
 
         Only this fault can end its cut, so other faults that begin or end during the measurement do not matter.
@@ -167,17 +180,20 @@ class Partition:
 
     def cut_among(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the cut among hosts with these roles. Raises FaultError if it would cut nothing, and TargetError."""
-        cut = self._shaped(hosts, roles, rng)
+        cut = self._cut_for_shape(hosts, roles, rng)
         if not cut.pairs:
             raise FaultError(f"{self.asked} cuts nothing between {', '.join(hosts)}")
         return cut
 
-    def _shaped(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
+    def _cut_for_shape(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
+        """Return the links to cut for this partition's shape, such as halves or a ring. There may be none."""
         if self._shape is Shape.NAMED:
             return self._named(hosts, roles, rng)
         if self._shape is Shape.NAME_SERVERS:
-            lonely = _hosts_of(roles, Role.NAME_SERVER)
-            return Cut(tuple(lonely), grudge.isolate_each(hosts, lonely), tuple((host,) for host in lonely))
+            name_servers = _hosts_of(roles, Role.NAME_SERVER)
+            return Cut(
+                tuple(name_servers), grudge.isolate_each(hosts, name_servers), tuple((host,) for host in name_servers)
+            )
         if self._shape is Shape.REPLICATION:
             return self._replication(roles)
         if self._shape in (Shape.HALVES, Shape.RING, Shape.BRIDGE):
@@ -203,7 +219,7 @@ class Partition:
 
     def _over_members(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return a random ring, bridge or pair of halves over all hosts that take part in the partition."""
-        free = self._standing(roles, (Stand.FREE,))
+        free = self._hosts_placed(roles, (Stand.FREE,))
         members = [host for host in hosts if host not in free]
         if self._shape is Shape.RING:
             pairs = grudge.majorities_ring(members, rng)
@@ -215,7 +231,7 @@ class Partition:
     def _around_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the cut that separates the targets, and the hosts placed with them, from the other hosts."""
         targets = {roles[node].host for node in resolve(self._word, roles, rng)}
-        unaffected = set(self._standing(roles, (Stand.FREE,))) - targets
+        unaffected = set(self._hosts_placed(roles, (Stand.FREE,))) - targets
         cut_off = targets | self._hosts_with_targets(roles, rng)
         members = [host for host in hosts if host not in unaffected]
         side = tuple(host for host in members if host in cut_off)
@@ -231,19 +247,19 @@ class Partition:
 
     def _hosts_with_targets(self, roles: Mapping[str, RoleReport], rng: random.Random) -> set[str]:
         """Return the clients, proxies and name servers on the targets' side. ``split`` puts a random half there."""
-        hosts = set(self._standing(roles, (Stand.WITH,)))
-        for stand, role in self._stands():
+        hosts = set(self._hosts_placed(roles, (Stand.WITH,)))
+        for stand, role in self._placements():
             if stand is Stand.SPLIT:
                 members = _hosts_of(roles, role)
                 hosts.update(rng.sample(members, len(members) // 2))
         return hosts
 
-    def _standing(self, roles: Mapping[str, RoleReport], stands: Sequence[Stand]) -> list[str]:
+    def _hosts_placed(self, roles: Mapping[str, RoleReport], stands: Sequence[Stand]) -> list[str]:
         """Return the hosts of the clients, name servers and proxies whose placement is one of `stands`."""
-        return [host for stand, role in self._stands() if stand in stands for host in _hosts_of(roles, role)]
+        return [host for stand, role in self._placements() if stand in stands for host in _hosts_of(roles, role)]
 
-    def _stands(self) -> tuple[tuple[Stand, Role], ...]:
-        """Where the hosts of each role stand. Proxies are clients of the brokers, and stand where clients do."""
+    def _placements(self) -> tuple[tuple[Stand, Role], ...]:
+        """Return the side of the partition for clients, name servers and proxies. Proxies are placed like clients."""
         return (self._clients, Role.CLIENT), (self._name_servers, Role.NAME_SERVER), (self._clients, Role.PROXY)
 
 
@@ -271,14 +287,15 @@ def _render_hosts(hosts: Sequence[str]) -> str:
 
 
 async def prove_matrix(world: World) -> Proof:
-    """Measure until the matrix equals what all faults together intend, or the time for it is over.
+    """Return the proof that exactly those links between hosts are cut that the active faults intend to cut.
 
-    A fault that begins or ends during a measurement voids that measurement, not the proof.
+    All pairs of hosts are probed until that is so, or until a timeout. A measurement during which a fault begins or
+    ends is repeated.
     """
-    last: list[tuple[Matrix, tuple[str, ...]]] = []
+    last_measurement: list[tuple[Matrix, tuple[str, ...]]] = []
     looks = 0
 
-    async def equal() -> bool:
+    async def network_is_as_intended() -> bool:
         nonlocal looks
         generation = world.ledger.generation
         intended = world.ledger.intended()
@@ -287,16 +304,16 @@ async def prove_matrix(world: World) -> Proof:
             return False
         looks += 1
         mismatches = matrix.mismatches(intended)
-        if not mismatches and not intended:
+        if not mismatches and not intended:  # without any cut, the filter rules must be those of the start
             mismatches = tuple(await world.network.baseline())
-        last[:] = [(matrix, mismatches)]
+        last_measurement[:] = [(matrix, mismatches)]
         return not mismatches and generation == world.ledger.generation
 
     begin_ns = world.now_ns()
-    holds = await poll(world, equal, world.patience.matrix_s)
-    if not last:
+    holds = await poll(world, network_is_as_intended, world.patience.matrix_s)
+    if not last_measurement:
         return Proof.of(False, reason="the intended cuts changed during every measurement")
-    matrix, mismatches = last[0]
+    matrix, mismatches = last_measurement[0]
     return Proof.of(
         holds,
         looks=looks,
@@ -329,7 +346,7 @@ def _hosts_of(roles: Mapping[str, RoleReport], role: Role) -> list[str]:
 
 
 def _parse_stand(text: str, key: str, value: str) -> Stand:
-    """Return where the hosts of a role stand in a partition."""
+    """Return the side of a partition that an option such as ``clients=split`` names. Raises CatalogueError."""
     try:
         return Stand(value)
     except ValueError:
@@ -364,15 +381,16 @@ def _names_in_shape(text: str, shape: Shape, word: str, components: Sequence[Seq
 
 
 def _parse_partition(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``partition:isolate-leader,clients=split``."""
     text = request.text
-    shape, word, components = parse_shape(text, request.asked)
+    shape, target, components = parse_shape(text, request.asked)
     clients, name_servers = _parse_stands(text, request.options, shape)
 
     def make(described: str) -> Fault:
         return Partition(
             described,
             shape,
-            word=word,
+            word=target,
             components=components,
             clients=clients,
             name_servers=name_servers,
@@ -380,7 +398,7 @@ def _parse_partition(request: Request) -> FaultSpec:
             places_clients="clients" in request.options or names_clients(text),
         )
 
-    return request.spec(make, names=_names_in_shape(text, shape, word, components))
+    return request.spec(make, names=_names_in_shape(text, shape, target, components))
 
 
 PARTITION: Final = Kind(
@@ -401,6 +419,7 @@ PARTITION: Final = Kind(
 
 
 def _parse_blackhole(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``blackhole:leader``: a partition that isolates its target."""
     return request.spec_on_targets(Partition, shape=Shape.ISOLATE, kind=request.kind)
 
 

@@ -60,10 +60,12 @@ class Power(Kill):
         tail: Tail | CrashState | range | None = Tail.GONE,
         window: WindowRequest | None = None,
     ) -> None:
+        """`tail` says what the disk keeps of unsynced data. With a range, or None for ``state=any``, the injection
+        draws the number of a crash state."""
         super().__init__(asked, word=word, after_s=after_s, window=window)
         tail = DRAWN_STATES["any"] if tail is None else tail
         self._states = tail if isinstance(tail, range) else None
-        self._tail = CrashState(0) if isinstance(tail, range) else tail
+        self._tail = CrashState(0) if isinstance(tail, range) else tail  # 0 is a placeholder until the draw
         self._pairs: frozenset[Pair] = frozenset()
         self._stopped: set[str] = set()
 
@@ -73,7 +75,8 @@ class Power(Kill):
         return self._tail is not Tail.GONE
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Cut the power. The evidence has the number of a crash state, and the option that repeats it."""
+        """Cut the targets' power. If a numbered crash state decides what their disks keep of unsynced data, add its
+        number to the evidence, so that a replay gets the same one."""
         if self._states is not None:
             self._tail = CrashState(world.rng.randrange(self._states.start, self._states.stop))
         done = await super().inject(world, fault_id)
@@ -91,9 +94,9 @@ class Power(Kill):
         return await super().heal(world)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every host is silent, too."""
-        silence = await prove_matrix(world)
-        return await super().prove_injected(world) if silence.verified is Verified.TRUE else silence
+        """Return the proof that the targets' hosts are unreachable, and that their processes and disks lost power."""
+        network_proof = await prove_matrix(world)
+        return await super().prove_injected(world) if network_proof.verified is Verified.TRUE else network_proof
 
     async def prove_healed(self, world: World) -> Proof:
         """Every host is reachable again, and its node answers."""
@@ -101,10 +104,10 @@ class Power(Kill):
         return await super().prove_healed(world) if links.verified is Verified.TRUE else links
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        """Suspend all targets, then cut all their links.
+        """Prepare the targets' disks, suspend their processes and cut their links. Return the pairs that are cut.
 
-        On a busy machine it takes a while until the disks are shut down. A node that went on meanwhile would sync what
-        a power cut takes.
+        Shutting a disk down takes a while, and a node that went on meanwhile would sync the data that it is to lose.
+        After an error, the nodes are resumed and their disks work as before.
         """
         disks = _disks(world)
         armed = []
@@ -117,7 +120,7 @@ class Power(Kill):
             self._pairs = await self._silence(world, targets)
         except Exception:
             for target in armed:  # first, so that a disk that cannot be disarmed leaves no node paused
-                await self._let_go(world, target)
+                await self._resume(world, target)
             if isinstance(disks, DisarmableDisks):
                 for target in armed:
                     await disks.disarm(target.node)
@@ -139,34 +142,38 @@ class Power(Kill):
         return pairs
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
+        """Cut the power of one suspended target, and return what was done. If that fails, the target is resumed."""
         try:
             return await _disks(world).lose_power(target.node, self._fault_id, self._tail)
         except LeverError:
-            await self._let_go(world, target)
+            await self._resume(world, target)
             raise
 
-    async def _let_go(self, world: World, target: TargetNode) -> None:
+    async def _resume(self, world: World, target: TargetNode) -> None:
         """Resume a node whose power could not be cut."""
         if target.node in self._stopped and world.processes.state(target.node) is NodeState.PAUSED:
             await world.processes.resume(target.node)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Dead, and of two files beside the store the synced one is there, the other is not."""
+        """Return whether the target is dead and its disk has lost power, and the evidence.
+
+        Of two test files that were written before the cut, only the synced one must be left.
+        """
         dead, evidence = await super()._check_injected(world, target)
         kept = await _disks(world).canaries(target.node)
-        seen: dict[str, object] = {
+        disk_evidence: dict[str, object] = {
             "synced_file": _render_presence(kept.synced),
             "unsynced_file": _render_presence(kept.unsynced),
         }
-        cut = kept.synced and not kept.unsynced
+        disk_lost_power = kept.synced and not kept.unsynced
         if self.damages:
-            seen["unsynced_bytes"] = kept.unsynced_bytes
-            seen["files"] = dict(itertools.islice(kept.files.items(), FILES_MOST))
+            disk_evidence["unsynced_bytes"] = kept.unsynced_bytes
+            disk_evidence["files"] = dict(itertools.islice(kept.files.items(), FILES_MOST))
             if kept.arises is not None:
-                seen |= {"arises": kept.arises.value, "because": kept.because}
-            # With nothing to damage, a tail was not tried. A store without unsynced data is in every crash state.
-            cut = cut and (kept.unsynced_bytes > 0 or isinstance(self._tail, CrashState))
-        return dead and cut, {**evidence, **seen}
+                disk_evidence |= {"arises": kept.arises.value, "because": kept.because}
+            # The option tail= needs unsynced bytes to damage. The option state= is valid without any.
+            disk_lost_power = disk_lost_power and (kept.unsynced_bytes > 0 or isinstance(self._tail, CrashState))
+        return dead and disk_lost_power, {**evidence, **disk_evidence}
 
 
 def _render_presence(found: bool) -> str:

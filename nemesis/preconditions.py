@@ -37,8 +37,8 @@ class NoClientProcessError(FaultError):
 async def check_preconditions(spec: FaultSpec, world: World) -> None:
     """Raise FaultError if an injection would now fail for lack of a target.
 
-    Like an injection, this waits for the end of an election. A fault with a moment passes, since its targets are
-    chosen later.
+    After a failure, the check is repeated once a leader is elected. A fault that waits for a trigger always passes,
+    since its targets are chosen later.
     """
     fault = spec.fault()
     if isinstance(fault, AtMoment) or has_moment_target(spec.asked) or spec.effects.has(Effect.STOPS_LOAD):
@@ -46,22 +46,25 @@ async def check_preconditions(spec: FaultSpec, world: World) -> None:
     if isinstance(fault, Deploy):
         fault.chosen_consumers(world)
         return
-    word = spec.asked.split(",")[0]
+    target, _, _options = spec.asked.partition(",")
     if world.broker_groups is not None and spec.effects.has(Effect.ADDS_GROUP, Effect.REMOVES_GROUP):
-        _check_group_change(spec, word, await world.roles.roles(), world)
+        _check_group_change(spec, target, await world.roles.roles(), world)
         return
     roles = await world.roles.roles()
     try:
-        _check_targets(spec, fault, word, roles, world)
+        _check_targets(spec, fault, target, roles, world)
     except FaultError:
         if not any(report.running and report.role in BROKER_ROLES for report in roles.values()):
             raise  # nobody could win an election
-        awaited = word if isinstance(fault, ProcessFault) else "leader"
-        _check_targets(spec, fault, word, await roles_for(awaited, world), world)
+        awaited = target if isinstance(fault, ProcessFault) else "leader"
+        _check_targets(spec, fault, target, await roles_for(awaited, world), world)
 
 
 def _check_targets(spec: FaultSpec, fault: Fault, word: str, roles: Mapping[str, RoleReport], world: World) -> None:
-    """Each step draws from a copy of the random generator, and so gets the targets that the injection will draw."""
+    """Raise FaultError if the fault cannot act on the nodes that its target `word`, such as "leader", means now.
+
+    Each check draws from a copy of the random generator, and so gets the targets that the injection will draw.
+    """
     if word.endswith(RESTARTED) and spec.effects.has(Effect.TRANSFERS_LEADERSHIP):  # that node may lead already
         resolve(word, roles, copy.copy(world.rng))
         return
@@ -69,11 +72,15 @@ def _check_targets(spec: FaultSpec, fault: Fault, word: str, roles: Mapping[str,
     if isinstance(fault, Block):
         fault.hosts_among(world, roles, copy.copy(world.rng))
     if isinstance(fault, ProcessFault) and spec.effects.has(*_OF_PROCESS):
-        allowed = fault.hits
+        _check_process_states(word, fault.hits, roles, world)
     elif spec.effects.has(*FOR_FOLLOWERS):
-        allowed = (NodeState.RUNNING,)
-    else:
-        return
+        _check_process_states(word, (NodeState.RUNNING,), roles, world)
+
+
+def _check_process_states(
+    word: str, allowed: tuple[NodeState, ...], roles: Mapping[str, RoleReport], world: World
+) -> None:
+    """Raise FaultError unless each node that the target `word` means has a process in one of the `allowed` states."""
     for node in resolve(word, roles, copy.copy(world.rng)):
         if roles[node].role is Role.CLIENT and roles[node].site in word.split("+"):
             continue  # the fault of a whole zone leaves its clients running
@@ -84,6 +91,7 @@ def _check_targets(spec: FaultSpec, fault: Fault, word: str, roles: Mapping[str,
 
 
 def _check_group_change(spec: FaultSpec, group: str, roles: Mapping[str, RoleReport], world: World) -> None:
+    """Raise FaultError unless the broker group can be added to the topic, or removed from it, as `spec` asks."""
     assert world.broker_groups is not None
     groups = {report.group for report in roles.values() if report.role in BROKER_ROLES}
     if group not in groups:

@@ -18,7 +18,7 @@ from nemesis.risk_window import RiskWindow, WindowRequest
 from nemesis.targets import TargetError, resolve
 from nemesis.waiting import poll, resolve_moments, roles_for
 from nemesis.window_options import spec_after_window, window_options
-from nemesis.world import GracefulTermination, LeverError, NodeState, Pair, PortState, Role, World
+from nemesis.world import GracefulTermination, LeverError, NodeState, Pair, PortState, Role, RoleReport, World
 
 _DEAD = (NodeState.DEAD, NodeState.DESTROYED)
 SIGNALS: Final = ("KILL", "TERM")
@@ -58,37 +58,41 @@ class ProcessFault(ABC):
         self._clients_in_zone: list[str] = []  # clients in a zone that is hit as a whole
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Act on all targets at once. Raises FaultError if every one was refused."""
+        """Choose the target nodes by their current roles, and inject the fault on all at once.
+
+        With the option ``window=``, their replication or their fsyncs are stopped briefly first. Raises FaultError if
+        no target could be hit.
+        """
         self._fault_id = fault_id
         roles = await roles_for(self._word, world)  # asked before the moment comes, since asking takes time
-        word, seen = await resolve_moments(self._word, world, self._after_s)
-        nodes = resolve(word, roles, world.rng)
-        zones = word.split("+")  # whose clients are no processes of the cluster: nothing but their power can be cut
-        self._clients_in_zone = [
-            node for node in nodes if roles[node].role is Role.CLIENT and roles[node].site in zones
-        ]
+        target, evidence = await resolve_moments(self._word, world, self._after_s)
+        nodes = resolve(target, roles, world.rng)
+        self._clients_in_zone = _clients_in_named_zones(target, nodes, roles)
         nodes = tuple(node for node in nodes if node not in self._clients_in_zone)
-        known = world.processes.nodes()
-        if not seen:  # a node that was just elected serves already, and must be hit now
-            await asyncio.gather(*(self._wait_until_serving(world, node) for node in nodes if node in known))
+        lab_processes = world.processes.nodes()
+        if not evidence:  # no election was awaited; after one, the node serves already and must be hit now
+            await asyncio.gather(*(self._wait_until_serving(world, node) for node in nodes if node in lab_processes))
         if coordinators := [node for node, report in roles.items() if report.coordinates]:
-            seen = {**seen, "coordinators": coordinators}
+            evidence = {**evidence, "coordinators": coordinators}
         if world.ledger.skips_missed:
-            nodes = self._reachable(world, nodes)
+            nodes = self._hittable_nodes(world, nodes)
         if self._window_request is None:
-            return await self._hit(world, nodes, seen)
+            return await self._hit(world, nodes, evidence)
         self._window = RiskWindow(
-            self._window_request, world, fault_id, [node for node in nodes if node in known], roles
+            self._window_request, world, fault_id, [node for node in nodes if node in lab_processes], roles
         )
-        return await self._hit_after(self._window, world, nodes, seen)
+        return await self._hit_after(self._window, world, nodes, evidence)
 
     async def _hit_after(
-        self, window: RiskWindow, world: World, nodes: Sequence[str], seen: Mapping[str, object]
+        self, window: RiskWindow, world: World, nodes: Sequence[str], evidence: Mapping[str, object]
     ) -> Done:
-        """Hit the nodes at the end of the window. The fault begins only then."""
+        """Stop the nodes' replication or fsyncs for a short `window`, then inject the fault. Return what was done.
+
+        The links that the window has cut are restored, unless this kind of fault keeps them cut until its healing.
+        """
         try:
             await window.run()
-            done = await self._hit(world, nodes, {**seen, "window": window.evidence()})
+            done = await self._hit(world, nodes, {**evidence, "window": window.evidence()})
         except (Exception, asyncio.CancelledError):
             await window.abandon()
             raise
@@ -98,12 +102,15 @@ class ProcessFault(ABC):
         await window.end_cut()
         return done
 
-    async def _hit(self, world: World, nodes: Sequence[str], seen: Mapping[str, object]) -> Done:
-        """Pull the levers; ``seen`` is the evidence of what the fault has waited for."""
+    async def _hit(self, world: World, nodes: Sequence[str], evidence: Mapping[str, object]) -> Done:
+        """Inject the fault on all nodes at once, and remember which were hit and which refused.
+
+        Return what was done, with `evidence` added. Raises FaultError if no node was hit.
+        """
         fault_id = self._fault_id
-        known = world.processes.nodes()
-        targets = [_snapshot_target(world, node) for node in nodes if node in known]
-        refused = {node: f"{node} is not a process of this lab" for node in nodes if node not in known}
+        lab_processes = world.processes.nodes()
+        targets = [_snapshot_target(world, node) for node in nodes if node in lab_processes]
+        refused = {node: f"{node} is not a process of this lab" for node in nodes if node not in lab_processes}
         # Recorded before the levers act: the healing of another fault that begins meanwhile must not start these nodes.
         world.ledger.add_nodes(fault_id, [target.node for target in targets])
         begun_ns = world.now_ns()
@@ -122,13 +129,22 @@ class ProcessFault(ABC):
             raise FaultError("; ".join(self._refused.values()))
         world.ledger.add_nodes(fault_id, [target.node for target in self._targets])
         return Done(
-            self._names(), render_outcome(descriptions, self._refused), done_ns, {**self._pids(), **seen}, cut, begun_ns
+            self._names(),
+            render_outcome(descriptions, self._refused),
+            done_ns,
+            {**self._pids(), **evidence},
+            cut,
+            begun_ns,
         )
 
     async def prove_injected(self, world: World) -> Proof:
-        """Every target shows the injected state, none was refused, and no probe has passed the cut of the window."""
+        """Return the proof that the fault has taken effect on every target.
+
+        It fails, too, if a packet got through while the option ``window=`` was to stop their replication.
+        """
         if self._window is not None and (leaks := await self._window.leaks()):
-            return Proof.of(False, reason=f"packets from {leaks[0][0]} reached {leaks[0][1]} during the window")
+            source, destination = leaks[0]
+            return Proof.of(False, reason=f"packets from {source} reached {destination} during the window")
         return await self._prove(world, self._targets, self._check_injected, self._refused)
 
     async def heal(self, world: World) -> Done:
@@ -142,14 +158,14 @@ class ProcessFault(ABC):
         later_faults = {target.node: world.ledger.later_faults(self._fault_id, target.node) for target in self._targets}
         self._left_to_others = {node: f"left to {', '.join(faults)}" for node, faults in later_faults.items() if faults}
         own_targets = self._own_targets()
-        superseded = {target.node: self._reason_to_skip(world, target) for target in own_targets}
-        targets_to_heal = [target for target in own_targets if superseded[target.node] is None]
+        skip_reasons = {target.node: self._reason_to_skip(world, target) for target in own_targets}
+        targets_to_heal = [target for target in own_targets if skip_reasons[target.node] is None]
         descriptions, self._refused = await on_all_targets(
             targets_to_heal, lambda target: self._heal_one(world, target)
         )
         done_ns = world.now_ns()
         world.ledger.remove_nodes(self._fault_id)
-        descriptions += [f"{node} {reason}" for node, reason in superseded.items() if reason is not None]
+        descriptions += [f"{node} {reason}" for node, reason in skip_reasons.items() if reason is not None]
         what = render_outcome(descriptions, self._refused) or "nothing to heal"
         return Done(tuple(target.node for target in own_targets), what, done_ns, dict(self._left_to_others))
 
@@ -191,7 +207,7 @@ class ProcessFault(ABC):
 
     # --- inside
 
-    def _reachable(self, world: World, nodes: Sequence[str]) -> tuple[str, ...]:
+    def _hittable_nodes(self, world: World, nodes: Sequence[str]) -> tuple[str, ...]:
         """The nodes that are in a state in which this fault can hit them. Raises TargetError if none is."""
         states = {node: world.processes.state(node) for node in nodes if node in world.processes.nodes()}
         reachable = tuple(node for node in nodes if node not in states or states[node] in self.hits)
@@ -203,21 +219,28 @@ class ProcessFault(ABC):
         self,
         world: World,
         targets: Sequence[TargetNode],
-        look: Callable[[World, TargetNode], Awaitable[tuple[bool, dict[str, object]]]],
+        check: Callable[[World, TargetNode], Awaitable[tuple[bool, dict[str, object]]]],
         refused: dict[str, str],
     ) -> Proof:
-        looks = await asyncio.gather(*(look(world, target) for target in targets))
-        evidence: dict[str, object] = {target.node: seen for target, (_, seen) in zip(targets, looks, strict=True)}
+        """Run `check` on all targets at once, and return one proof with the observations of each.
+
+        It holds if every check passes and `refused`, the nodes on which the action failed, is empty.
+        """
+        results = await asyncio.gather(*(check(world, target) for target in targets))
+        evidence: dict[str, object] = {
+            target.node: observed for target, (_, observed) in zip(targets, results, strict=True)
+        }
         if refused:
             evidence["refused"] = dict(refused)
-        if reasons := [str(seen["reason"]) for _, seen in looks if "reason" in seen]:
+        if reasons := [str(observed["reason"]) for _, observed in results if "reason" in observed]:
             evidence["reason"] = " ".join(reasons)
-        return Proof.of(all(holds for holds, _ in looks) and not refused, **evidence)
+        return Proof.of(all(holds for holds, _ in results) and not refused, **evidence)
 
     def _names(self) -> tuple[str, ...]:
         return tuple(target.node for target in self._targets)
 
     def _own_targets(self) -> list[TargetNode]:
+        """Return the targets that this fault must bring back itself, since it has not left them to another fault."""
         return [target for target in self._targets if target.node not in self._left_to_others]
 
     def _pids(self) -> dict[str, object]:
@@ -238,9 +261,12 @@ class Kill(ProcessFault):
         return await world.processes.start(target.node)
 
     def _report_crash(self, world: World, restarts: Restarts, node: str) -> None:
-        moment = world.ledger.moments.get(self._fault_id, {})
-        call, path = (str(moment.get(key, "")) if moment.get("node") == node else "" for key in ("call", "path"))
-        is_only_fault = world.ledger.later_faults("", node) == [self._fault_id]  # another one may block its disk
+        """Record that this fault has ended the node, with the node's file operation that triggered it, if one did."""
+        trigger = world.ledger.moments.get(self._fault_id, {})
+        operation = trigger if trigger.get("node") == node else {}
+        call = str(operation.get("call", ""))
+        path = str(operation.get("path", ""))
+        is_only_fault = world.ledger.faults_on(node) == [self._fault_id]  # another one may block its disk
         restarts.report_crash(node, self._fault_id, may_read_disk=is_only_fault, call=call, path=path)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
@@ -248,33 +274,25 @@ class Kill(ProcessFault):
         return await _shows_dead(world, target)
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Another process, a later incarnation, and it answers. Or that process has ended again while another fault
-        affects the node, such as a flipped bit that it refuses to start with: the healing of that fault starts it."""
-        ports: list[PortState] = []
+        """Return whether the target was restarted and its new process answers, and the evidence.
 
-        def left_to() -> list[str]:
-            is_dead = world.processes.state(target.node) in _DEAD
-            return world.ledger.later_faults("", target.node) if is_dead else []
-
-        def stays_dead() -> bool:
-            is_dead = world.processes.state(target.node) is NodeState.DEAD
-            return is_dead and world.restarts is not None and not world.restarts.is_supervised(target.node)
-
-        async def is_decided() -> bool:
-            ports[:] = [await world.processes.port(target.node, world.patience.ask_s)]
-            return ports[0] is PortState.ANSWERS or bool(left_to()) or stays_dead()
-
-        await poll(world, is_decided, world.patience.start_s)
+        The new process may also have exited under another fault, such as a flipped bit, whose healing will start it.
+        """
+        port = await _await_start(world, target.node)
         pid = world.processes.pid(target.node)
         incarnation = world.processes.incarnation(target.node)
-        evidence: dict[str, object] = {"pid": pid, "incarnation": incarnation, "port": ports[0].value}
-        if ports[0] is not PortState.ANSWERS and (others := left_to()):
-            return incarnation > target.incarnation, {**evidence, "ended_again": f"left to {', '.join(others)}"}
-        if ports[0] is not PortState.ANSWERS and incarnation > target.incarnation and world.restarts is not None:
+        was_restarted = incarnation > target.incarnation
+        evidence: dict[str, object] = {"pid": pid, "incarnation": incarnation, "port": port.value}
+        if port is PortState.ANSWERS:
+            return pid != target.pid and was_restarted, evidence
+        if other_faults := _faults_on_dead_node(world, target.node):
+            return was_restarted, {**evidence, "ended_again": f"left to {', '.join(other_faults)}"}
+        if was_restarted and world.restarts is not None:
             evidence["reason"] = world.restarts.report_failed_start(target.node, self._fault_id)
-        return ports[0] is PortState.ANSWERS and pid != target.pid and incarnation > target.incarnation, evidence
+        return False, evidence
 
     def _reason_to_skip(self, world: World, target: TargetNode) -> str | None:
+        """Return why the healing need not start the target, or None if it must."""
         if world.processes.incarnation(target.node) > target.incarnation:
             return "was started again meanwhile"
         return None
@@ -287,7 +305,7 @@ class Terminate(Kill):
         return await _endings(world).terminate(target.node, world.patience.end_s, self._fault_id)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Dead, and by its own doing: one that was killed had no time for anything."""
+        """Return whether the target has exited without needing SIGKILL, and the evidence."""
         dead, evidence = await super()._check_injected(world, target)
         ended = _endings(world).ending(target.node)
         return dead and ended != "SIGKILL", {**evidence, "ended_by": ended}
@@ -319,9 +337,9 @@ class Destroy(Kill):
         return await super().heal(world)
 
     async def prove_healed(self, world: World) -> Proof:
-        """What is meant to last is still so; a node that rejoined answers."""
+        """Return the proof that the targets are still destroyed, or with ``rejoin=yes`` that they answer again."""
         if self.permanent:
-            return await self._prove(world, self._targets, self._check_injected, {})
+            return await self._prove(world, self._targets, self._check_injected, refused={})
         return await super().prove_healed(world)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
@@ -341,8 +359,7 @@ class Pause(ProcessFault):
     hits = (NodeState.RUNNING,)
 
     async def _wait_until_serving(self, world: World, node: str) -> None:
-        """A node that was just started (by an earlier fault's healing) does not serve yet, so a pause could not be
-        observed."""
+        """Wait until a running node has opened its port. The pause of one that is still starting cannot be proven."""
 
         async def serves() -> bool:
             running = world.processes.state(node) is NodeState.RUNNING
@@ -363,17 +380,18 @@ class Pause(ProcessFault):
         return stopped and port is PortState.SILENT, {"stopped": stopped, "port": port.value}
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """It answers again, in the same process unless it was started anew; or it was killed since, which is final."""
+        """Return whether the resumed target answers, and the evidence. One that has died meanwhile passes, too."""
         if world.processes.state(target.node) in _DEAD:
             return True, {"state": world.processes.state(target.node).value}
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.resume_s)
         pid = world.processes.pid(target.node)
         incarnation = world.processes.incarnation(target.node)
-        meant = pid == target.pid or incarnation > target.incarnation
+        is_same_or_restarted = pid == target.pid or incarnation > target.incarnation
         evidence: dict[str, object] = {"pid": pid, "incarnation": incarnation, "port": port.value}
-        return meant and port is PortState.ANSWERS, evidence
+        return is_same_or_restarted and port is PortState.ANSWERS, evidence
 
     def _reason_to_skip(self, world: World, target: TargetNode) -> str | None:
+        """Return why the healing need not resume the target, or None if it must."""
         if world.processes.incarnation(target.node) > target.incarnation:
             return "was killed and started again meanwhile"
         return {
@@ -393,12 +411,43 @@ def _snapshot_target(world: World, node: str) -> TargetNode:
     return TargetNode(node, world.processes.pid(node), world.processes.incarnation(node))
 
 
+def _clients_in_named_zones(target: str, nodes: Sequence[str], roles: Mapping[str, RoleReport]) -> list[str]:
+    """Return the clients among `nodes` whose whole zone is named by a target such as ``east+west``.
+
+    The fault of a zone leaves their processes running; a power cut only disconnects them.
+    """
+    zones = target.split("+")
+    return [node for node in nodes if roles[node].role is Role.CLIENT and roles[node].site in zones]
+
+
 async def _shows_dead(world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
     """Its process is gone, no other one was started, and its port refuses connections."""
     port = await await_port(world, target.node, PortState.REFUSES, world.patience.refuse_s)
     gone = target.pid is not None and await world.processes.gone(target.pid)
     dead = world.processes.state(target.node) in _DEAD
     return gone and dead and port is PortState.REFUSES, {"pid_gone": gone, "port": port.value}
+
+
+def _faults_on_dead_node(world: World, node: str) -> list[str]:
+    """Return the ids of the active faults that affect a node, if it is dead; otherwise none."""
+    is_dead = world.processes.state(node) in _DEAD
+    return world.ledger.faults_on(node) if is_dead else []
+
+
+async def _await_start(world: World, node: str) -> PortState:
+    """Wait until a started node answers, or has exited and will not return by itself. Return its last port state."""
+    last_port: list[PortState] = []
+
+    def stays_dead() -> bool:
+        is_dead = world.processes.state(node) is NodeState.DEAD
+        return is_dead and world.restarts is not None and not world.restarts.is_supervised(node)
+
+    async def is_decided() -> bool:
+        last_port[:] = [await world.processes.port(node, world.patience.ask_s)]
+        return last_port[0] is PortState.ANSWERS or bool(_faults_on_dead_node(world, node)) or stays_dead()
+
+    await poll(world, is_decided, world.patience.start_s)
+    return last_port[0]
 
 
 async def await_port(world: World, node: str, expected: PortState, timeout_s: float) -> PortState:
@@ -436,6 +485,7 @@ def render_outcome(descriptions: Sequence[str], refused: Mapping[str, str]) -> s
 
 
 def _parse_kill(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``kill:leader`` or ``kill:leader,signal=TERM``."""
     if (written := request.options.get("signal")) is None:
         return spec_after_window(request, Kill)
     signal = written.upper().removeprefix("SIG")
@@ -470,8 +520,9 @@ KILL: Final = Kind(
 
 
 def _parse_destroy(request: Request) -> FaultSpec:
-    shown = request.options if "window" in request.options else {}
-    return spec_after_window(request, Destroy, shown, rejoin=request.switch("rejoin"))
+    """Return the fault for a text such as ``destroy:slave,rejoin=yes``."""
+    recorded_options = request.options if "window" in request.options else {}
+    return spec_after_window(request, Destroy, recorded_options, rejoin=request.switch("rejoin"))
 
 
 _DESTRUCTION: Final = (Effect.ENDS_PROCESS, Effect.LOSES_STORE, Need.SPARE_NODE)

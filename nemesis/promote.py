@@ -43,18 +43,18 @@ class Promote:
     async def prove_injected(self, world: World) -> Proof:
         """Every target reports itself master, with an epoch above all that its group had shown before. In a system
         without epochs they are all 0."""
-        last: dict[str, object] = {}
+        last_reports: dict[str, object] = {}
 
-        async def shows() -> bool:
+        async def all_are_masters() -> bool:
             roles = await world.roles.roles()
             reports = {node: roles.get(node) for node in self._before}
             for node, report in reports.items():
                 role = report.role.value if report is not None else "unknown"
-                last[node] = {"role": role, "epoch": report.epoch if report is not None else None}
+                last_reports[node] = {"role": role, "epoch": report.epoch if report is not None else None}
             return all(_is_new_master(report, self._before[node]) for node, report in reports.items())
 
-        holds = await poll(world, shows, world.patience.promote_s)
-        return Proof.of(holds and bool(self._before), **last)
+        holds = await poll(world, all_are_masters, world.patience.promote_s)
+        return Proof.of(holds and bool(self._before), **last_reports)
 
     async def heal(self, world: World) -> Done:
         """Nothing: a promotion lasts; the old master returns as a slave by a plan of its own."""
@@ -67,6 +67,7 @@ class Promote:
 
 
 def _is_new_master(report: RoleReport | None, before: int) -> bool:
+    """Return whether a node is master in a newer epoch than `before`. In a system without epochs, both are 0."""
     if report is None or not report.alive:
         return False
     return (

@@ -52,7 +52,7 @@ def check_reach(
 
     With `all_have_stores` name servers and proxies have a store, too, although they write nothing to it.
     """
-    word = fault.asked.split(",")[0]
+    target_word, _, _options = fault.asked.partition(",")
     effects = effects_of(f"{fault.kind}:{fault.asked}")
     fault = fault.inner if isinstance(fault, AtMoment) else fault
     if isinstance(fault, Partition):
@@ -64,13 +64,13 @@ def check_reach(
     elif isinstance(fault, CommandStep):
         fault.target_among(roles, rng)
     elif not effects.has(*WITHOUT_TARGET):
-        targets = [roles[node] for node in resolve(word, roles, rng)]
-        _check_targets(fault, effects, word, targets)
+        targets = [roles[node] for node in resolve(target_word, roles, rng)]
+        _check_targets(fault, effects, target_word, targets)
         needs_store = effects.has(Effect.LOSES_STORE) and not all_have_stores
         needs_data = needs_store or (isinstance(fault, Power) and fault.damages)
-        empty = [target.node for target in targets if target.role in (Role.NAME_SERVER, Role.PROXY)]
-        if needs_data and empty:
-            raise FaultError(f"{empty[0]} stores nothing that it could lose; ask for kill")
+        nodes_without_data = [target.node for target in targets if target.role in (Role.NAME_SERVER, Role.PROXY)]
+        if needs_data and nodes_without_data:
+            raise FaultError(f"{nodes_without_data[0]} stores nothing that it could lose; ask for kill")
 
 
 def _check_targets(fault: Fault, effects: Effects, word: str, targets: Sequence[RoleReport]) -> None:

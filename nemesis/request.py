@@ -37,21 +37,21 @@ class FaultSpec:
         return self.make()
 
     def check_names(self, nodes: Iterable[str], groups: Iterable[str]) -> None:
-        """Refuse names that the topology does not have. Raises CatalogueError."""
+        """Raise CatalogueError if the fault hits or watches a name that is not among the cluster's nodes and groups."""
         nodes = list(nodes)
         groups = list(groups)
         for name in self.watched:
             if name not in (*nodes, *groups):
                 raise self._unknown_name(name, [*nodes, *groups, *WORDS], groups)
         if self.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP):  # these name no node
-            known = [*groups]
-            words = []
+            valid_names = [*groups]
+            role_words = []
         else:
-            known = [*nodes, *groups]
-            words = [*WORDS]
+            valid_names = [*nodes, *groups]
+            role_words = [*WORDS]
         for name in self.names:
-            if name not in known:
-                raise self._unknown_name(name, [*known, *words], groups)
+            if name not in valid_names:
+                raise self._unknown_name(name, [*valid_names, *role_words], groups)
 
     def _unknown_name(self, name: str, known: list[str], groups: list[str]) -> CatalogueError:
         """Return the error for a target that the cluster does not have, with the names that it does have."""

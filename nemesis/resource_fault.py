@@ -14,10 +14,12 @@ class ResourceFault(ProcessFault):
     """Healed on all targets, even if other faults affect them too. Healing restarts nodes that gave up or ended."""
 
     async def heal(self, world: World) -> Done:
-        """Heal all targets at once. A node that another fault still affects is not restarted here, but its resource is
-        healed."""
+        """Repair the disk, clock or limits of all targets, then restart those that have exited or stopped serving.
+
+        A node that another fault still affects is not restarted here.
+        """
         descriptions, self._refused = await on_all_targets(self._targets, lambda target: self._heal_one(world, target))
-        mended_ns = world.now_ns()
+        repaired_ns = world.now_ns()
         world.ledger.remove_nodes(self._fault_id)
         self._leave_to_other_faults(world)
         reports = await self._await_role_reports(world)
@@ -26,25 +28,27 @@ class ResourceFault(ProcessFault):
         restarts, refused = await on_all_targets(
             self._own_targets(), lambda target: self._restart_if_needed(world, target, gave_up)
         )
-        done_ns = (
-            world.now_ns() if any(restarts) else mended_ns
-        )  # one that is silent now does not make the fault longer
+        # Without a restart, the wait for the nodes' reports does not count as a part of the fault.
+        done_ns = world.now_ns() if any(restarts) else repaired_ns
         self._refused |= refused
         what = render_outcome([*descriptions, *filter(None, restarts)], self._refused) or "nothing to heal"
         return Done(self._names(), what, done_ns, {**self._left_to_others, "gave_up": gave_up})
 
     async def prove_healed(self, world: World) -> Proof:
-        """Of all, also of those whose node is left to another fault."""
+        """Return the proof that the resource of every target works again, even if another fault affects its node."""
         return await self._prove(world, self._targets, self._check_healed, self._refused)
 
     def _leave_to_other_faults(self, world: World) -> None:
         """Take note of the targets that another fault affects now. Its healing makes them run again."""
         for target in self._targets:
-            if faults := world.ledger.later_faults("", target.node):
+            if faults := world.ledger.faults_on(target.node):
                 self._left_to_others[target.node] = f"left to {', '.join(faults)}"
 
     async def _await_role_reports(self, world: World) -> Mapping[str, RoleReport]:
-        """The role reports of all nodes. Only the node itself knows that it gave up, so a late answer is waited for."""
+        """Poll the nodes' roles until every running target has answered, or until a timeout. Return the last reports.
+
+        Only a node's own answer tells whether it has stopped serving because of the fault.
+        """
         last: list[Mapping[str, RoleReport]] = []
 
         async def all_answered() -> bool:
@@ -60,6 +64,10 @@ class ResourceFault(ProcessFault):
         return last[0]
 
     async def _restart_if_needed(self, world: World, target: TargetNode, gave_up: Sequence[str]) -> str:
+        """Resume a paused target, start a dead one, or restart one that has stopped serving (`gave_up`).
+
+        Return what was done; empty if nothing was needed.
+        """
         state = world.processes.state(target.node)
         if state is NodeState.PAUSED:
             return await world.processes.resume(target.node)

@@ -58,51 +58,57 @@ class Restart:
         self._is_changed = False
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Hand over, and ask the node to end. A handover that fails does not stop an operator."""
+        """Move the node's leadership away if that is asked for, and shut the node down even if the handover fails."""
         self._fault_id = fault_id
         begun_ns = world.now_ns()
-        handover, request = await self._hand_over(world)
+        handover, handover_text = await self._hand_over(world)
         self._pid = world.processes.pid(self.node)
         self._incarnation = world.processes.incarnation(self.node)
         world.ledger.add_nodes(fault_id, [self.node])
-        asked_ns = world.now_ns()
+        signalled_ns = world.now_ns()
         grace_s = world.patience.end_s if self._grace_s is None else self._grace_s
-        ended = await self._drain(world)
-        if not ended:
-            ended = await _endings(world).terminate(self.node, grace_s, fault_id)
+        shutdown_text = await self._drain(world)
+        if not shutdown_text:
+            shutdown_text = await _endings(world).terminate(self.node, grace_s, fault_id)
         elif handover is Handover.NONE:
             handover = Handover.DRAINED
         done_ns = world.now_ns()
-        self._has_overrun = done_ns - asked_ns >= grace_s * 1e9
-        evidence: dict[str, object] = {
-            "roll": fault_id.rpartition(".")[0],
-            "pids": {self.node: self._pid},
-            "handover": handover.value,
-        }
-        if self._successors is None:
+        self._has_overrun = done_ns - signalled_ns >= grace_s * 1e9
+        description = "; ".join(filter(None, (handover_text, shutdown_text)))
+        return Done((self.node,), description, done_ns, self._shutdown_evidence(world, handover), t_begun_ns=begun_ns)
+
+    def _shutdown_evidence(self, world: World, handover: Handover) -> dict[str, object]:
+        """Return what the history records about the node's shutdown in a rolling restart."""
+        roll_id, _, _step_number = self._fault_id.rpartition(".")
+        evidence: dict[str, object] = {"roll": roll_id, "pids": {self.node: self._pid}, "handover": handover.value}
+        if self._successors is None:  # no handover was asked for
             evidence["patient"] = False
         if self._has_overrun and _endings(world).ending(self.node) == "SIGKILL":
             evidence["overran"] = True
-        return Done((self.node,), "; ".join(filter(None, (request, ended))), done_ns, evidence, t_begun_ns=begun_ns)
+        return evidence
 
     async def _hand_over(self, world: World) -> tuple[Handover, str]:
-        """Return what became of the handover, and the same in words."""
+        """Ask other nodes to take over what this node leads. Return the outcome, and its description if any."""
         if self._successors is None:
             return Handover.NONE, ""
         try:
-            request = await _restarts(world).hand_over(self.node, self._successors)
+            description = await _restarts(world).hand_over(self.node, self._successors)
         except LeverError as error:
             return Handover.FAILED, f"no handover: {error}"
-        return Handover.DONE if request else Handover.NONE, request
+        return Handover.DONE if description else Handover.NONE, description
 
     async def _drain(self, world: World) -> str:
-        """End the node by `Restarts.drain` if it is to hand over. Return what was done; nothing if it still runs."""
+        """Shut the node down with its vendor's signal for planned restarts, and return what was done.
+
+        The result is empty, and the node still runs, if there is no such signal or no handover was asked for.
+        """
         if self._successors is None:
             return ""
         return await _restarts(world).drain(self.node, self._grace_s, self._fault_id)
 
     async def prove_injected(self, world: World) -> Proof:
-        """The process is gone, by its own doing or after all the time that it may take, and its port refuses."""
+        """Return the proof that the node has shut down: its process is gone, its port refuses connections, and it was
+        not killed before the end of its grace period."""
         port = await await_port(world, self.node, PortState.REFUSES, world.patience.refuse_s)
         is_gone = self._pid is not None and await world.processes.gone(self._pid)
         ending = _endings(world).ending(self.node)
@@ -114,7 +120,7 @@ class Restart:
         return Proof.of(True, **seen)
 
     async def heal(self, world: World) -> Done:
-        """Make the change and start the node, unless another fault has started or destroyed it meanwhile."""
+        """Start the node with its new version or settings, unless another fault has started or destroyed it."""
         restarts = _restarts(world)
         node = self.node
         self.is_started = True
@@ -133,8 +139,10 @@ class Restart:
         return Done((node,), f"{started} with {changed}" if changed else started, world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """A later incarnation answers, and reports the change. Or it has not come back with the change, which is
-        recorded, and answers without it."""
+        """Return the proof that the node was restarted, answers, and reports its new version and settings.
+
+        If it does not come up with them, that failure is recorded, and the proof holds if it starts with the old ones.
+        """
         restarts = _restarts(world)
         node = self.node
         if world.processes.incarnation(node) <= self._incarnation:
@@ -142,46 +150,66 @@ class Restart:
         if self._change and not self._is_changed:
             return Proof.of(False, reason="another fault has started it without the change")
         reported = await self._await_answer(world, self._change)
-        seen: dict[str, object] = {"pid": world.processes.pid(node), "incarnation": world.processes.incarnation(node)}
+        observed: dict[str, object] = {
+            "pid": world.processes.pid(node),
+            "incarnation": world.processes.incarnation(node),
+        }
         if reported is None:
             self.failure = restarts.report_failed_start(node, self._fault_id, is_final=not self._has_other_faults())
             if self._is_changed and await self._start_as_before(world):
-                return Proof.of(True, **{node: seen}, undone=True)
-            return Proof.of(False, **{node: seen}, reason=self.failure)
+                return Proof.of(True, **{node: observed}, undone=True)
+            return Proof.of(False, **{node: observed}, reason=self.failure)
         if isinstance(reported, LeverError):
-            return Proof.of(False, **{node: seen}, reason=f"it does not report its version and settings: {reported}")
-        self.untold = reported.untold
-        seen |= {key: value for key, value in (("version", reported.version), ("untold", reported.untold)) if value}
+            return Proof.of(
+                False, **{node: observed}, reason=f"it does not report its version and settings: {reported}"
+            )
+        return self._prove_change(reported, observed)
+
+    def _prove_change(self, reported: Reported, observed: dict[str, object]) -> Proof:
+        """Return the proof that the version and settings which the node reports are those that it was started with."""
+        self.untold = reported.untold  # what the node cannot report
+        if reported.version:
+            observed["version"] = reported.version
+        if reported.untold:
+            observed["untold"] = reported.untold
         if reported.differences:
-            return Proof.of(False, **{node: seen}, reason="; ".join(reported.differences))
-        return Proof.of(True, **{node: seen})
+            return Proof.of(False, **{self.node: observed}, reason="; ".join(reported.differences))
+        return Proof.of(True, **{self.node: observed})
 
     async def _await_answer(self, world: World, change: Change) -> Reported | LeverError | None:
-        """Wait until the node answers and reports on a change. Return None if it has ended for good or never answers,
-        and the error if it answers only its port."""
+        """Wait until the started node answers, and return what it reports about the version and settings in `change`.
+
+        Return None if it has exited for good or never answers, and the error if only the request for that report fails.
+        Other active faults extend the wait.
+        """
         restarts = _restarts(world)
         node = self.node
         now = asyncio.get_running_loop().time
         deadline = now() + world.patience.start_s
-        latest = deadline + HELD_MOST_S
+        latest_deadline = deadline + HELD_MOST_S
         while True:
-            outcome: LeverError | None = None
-            ask_s = world.patience.ask_s if self.has_open_port.is_set() else CONNECT_S
-            if (port := await world.processes.port(node, ask_s)) is not PortState.REFUSES:
-                self.has_open_port.set()
-            if port is PortState.ANSWERS:
+            report_error: LeverError | None = None
+            if await self._probe_port(world) is PortState.ANSWERS:
                 try:
                     return await restarts.reported(node, change) if change else Reported()
                 except LeverError as error:
-                    outcome = error
+                    report_error = error
             is_dead = world.processes.state(node) is NodeState.DEAD
-            if is_dead and not restarts.is_supervised(node) and not world.ledger.later_faults("", node):
+            if is_dead and not restarts.is_supervised(node) and not world.ledger.faults_on(node):
                 return None
             if self._has_other_faults():
-                deadline = min(now() + world.patience.start_s, latest)
+                deadline = min(now() + world.patience.start_s, latest_deadline)
             if now() >= deadline:
-                return None if is_dead else outcome
-            await asyncio.sleep(world.patience.poll_s if outcome is None else ASK_PAUSE_S)
+                return None if is_dead else report_error
+            await asyncio.sleep(world.patience.poll_s if report_error is None else ASK_PAUSE_S)
+
+    async def _probe_port(self, world: World) -> PortState:
+        """Return the state of the node's port, and set `has_open_port` once it no longer refuses connections."""
+        timeout_s = world.patience.ask_s if self.has_open_port.is_set() else CONNECT_S
+        port = await world.processes.port(self.node, timeout_s)
+        if port is not PortState.REFUSES:
+            self.has_open_port.set()
+        return port
 
     async def _start_as_before(self, world: World) -> bool:
         """Take the change back and start the node; return whether it answers."""
@@ -211,6 +239,7 @@ class Replacement(Restart):
         return replace(ended, what=f"{ended.what}; {deleted}")
 
     async def _hand_over(self, world: World) -> tuple[Handover, str]:
+        """Hand the leadership over, unless the node's configuration makes it the leader even with an empty store."""
         if self._successors is not None and _restarts(world).leads_when_empty(self.node):
             return Handover.IMPOSSIBLE, ""
         return await super()._hand_over(world)

@@ -125,11 +125,11 @@ class Restarts(Protocol):
         ...
 
     async def restore_topic(self, node: str) -> None:
-        """Create the topic again on such a leader after its start, as an operator or an application would."""
+        """Create the topic again on a leader that has started with an empty store, as an operator would."""
         ...
 
     async def restore_emptied_groups(self, nodes: Sequence[str]) -> None:
-        """The same for each group that has lost all its stores, since these nodes were stopped together."""
+        """Create the topic again in each group that has lost all its stores, since these nodes stopped together."""
         ...
 
     def report_blocked_start(self, node: str, fault_id: str, awaited: Sequence[str]) -> None:

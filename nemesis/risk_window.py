@@ -75,14 +75,14 @@ class RiskWindow:
         self._spans: list[tuple[int, int]] = []  # of all attempts, on the clock of the history
 
     async def run(self) -> None:
-        """Open the window, and return at the moment for the fault, with the window still open.
+        """Stop the targets' replication or fsyncs, and return when the fault is due, with these still stopped.
 
         Raises FaultError and LeverError; call `abandon` then.
         """
         if self._request.stopped is not Stopped.FSYNC and not self.pairs:
             raise TargetError(f"window={self._request.stopped}: no other node copies from {', '.join(self._nodes)}")
-        has_shown = await self._attempts()
-        if has_shown and len(self._held) > 1 and self._has_withheld_all:
+        is_conclusive = await self._attempts()
+        if is_conclusive and len(self._held) > 1 and self._has_withheld_all:
             # A follower that lags may have written an older message after its fsyncs were stopped, and so have
             # blocked every send. No client can see that, but it seldom happens twice.
             await self._close_for_a_while()
@@ -107,7 +107,7 @@ class RiskWindow:
         self._is_cut = False
 
     async def abandon(self) -> None:
-        """Close a window that no fault follows."""
+        """Let the targets' replication and fsyncs go on, since no fault follows."""
         await self.end_cut()
         while self._held:
             await self._disks().disarm(self._held.pop())
@@ -131,7 +131,10 @@ class RiskWindow:
         }
 
     async def _attempts(self) -> bool:
-        """Open the window until its sends show something, and return whether they have."""
+        """Repeat `_attempt` until one is conclusive, at most `ATTEMPTS` times, and return whether one was.
+
+        Replication and fsyncs go on between the attempts, and stay stopped after the last one.
+        """
         for _ in range(ATTEMPTS - 1):
             if await self._attempt():
                 return True
@@ -139,55 +142,69 @@ class RiskWindow:
         return await self._attempt()
 
     async def _close_for_a_while(self) -> None:
+        """Let replication and fsyncs go on for a while, so that the cluster recovers before they are stopped again.
+
+        If a send in flight may have blocked the last attempt, also wait until none is in flight.
+        """
         await self.abandon()
         sends = self._world.sends
-        look = sends.watch(self._groups) if sends is not None and self._may_be_stuck else None
+        read_sends = sends.watch(self._groups) if sends is not None and self._may_be_stuck else None
         await asyncio.sleep(2 * self._request.longest_s)  # TCP retransmits, so the failure timers start anew
-        if look is not None:
-            await self._await_gap(look)
+        if read_sends is not None:
+            await self._await_gap(read_sends)
 
-    async def _await_gap(self, look: Callable[[], SendsSeen]) -> None:
+    async def _await_gap(self, read_sends: Callable[[], SendsSeen]) -> None:
         """Wait a while for a moment at which no send is under way. With slow disks, chance seldom meets one."""
-        before = look()
+        before = read_sends()
         loop = asyncio.get_running_loop()
         deadline = loop.time() + GAP_WAIT_WINDOWS * self._request.longest_s
         while loop.time() < deadline:
             await asyncio.sleep(POLL_S)
-            if (seen := look()) == before and seen.acknowledged >= len(seen.begun_ns):
+            if (seen := read_sends()) == before and seen.acknowledged >= len(seen.begun_ns):
                 return
             before = seen
 
     async def _attempt(self) -> bool:
-        """Open the window and wait for its end. Return False if the sends of the lab's load have shown nothing.
+        """Stop replication or fsyncs, wait while the clients send, and record that time span.
 
-        That is also so if a message was under way while the fsyncs of several nodes were stopped. One node may have
-        synced it, and another may take no further message until its own fsync returns.
+        Return whether the sends show if the broker acknowledges meanwhile; always True without the lab's own load.
         """
         world = self._world
         sends = self._world.sends
-        look_with_opening = None if sends is None else sends.watch(self._groups)
+        read_sends_since_opening = None if sends is None else sends.watch(self._groups)
         await self._open()
         begin_ns = world.now_ns()
-        if sends is None or look_with_opening is None:
+        if sends is None or read_sends_since_opening is None:
             await asyncio.sleep(self._request.longest_s)
-            has_shown = True
+            is_conclusive = True
         else:
-            seen = await self._await_sends(sends.watch(self._groups))
-            with_opening = look_with_opening()
-            was_under_way = with_opening.acknowledged + with_opening.acknowledged_older > 0
-            self._may_be_stuck = len(self._held) > 1 and was_under_way
-            self._has_withheld_all = not seen.acknowledged
-            has_shown = seen.acknowledged > 0 or (self._tested(seen) > 0 and not self._may_be_stuck)
+            sends_while_open = await self._await_sends(sends.watch(self._groups))
+            is_conclusive = self._judge_sends(sends_while_open, read_sends_since_opening())
         self._spans.append((begin_ns, world.now_ns()))
-        return has_shown
+        return is_conclusive
+
+    def _judge_sends(self, while_open: SendsSeen, since_opening: SendsSeen) -> bool:
+        """Return whether a send was acknowledged, or clearly left waiting, while replication or fsyncs were stopped.
+
+        Waiting proves nothing if a message was in flight while the fsyncs of several nodes were being stopped. One node
+        may have synced it, and another may take no further message until its own fsync returns.
+        """
+        was_in_flight = since_opening.acknowledged + since_opening.acknowledged_older > 0
+        self._may_be_stuck = len(self._held) > 1 and was_in_flight
+        self._has_withheld_all = not while_open.acknowledged
+        if while_open.acknowledged > 0:
+            return True
+        return self._conclusive_sends(while_open) > 0 and not self._may_be_stuck
 
     async def _open(self) -> None:
+        """Stop the targets' replication, their fsyncs, or both, as requested."""
         if self.pairs:
             await self._cut()
         if self._request.stopped is Stopped.FSYNC:
             await self._hold_syncs()
 
     async def _cut(self) -> None:
+        """Cut the targets' replication links, and start probing in the background whether packets still pass."""
         world = self._world
         async with world.ledger.network_lock:
             await world.network.cut(self._cut_id, self.pairs)
@@ -196,6 +213,7 @@ class RiskWindow:
         self._probing = asyncio.ensure_future(world.network.matrix(world.ledger.intended()))
 
     async def _hold_syncs(self) -> None:
+        """Block the fsyncs of all targets that have a process. Raises the first error after all disks have answered."""
         disks = self._disks()
         state = self._world.processes.state
         self._held = [node for node in self._nodes if state(node) in (NodeState.RUNNING, NodeState.PAUSED)]
@@ -203,17 +221,17 @@ class RiskWindow:
             if outcome is not None:  # raised only now, so that no disk is held after `abandon`
                 raise outcome
 
-    async def _await_sends(self, look: Callable[[], SendsSeen]) -> SendsSeen:
-        """Wait until enough sends have met the window, or its time is over; return its sends."""
+    async def _await_sends(self, read_sends: Callable[[], SendsSeen]) -> SendsSeen:
+        """Wait until enough sends are acknowledged or overdue, at most for `longest_s`. Return the sends so far."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + self._request.longest_s
         while True:
             await asyncio.sleep(POLL_S)
-            seen = look()
-            if self._tested(seen) >= SENDS or loop.time() + POLL_S > deadline:
+            seen = read_sends()
+            if self._conclusive_sends(seen) >= SENDS or loop.time() + POLL_S > deadline:
                 return seen
 
-    def _tested(self, seen: SendsSeen) -> int:
+    def _conclusive_sends(self, seen: SendsSeen) -> int:
         """Return how many sends are acknowledged, or have had the time for that."""
         due_ns = self._world.now_ns() - int(ANSWER_SHARE * self._request.longest_s * 1e9)
         return max(seen.acknowledged, sum(begun_ns <= due_ns for begun_ns in seen.begun_ns))
@@ -227,13 +245,18 @@ class RiskWindow:
 
 def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> list[str]:
     """Return the groups whose sends only these nodes can acknowledge."""
-    own: set[str] = set()
-    of_others: set[str] = set()
+    led_by_nodes: set[str] = set()
+    led_by_others: set[str] = set()
     for report in roles.values():
-        parts = report.parts or (Part(report.group, report.role),)
-        if report.role is Role.MASTER and report.running:
-            (own if report.node in nodes else of_others).update(p.group for p in parts if p.role is Role.MASTER)
-    return sorted(own - of_others)
+        if report.role is not Role.MASTER or not report.running:
+            continue
+        memberships = report.parts or (Part(report.group, report.role),)
+        led_groups = {membership.group for membership in memberships if membership.role is Role.MASTER}
+        if report.node in nodes:
+            led_by_nodes |= led_groups
+        else:
+            led_by_others |= led_groups
+    return sorted(led_by_nodes - led_by_others)
 
 
 def _links_to_peers(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:

@@ -91,14 +91,21 @@ class Roll:
             try:
                 await self._roll(world, restarts, fault_id, healings)
                 await asyncio.gather(*healings)
-                self._refuse_failed_steps()
+                self._raise_if_a_step_failed()
             except RollStoppedError as stop:
                 await asyncio.gather(*healings)
                 self._reason = str(stop)
             finally:
                 for healing in healings:
                     healing.cancel()
-        if not self._steps or (first := self._steps[0][1].injected) is None:
+        return self._summary(restarts, versions)
+
+    def _summary(self, restarts: Restarts, versions: Mapping[str, str]) -> Done:
+        """Return what the whole rolling restart did, with the times of its first shutdown.
+
+        `versions` has each node's version from before. Raises MissedError if no node was stopped.
+        """
+        if not self._steps or (first_shutdown := self._steps[0].run.injected) is None:
             raise MissedError(self._reason)
         restarted = [restart.node for restart, step in self._steps if _is_proven(step) and not restart.failure]
         evidence = {
@@ -109,7 +116,7 @@ class Roll:
             **self._change_evidence(restarts, versions),
         }
         what = f"restarted {', '.join(restarted) or 'no node'}"
-        return Done(self._nodes, what, first.t_done_ns, evidence, t_begun_ns=first.t_begun_ns)
+        return Done(self._nodes, what, first_shutdown.t_done_ns, evidence, t_begun_ns=first_shutdown.t_begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Every target was restarted, and each of these steps is proven."""
@@ -128,15 +135,21 @@ class Roll:
     async def _roll(
         self, world: World, restarts: Restarts, fault_id: str, healings: list[asyncio.Future[Record]]
     ) -> None:
-        """Begin all steps. The healings of an impatient roll may still be waiting for their proofs afterwards."""
+        """Stop and start the targets one after the other. The future of each start is appended to `healings`.
+
+        A patient roll waits for a healthy cluster after each node. Any other waits only for the node's port, so its
+        futures may still be pending afterwards.
+        """
         roles = await self._choose_nodes(world, restarts)
         remaining = list(self._nodes)
         while remaining:
             if self._pace.is_patient and self._steps:
                 roles = await world.roles.roles()
-            node = min(reversed(remaining), key=lambda node: _place(roles.get(node), self._pace.is_patient, restarts))
+            node = min(
+                reversed(remaining), key=lambda node: _restart_order(roles.get(node), self._pace.is_patient, restarts)
+            )
             await self._await_process(world, restarts, node)
-            self._refuse_failed_steps()
+            self._raise_if_a_step_failed()
             remaining.remove(node)
             successors = [restart.node for restart, _ in self._steps] if self._pace.is_patient else None
             step = self._new_step(world, restarts, fault_id, node, successors)
@@ -145,14 +158,21 @@ class Roll:
             healing = self._begin_healing(step, restarts, healings)
             if self._pace.is_patient:
                 await healing
-                self._refuse_failed_steps()
-                has_empty_leader = any(restarts.leads_when_empty(done.node) for done, _ in self._steps)
-                if not (has_empty_leader and any(map(restarts.is_ephemeral, remaining))):  # else none can catch up
+                self._raise_if_a_step_failed()
+                if self._can_replicas_catch_up(restarts, remaining):
                     await self._await_health(restarts, f"after the restart of {node} the cluster was not healthy", node)
             else:
                 await step.restart.has_open_port.wait()
                 if remaining and self._pace.settle_s:
-                    await self._settle(restarts)
+                    await self._let_replicas_catch_up(restarts)
+
+    def _can_replicas_catch_up(self, restarts: Restarts, remaining: Sequence[str]) -> bool:
+        """Return False if a leader has restarted with an empty store, and some `remaining` node has yet to lose its
+        own. With its longer log, such a node cannot follow that leader."""
+        has_empty_leader = any(restarts.leads_when_empty(step.restart.node) for step in self._steps)
+        if not has_empty_leader:
+            return True
+        return not any(restarts.is_ephemeral(node) for node in remaining)
 
     async def _choose_nodes(self, world: World, restarts: Restarts) -> Mapping[str, RoleReport]:
         """Resolve the targets, and return the roles at that moment."""
@@ -164,11 +184,17 @@ class Roll:
     def _new_step(
         self, world: World, restarts: Restarts, fault_id: str, node: str, successors: Sequence[str] | None
     ) -> Step:
-        kind = Replacement if restarts.is_ephemeral(node) else Restart
-        options = self.asked.partition(",")[2]
-        restart = kind(node, options, self._change, successors, self._is_start_hindered, self._pace.grace_s)
-        self._steps.append(Step(restart, FaultRun(f"{fault_id}.{len(self._steps) + 1}", restart, world)))
-        return self._steps[-1]
+        """Create the restart of one node, append it to the roll's steps, and return it.
+
+        `successors` are the nodes that should take over its leadership; None asks for no handover.
+        """
+        restart_class = Replacement if restarts.is_ephemeral(node) else Restart
+        _target, _, options = self.asked.partition(",")
+        restart = restart_class(node, options, self._change, successors, self._is_start_hindered, self._pace.grace_s)
+        step_id = f"{fault_id}.{len(self._steps) + 1}"
+        step = Step(restart, FaultRun(step_id, restart, world))
+        self._steps.append(step)
+        return step
 
     def _is_start_hindered(self) -> bool:
         return self.surroundings.has_other_faults()
@@ -179,23 +205,28 @@ class Roll:
     def _begin_healing(
         self, step: Step, restarts: Restarts, healings: list[asyncio.Future[Record]]
     ) -> asyncio.Future[Record]:
-        """Start a node. Nobody goes on waiting for its port once that has failed."""
-        healings.append(healing := asyncio.ensure_future(self._heal_step(step.run, restarts, step.restart.node)))
+        """Start a stopped node in the background. Return the future of that start, and append it to `healings`."""
+        healing = asyncio.ensure_future(self._heal_step(step.run, restarts, step.restart.node))
+        healings.append(healing)
+        # Even a failed start must wake those that wait for the port.
         healing.add_done_callback(lambda _: step.restart.has_open_port.set())
         return healing
 
-    async def _settle(self, restarts: Restarts) -> None:
-        goals: dict[str, int] = {}
+    async def _let_replicas_catch_up(self, restarts: Restarts) -> None:
+        """Wait until all replicas have caught up, at most for the time of the option ``settle``."""
+        target_offsets: dict[str, int] = {}
         limit_s = min(self._pace.settle_s, restarts.recover_s)
-        await self._await(limit_s, lambda: restarts.obstacles(goals), min(STEADY_S, limit_s))
+        await self._await_no_obstacles(limit_s, lambda: restarts.obstacles(target_offsets), min(STEADY_S, limit_s))
 
     async def _heal_step(self, step: FaultRun, restarts: Restarts, node: str) -> Record:
+        """Start a stopped node, and return the record of that. A leader that returns empty gets its topic again."""
         record = await self.surroundings.half(step, Action.HEAL)
         if record.verified is Verified.TRUE and restarts.leads_when_empty(node):
             await restarts.restore_topic(node)
         return record
 
-    def _refuse_failed_steps(self) -> None:
+    def _raise_if_a_step_failed(self) -> None:
+        """Raise RollStoppedError if a node has not come back, or if a finished restart could not be verified."""
         for restart, step in self._steps:
             if restart.failure:
                 raise RollStoppedError(restart.failure)
@@ -205,10 +236,16 @@ class Roll:
                 raise RollStoppedError(f"the restart of {restart.node} is not proven: {'; '.join(reasons)}")
 
     async def _await_health(self, restarts: Restarts, complaint: str, restarted: str = "") -> None:
+        """Wait until all nodes answer and all replicas have caught up. A roll with ``wait=port`` skips this.
+
+        At the timeout, raise RollStoppedError with `complaint`, the reasons, and a log line of the node `restarted`.
+        """
         if not self._pace.is_patient:
             return
-        goals: dict[str, int] = {}
-        if obstacles := await self._await(restarts.recover_s, lambda: restarts.obstacles(goals), STEADY_S):
+        target_offsets: dict[str, int] = {}
+        if obstacles := await self._await_no_obstacles(
+            restarts.recover_s, lambda: restarts.obstacles(target_offsets), STEADY_S
+        ):
             line = restarts.complaint(restarted) if restarted else ""
             logged = f"; the log of {restarted} says: {line}" if line else ""
             raise RollStoppedError(f"{complaint} within {restarts.recover_s:g} s: {'; '.join(obstacles)}{logged}")
@@ -220,16 +257,20 @@ class Roll:
             state = world.processes.state(node)
             return [] if state is NodeState.RUNNING else [f"{node} is {state.value}"]
 
-        if found := await self._await(restarts.recover_s, obstacles, 0.0):
+        if found := await self._await_no_obstacles(restarts.recover_s, obstacles, steady_s=0.0):
             raise RollStoppedError(found[0])
 
-    async def _await(
+    async def _await_no_obstacles(
         self, limit_s: float, obstacles: Callable[[], Awaitable[Sequence[str]]], steady_s: float
     ) -> Sequence[str]:
-        """Wait until there has been no obstacle for ``steady_s``; return the last ones if the time runs out."""
+        """Poll `obstacles`, the reasons not to go on, until there has been none for ``steady_s``; then return nothing.
+
+        After ``limit_s``, which other active faults extend, return the remaining ones. Raises RollStoppedError if the
+        load is stopped.
+        """
         now = asyncio.get_running_loop().time
         deadline = now() + limit_s
-        latest = deadline + HELD_MOST_S
+        latest_deadline = deadline + HELD_MOST_S
         free_since = None
         while not self.surroundings.is_stopped():
             if not (found := await obstacles()):
@@ -239,19 +280,22 @@ class Roll:
             else:
                 free_since = None
                 if self.surroundings.has_other_faults():
-                    deadline = min(now() + limit_s, latest)
+                    deadline = min(now() + limit_s, latest_deadline)
                 if now() >= deadline:
                     return found
             await asyncio.sleep(POLL_S)
         raise RollStoppedError("the load was stopped")
 
-    def _change_evidence(self, restarts: Restarts, versions: Mapping[str, str]) -> dict[str, object]:
+    def _change_evidence(self, restarts: Restarts, versions_before: Mapping[str, str]) -> dict[str, object]:
         """Return from which version to which the roll led, which settings it changed, and what no node reported."""
         evidence: dict[str, object] = {"settings": self._change.shown_settings} if self._change.settings else {}
-        if untold := sorted({name for restart, _ in self._steps for name in restart.untold if name != "version"}):
-            evidence["untold"] = untold
+        if unreported_settings := sorted(
+            {name for restart, _ in self._steps for name in restart.untold if name != "version"}
+        ):
+            evidence["untold"] = unreported_settings
         for restart, _ in self._steps:
-            if (previous := versions[restart.node]) != restart.version and restart.version:
+            previous = versions_before[restart.node]
+            if restart.version and restart.version != previous:  # the first changed node stands for all
                 unsupported = restarts.why_unsupported(previous, restart.version)
                 evidence |= {"unsupported": unsupported, "final_step": restarts.final_step}
                 return evidence | {"previous": previous, "version": restart.version}
@@ -277,18 +321,22 @@ def _processes_among(world: World, roles: Mapping[str, RoleReport], names: Seque
 
 def stage_of(report: RoleReport) -> int:
     """Return 0 for roles that brokers depend on, such as controllers and name servers, 1 for brokers, 2 for proxies."""
-    return 1 if report.role in BROKER_ROLES else 2 if report.role is Role.PROXY else 0
+    if report.role in BROKER_ROLES:
+        return 1
+    return 2 if report.role is Role.PROXY else 0
 
 
-def _place(report: RoleReport | None, is_patient: bool, restarts: Restarts) -> tuple[int, int]:
-    """Return the key by which nodes are ordered. Within a stage, a patient roll takes those first that lead least.
+def _restart_order(report: RoleReport | None, is_patient: bool, restarts: Restarts) -> tuple[int, int]:
+    """Return a node's sort key in a rolling restart: the stage of its role, and its rank within that stage.
 
-    A leader that returns empty comes before its followers, which could not follow it with their longer logs.
+    Only a patient roll, which hands leadership over, ranks the nodes: those that lead the fewest groups come first.
     """
     if report is None:
         return 0, 0
     stage = stage_of(report)
-    led = sum(part.role is Role.MASTER for part in report.parts) or report.role is Role.MASTER
     if not is_patient:
         return stage, 0
-    return stage, -1 if restarts.leads_when_empty(report.node) else led
+    if restarts.leads_when_empty(report.node):
+        return stage, -1  # before its followers, which could not follow an empty leader with their longer logs
+    led_partitions = sum(part.role is Role.MASTER for part in report.parts)
+    return stage, led_partitions or int(report.role is Role.MASTER)

@@ -22,7 +22,7 @@ _NEXT_SETTING = re.compile(r"\+(?=[\w.-]+=)")
 
 
 def _parse_change(text: str, options: Mapping[str, str]) -> Change:
-    """Return the version and the settings with which a roll starts its nodes."""
+    """Return the version and settings with which nodes restart, from options such as ``version=9.1.0,set=a=1+b=2``."""
     version = options.get("version", "")
     if "version" in options and not (version.strip() and version.isprintable()):
         raise CatalogueError(f"{text}: name a version, as in version=9.1.0")
@@ -35,15 +35,22 @@ def _parse_change(text: str, options: Mapping[str, str]) -> Change:
     return Change(version.strip(), settings)
 
 
-def _parse_pace(text: str, options: Mapping[str, str]) -> Pace:
-    """Return when a roll stops and starts its nodes."""
+def _check_pace_options(text: str, options: Mapping[str, str]) -> None:
+    """Raise CatalogueError if ``wait``, ``stop`` or ``start`` has an unknown value, or if options do not combine."""
     choices = {"wait": ROLL_WAITS, "stop": ("one", "all"), "start": ("together", "ordered")}
-    for key, words in choices.items():
-        if options.get(key, words[0]) not in words:
-            raise CatalogueError(f"{text}: {key}={options[key]}{render_nearest(options[key], words)}")
-    for key, other, needed in (("start", "stop", "all"), ("wait", "stop", "one"), ("settle", "wait", "port")):
-        if key in options and options.get(other, choices[other][0]) != needed:
-            raise CatalogueError(f"{text}: {key} needs {other}={needed}")
+    for key, values in choices.items():
+        if key in options and options[key] not in values:
+            raise CatalogueError(f"{text}: {key}={options[key]}{render_nearest(options[key], values)}")
+    requirements = {"start": ("stop", "all"), "wait": ("stop", "one"), "settle": ("wait", "port")}
+    for key, (other_key, required_value) in requirements.items():
+        default = choices[other_key][0]
+        if key in options and options.get(other_key, default) != required_value:
+            raise CatalogueError(f"{text}: {key} needs {other_key}={required_value}")
+
+
+def _parse_pace(text: str, options: Mapping[str, str]) -> Pace:
+    """Return the timing of a rolling restart, from options such as ``wait=port,down=5s``. Raises CatalogueError."""
+    _check_pace_options(text, options)
     times = {key: parse_seconds(text, key, options[key]) for key in ("down", "grace", "settle") if key in options}
     return Pace(
         is_patient=options.get("wait") != "port",

@@ -132,10 +132,13 @@ class TopicOperator:
 
     async def _deletion_requests(self, deletion: TopicChange, creation: TopicChange) -> list[TopicRequest]:
         """Return the requests that delete the newest topic or group of the lab, after creating one if none exists."""
-        earlier = self._creations[creation]
-        creations = [] if earlier and await self._exists(earlier[-1]) else [self._creation_request(creation)]
-        name = earlier.pop().topic
-        return [*creations, TopicRequest(deletion, name, 0, f"delete the {self._noun(deletion)} {name}")]
+        earlier_creations = self._creations[creation]
+        requests = []
+        if not earlier_creations or not await self._exists(earlier_creations[-1]):
+            requests.append(self._creation_request(creation))  # this also appends it to `earlier_creations`
+        name = earlier_creations.pop().topic
+        requests.append(TopicRequest(deletion, name, value=0, text=f"delete the {self._noun(deletion)} {name}"))
+        return requests
 
     async def _exists(self, creation: TopicRequest) -> bool:
         """Return whether some broker has what a request has created. Only then does its absence prove a deletion."""

@@ -29,6 +29,10 @@ class Waits:
 
     def render(self) -> str:
         """Return the wait as a status line; empty if there is none, or if it has only just begun."""
-        if not self._missing or (now_ns := self._clock.monotonic_ns()) - self._since_ns < NOTICEABLE_NS:
+        if not self._missing:
             return ""
-        return f"waiting up to {max(math.ceil((self._deadline_ns - now_ns) / 1e9), 0)} s more: {self._missing}"
+        now_ns = self._clock.monotonic_ns()
+        if now_ns - self._since_ns < NOTICEABLE_NS:
+            return ""
+        remaining_s = max(math.ceil((self._deadline_ns - now_ns) / 1e9), 0)
+        return f"waiting up to {remaining_s} s more: {self._missing}"
