@@ -33,7 +33,7 @@ _PROMISES: Final = {
     id="known-defect",
     finds="a known loss of this version and mode; the id goes on with the name of that loss",
     severity=BREAKS_PROMISE,
-    milder="a note if it breaks no promise of these settings, and all versions may have it",
+    milder="a note if it breaks no promise of these settings, and either concerns only fsync or may be in all versions",
     change=_NO_REMEDY,
     is_general=True,
     counted=Counted.IF_VERSION_CHANGED,
@@ -154,6 +154,8 @@ def _defect_severity(exposure: Exposure) -> Severity:
     else a warning if only some versions have it, and else a note."""
     if exposure.breaks_promise:
         return BREAKS_PROMISE
+    if exposure.loss.breaks is Promise.SYNCED:  # without an fsync, a power cut loses messages in every version
+        return Severity.FACT
     return Severity.RISK if exposure.loss.affects.is_bounded else Severity.FACT
 
 

@@ -51,7 +51,7 @@ REPORTED_DEFECTS: Final = (
         breaks=Promise.SYNCED,
         evidence=_transaction_left_open,
         control=Control(ControlKind.PROCEDURE, run="valkey-rewrite-after-truncation"),
-        frequency=Frequency(2, 2),
+        frequency=Frequency(3, 3),
         is_only_named=True,
         found_by_search=False,
     ),

@@ -22,7 +22,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         mechanism="`EpochFileCache.appendEntry` refuses an epoch that begins at the offset of its predecessor.",
         loses_messages=False,
         symptom=_TWO_MASTERS_IN_ONE_EPOCH,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "With controllers, two masters write one epoch if no client had heard of the first one before it was killed.",
@@ -85,7 +85,7 @@ DEFECTS_WITHOUT_LOSS: Final = (
         loses_messages=False,
         symptom=Symptom(CheckCode.ROUTES_LEAD_TO_LEADERS),
         tries=4,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "A deposed DLedger leader whose requests arrive late may take its successor's route.",

@@ -61,15 +61,17 @@ KNOWN_LOSSES: Final = (
         "A broker goes on acknowledging after a failed fsync.",
         "failed-sync --system rocketmq --version 4.9.7 --rate 100 --time-limit 40s",
         seen_in=("4.x", "5.x"),
-        affects=UNBOUNDED,
-        source="#2706, #5235, #9713; #9714 in 5.3.4 may fix it",
+        affects=Versions(last="5.3.3"),
+        remedies=(Remedy(version="5.3.4"),),
+        source="#2706, #5235, #9713; fixed by #9714",
         breaks=Promise.SYNCED,
         reports=("#2706", "#5235", "#9713"),
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE, logged="when force data to disk"),
         control=Control(
-            ControlKind.NONE,
+            ControlKind.RELEASE,
+            "--version 5.5.1 --set timerWheelEnable=false",
             reason="In the source code of 5.3.4 and later, the flushed position advances only after a successful "
-            "sync. The lab has not tested that fix.",
+            "sync. The control is valid with and without `enableRunningFlagsInFlush=true`.",
         ),
         frequency=Frequency(1, 1),
     ),
@@ -144,7 +146,7 @@ KNOWN_LOSSES: Final = (
             "--version 5.3.3",
             reason="The source code of 5.3.4 lacks the cause, too; the lab has not run that release.",
         ),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "With controllers, a master whose slaves have dropped out confirms the waiting sends alone in spite of "
@@ -192,7 +194,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.STORED,
         evidence=store_defects.skipped_queue_write,
         control=Control(ControlKind.RELEASE, "--version 5.1.4"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "A master whose ext4 volume is suddenly full acknowledges messages that never reach its commit log, and may "
@@ -204,10 +206,10 @@ KNOWN_LOSSES: Final = (
         events=("disk-full",),
         mechanism="The write to the mapped file fails, and Java 17 reports that too late, at times in place of "
         "releasing the log's lock.",
-        mitigation=_AFTER_FULL_DISK,
+        mitigation=f"{_AFTER_FULL_DISK} With `writeWithoutMmap=true`, a run still lost one message.",
         breaks=Promise.STORED,
         evidence=store_defects.faulted_mapped_write,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "A killed DLedger member drops the newest messages from its consume queues, 9% of its log file with bodies of "
@@ -243,7 +245,7 @@ KNOWN_LOSSES: Final = (
         evidence=store_defects.indexed_uncommitted,
         control=Control(ControlKind.RELEASE, "--version 5.1.4"),
         found_by_search=True,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "A DLedger member that is killed between creating a log file and sizing it does not start again. In a group "
@@ -258,7 +260,7 @@ KNOWN_LOSSES: Final = (
         evidence=store_defects.empty_log_file,
         loses_messages=False,
         found_by_search=True,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "DLedger reuses queue offsets after a power cut.",

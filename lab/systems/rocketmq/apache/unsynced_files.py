@@ -182,14 +182,14 @@ UNSYNCED_FILE_DEFECTS: Final = (
             "--set mappedFileSizeConsumeQueue=6000000 --set flushConsumeQueueLeastPages=0",
             reason="The second setting brings about the syncs for which the faults wait.",
         ),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
         found_by_search=True,
     ),
     KnownLoss(
         "A power cut soon after the commit log has begun a new file leaves messages out of the consume queues, even "
         "with `SYNC_FLUSH`. In 4.x, a file of the key index must have become full in between.",
         "rocketmq/early-checkpoint",
-        seen_in=("4.9.7",),
+        seen_in=("4.9.7", "5.3.3"),
         affects=Versions(last="5.4.0"),
         remedies=(Remedy(version="5.5.0"),),
         reports=("#678", "#10073"),
@@ -198,7 +198,6 @@ UNSYNCED_FILE_DEFECTS: Final = (
         evidence=early_checkpoint,
         control=Control(ControlKind.RELEASE, "--version 5.5.1 --set timerWheelEnable=false"),
         frequency=Frequency(1, 1),
-        found_by_search=True,
     ),
     _DAMAGED_CONFIG,
     replace(

@@ -55,7 +55,7 @@ def test_each_step_names_the_defects_that_break_the_promise_which_it_adds(assess
     steps = {Goal.ONE_NODE: ALL_IN_SYNC, Goal.POWER_CUT: ALL_IN_SYNC | {"flushDiskType": "SYNC_FLUSH"}}
     candidate = assessed("controller", version, steps)
     first, second = (step.to_json()["known_defects"] for step in candidate.steps)
-    assert (first, "failed-sync" in second, SHRINK in second) == (of_first_step, True, False)
+    assert (first, "failed-sync" in second, SHRINK in second) == (of_first_step, version == "5.3.3", False)
     assert [SHRINK in forms(candidate)[0]] == [bool(of_first_step)]
 
 

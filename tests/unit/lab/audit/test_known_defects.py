@@ -115,7 +115,7 @@ def test_the_advice_of_a_version_names_the_defects_that_only_that_version_has(mo
 
 @pytest.mark.slow
 def test_a_patch_names_the_defects_that_break_its_new_promise(tmp_path):
-    audit = audit_of_folder(edited(tmp_path / "conf", "rocketmq"), "5.5.1")
+    audit = audit_of_folder(edited(tmp_path / "conf", "rocketmq"), "5.3.3")
     steps = " ".join(step.text for step in write_audit_patch(audit, tmp_path / "fixes.patch").steps)
     assert ("known-defect-failed-sync" in steps, "known-defect-full-disk" in steps) == (True, False)
 
