@@ -28,7 +28,8 @@ _ABOUT_POSITIONS: Final = (CheckCode.READ_AS_WRITTEN, CheckCode.LOG_FOLLOWS_TIME
 
 
 def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Record:
-    """Return the record of a check, with the excuse that it needs from the run's commands, if any."""
+    """Run a check, and return its record. If it passes only because operators' commands count as faults, add an excuse
+    (a justification) to the record. That has evidence only if the commands' observed effects suffice for the pass."""
     record = check(facts)
     commands = [window for window in facts.windows if window.is_command]
     if not commands or record.valid is not Validity.VALID or record.checker in _ABOUT_THE_RUN:
@@ -39,12 +40,12 @@ def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Recor
     if without_commands.valid:
         return record
     effects = command_effects(facts)
-    effective = [effect.command for effect in effects]
-    with_effects = check(_with_commands(facts, effective)) if effects else without_commands
+    commands_with_effects = [effect.command for effect in effects]
+    with_effects = check(_with_commands(facts, commands_with_effects)) if effects else without_commands
     if not with_effects.valid:
         return record.with_excuse(_excuse(facts, with_effects, commands, evidence=()))
     evidence = sorted({effect.evidence for effect in effects})
-    return record.with_excuse(_excuse(facts, without_commands, effective, evidence))
+    return record.with_excuse(_excuse(facts, without_commands, commands_with_effects, evidence))
 
 
 def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> Record | None:
@@ -58,7 +59,8 @@ def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> 
 
 
 def _with_commands(facts: Facts, commands: Sequence[Window]) -> Facts:
-    """Return the facts with these commands in place of the run's. What `may_remove` allows stays allowed."""
+    """Return a copy of a run's facts in which only these operators' commands count as faults, beside the real faults.
+    Removals of messages that the plan allows stay allowed."""
     faults = [window for window in facts.windows if not window.is_command]
     windows = tuple(sorted((*faults, *commands), key=lambda window: window.inject_begin))
     logs = queue_logs(facts.history, cluster_faults(facts.history, windows), facts.drain, facts.logs.recreations)
@@ -66,21 +68,29 @@ def _with_commands(facts: Facts, commands: Sequence[Window]) -> Facts:
 
 
 def _excuse(facts: Facts, failed: Record, commands: Sequence[Window], evidence: Sequence[int]) -> Excuse:
-    """Return the excuse that some commands give for a check that has `failed` without them. If it has no evidence, the
-    faults at the time of the worst finding are its rivals."""
-    worst = next((anomaly for anomaly in failed.anomalies if anomaly.severity is not Severity.NOTE), None)
-    harm = f"the finding {worst.type}" if worst else f"a doubt of {failed.name} ({'; '.join(failed.reasons[:1])})"
-    times = [facts.history.time_of(index) for index in worst.ops] if worst else []
-    rivals = faults_in_reach(facts.cluster_windows, min(times), max(times)) if times and not evidence else []
-    steps = tuple(dict.fromkeys(command.id for command in commands))
+    """Return the justification that operators' `commands` give for a check that has `failed` without them.
+
+    Without `evidence`, it lists the faults at the time of the worst finding as `rivals`: other possible causes.
+    """
+    worst_finding = next((anomaly for anomaly in failed.anomalies if anomaly.severity is not Severity.NOTE), None)
+    if worst_finding:
+        harm = f"the finding {worst_finding.type}"
+        finding_times = [facts.history.time_of(index) for index in worst_finding.ops]
+    else:
+        harm = f"a doubt of {failed.name} ({'; '.join(failed.reasons[:1])})"
+        finding_times = []
+    rivals: Sequence[Window] = []
+    if finding_times and not evidence:
+        rivals = faults_in_reach(facts.cluster_windows, min(finding_times), max(finding_times))
+    command_ids = tuple(dict.fromkeys(command.id for command in commands))
+    begin_ns = min(command.inject_begin for command in commands)
+    end_ns = max(command.inject_end for command in commands)
     return Excuse(
         kind=ExcuseKind.COMMAND,
-        source=f"the {'command' if len(steps) == 1 else 'commands'} {joined(list(steps), 3)}",
-        harm=f"{harm} at {at(min(times))}" if times else harm,
+        source=f"the {'command' if len(command_ids) == 1 else 'commands'} {joined(list(command_ids), 3)}",
+        harm=f"{harm} at {at(min(finding_times))}" if finding_times else harm,
         evidence=tuple(evidence[:LISTED]),
-        steps=steps,
-        span_s=span_s(
-            min(command.inject_begin for command in commands), max(command.inject_end for command in commands)
-        ),
+        steps=command_ids,
+        span_s=span_s(begin_ns, end_ns),
         rivals=tuple(fault.id for fault in rivals),
     )

@@ -80,7 +80,7 @@ class Excuse(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def holds(self) -> bool:
-        """Whether the harm is no violation."""
+        """Whether the excuse is accepted: it has evidence, and no other step could have done the harm."""
         return bool(self.evidence) and not self.rivals
 
     @property

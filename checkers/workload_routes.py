@@ -88,9 +88,11 @@ class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return by thread the filters with which the members of a group begin to read the first topic."""
         filters = {}
         for member in self.members:
-            for one in () if member.is_spare else member.subscriptions:
-                if one.group == group and one.topic in self.first_topics:
-                    filters[member.thread] = one.labels
+            if member.is_spare:
+                continue
+            for subscription in member.subscriptions:
+                if subscription.group == group and subscription.topic in self.first_topics:
+                    filters[member.thread] = subscription.labels
         return filters
 
     def label_of(self, topic: str, value: str) -> str:

@@ -35,33 +35,45 @@ _MEMBER = re.compile(r"[^\[\]]+")  # not empty, and without brackets
 
 
 def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...], ...]]:
-    """Return the shape, its target, and the components of a split that is written out. Raises CatalogueError."""
+    """Parse `asked`, the shape of a partition, such as ``halves``, ``one-way-in:leader`` or ``[[a,b],[c]]``.
+
+    Return the shape, its target (or ""), and the sides listed in brackets (or none). Raises CatalogueError, whose
+    message quotes `text`, the whole fault.
+    """
     if asked.startswith("["):
         return Shape.NAMED, "", _parse_components(text, asked)
-    name, _, word = asked.partition(":")
+    name, _, target = asked.partition(":")
     if name in _PLAIN_SHAPES:
         shape = _PLAIN_SHAPES[name]
-        if word and shape is not Shape.REPLICATION:
+        if target and shape is not Shape.REPLICATION:
             raise CatalogueError(f"{text}: {name} takes no target")
-        return shape, word, ()
+        return shape, target, ()
     if name in TARGETED_SHAPES:
-        return TARGETED_SHAPES[name], word or "master", ()
-    head, dash, tail = name.partition("-")
-    if head == "isolate" and dash:
-        if tail in WORDS or is_data_centre(tail):
-            return Shape.ISOLATE, tail, ()
-        if _NUMBERED.search(tail):
-            words = f"{text}: a name follows a colon: did you mean isolate:{tail}?"
-            raise CatalogueError(words, text.replace(f"isolate-{tail}", f"isolate:{tail}"))
-        if meant := suggestion(tail, WORDS, grave=grave_words()):
-            words = f"{text}: unknown target {tail}; did you mean isolate-{meant}?"
-            raise CatalogueError(words, text.replace(f"isolate-{tail}", f"isolate-{meant}"))
-        if tail.isalnum():  # it may be a role of the system, which `check_names` finds out
-            return Shape.ISOLATE, tail, ()
-    elif meant := name if name in WORDS else synonym(name, WORDS):
+        return TARGETED_SHAPES[name], target or "master", ()
+    if name.startswith("isolate-"):
+        if isolated := _isolated_target(text, name.removeprefix("isolate-")):
+            return Shape.ISOLATE, isolated, ()
+    elif meant := (name if name in WORDS else synonym(name, WORDS)):
         raise CatalogueError(f"{text}: unknown partition {name}; did you mean isolate-{meant}?")
     known = [*SHAPES, *_PLAIN_SHAPES, *TARGETED_SHAPES, "[[client-1],[leader]]"]
     raise unknown_word(text, "partition", name or "(none)", known)
+
+
+def _isolated_target(text: str, target: str) -> str | None:
+    """Return the target of ``isolate-TARGET`` if it can be valid, or else None.
+
+    Raises CatalogueError with a corrected fault `text` if the target is a node's name or a misspelt word.
+    """
+    if target in WORDS or is_data_centre(target):
+        return target
+    if _NUMBERED.search(target):
+        message = f"{text}: a name follows a colon: did you mean isolate:{target}?"
+        raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate:{target}"))
+    if meant := suggestion(target, WORDS, grave=grave_words()):
+        message = f"{text}: unknown target {target}; did you mean isolate-{meant}?"
+        raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate-{meant}"))
+    may_be_role_of_system = target.isalnum()  # `check_names` finds out whether it is
+    return target if may_be_role_of_system else None
 
 
 def _parse_components(text: str, asked: str) -> tuple[tuple[str, ...], ...]:
@@ -82,7 +94,7 @@ def _parse_components(text: str, asked: str) -> tuple[tuple[str, ...], ...]:
 
 def _check_member(text: str, name: str) -> None:
     """Raise CatalogueError if a member of a split is a target word that names no role, such as ``majority``."""
-    word = name.rpartition("/")[2]
+    _group, _, word = name.rpartition("/")  # as in broker-a/leader
     role_words = (*ROLE_WORDS, *PLURALS)
     if word in WORDS and word not in (*role_words, THAT_NODE):
         raise CatalogueError(f"{text}: {word} is not a role; known: {', '.join(role_words)}")

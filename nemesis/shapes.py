@@ -41,11 +41,13 @@ class ShapeWord:
 
     @property
     def written(self) -> str:
-        """As a reference shows it."""
+        """The syntax for the manual, such as ``isolate-TARGET``, ``one-way-in:TARGET`` or ``replication[:GROUP]``."""
         if not self.takes:
             return self.word
+        if self.takes == "GROUP":  # optional
+            return f"{self.word}[:{self.takes}]"
         colon = "" if self.word.endswith("-") else ":"
-        return f"{self.word}[:{self.takes}]" if self.takes == "GROUP" else f"{self.word}{colon}{self.takes}"
+        return f"{self.word}{colon}{self.takes}"
 
 
 SHAPES: Final = (

@@ -17,6 +17,8 @@ from nemesis.world import LimitProbe, Limits, Pair, PortState, Share, World
 
 TOLERATED = 0.25
 """The fraction by which the measured CPU time may exceed the limit, since the measurement takes time, too."""
+CPU_MARGIN = 0.02
+"""The share of one CPU that is tolerated in addition, which matters for small limits."""
 LOOKS = 3
 """How often the CPU time is measured. The first measurement may count time that was granted before the limit."""
 _MEGABYTES: Final = re.compile(r"(\d{1,6})MB")
@@ -37,53 +39,57 @@ class Starve(ResourceFault):
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
-        description = await _limits(world).limit(target.node, _least([*_shares(world, target), self._share]))
+        """Limit a node to the strictest of this fault's and all other active limits; return what was done."""
+        description = await _limits(world).limit(target.node, _strictest([*_active_shares(world, target), self._share]))
         world.ledger.set_condition(self._fault_id, target.node, self._share)
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
+        """Lift this fault's limits from a node and keep those of other faults; return what was done."""
         world.ledger.clear_condition(self._fault_id, target.node)
-        return await _limits(world).limit(target.node, _least(_shares(world, target)))
+        return await _limits(world).limit(target.node, _strictest(_active_shares(world, target)))
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Check that the limits are set, and that the node and a busy loop in its cgroup stay within the CPU limit."""
-        most = self._share.cpu
+        """Return whether the node's limits are set and its measured CPU time stays within them, and the evidence."""
+        cpu_limit = self._share.cpu
         for _ in range(LOOKS):
-            look = await _limits(world).look(target.node)
-            if most is None or look.cpu <= most * (1 + TOLERATED) + 0.02:
-                return _is_limited(world, target, look), look.told()
-        return False, look.told()
+            measured = await _limits(world).look(target.node)
+            if cpu_limit is None or measured.cpu <= cpu_limit * (1 + TOLERATED) + CPU_MARGIN:
+                return _has_intended_limits(world, target, measured), measured.told()
+        return False, measured.told()
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Check that only the limits of other faults remain, and that the node answers."""
-        look = await _limits(world).look(target.node)
-        free = _is_limited(world, target, look)
+        """Return whether only the limits of other faults remain and the node answers, and the evidence."""
+        measured = await _limits(world).look(target.node)
+        is_lifted = _has_intended_limits(world, target, measured)
         if target.node in self._left_to_others:
-            return free, look.told()
+            return is_lifted, measured.told()
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.start_s)
-        return free and port is PortState.ANSWERS, {**look.told(), "port": port.value}
+        return is_lifted and port is PortState.ANSWERS, {**measured.told(), "port": port.value}
 
 
-def _shares(world: World, target: TargetNode) -> list[Share]:
+def _active_shares(world: World, target: TargetNode) -> list[Share]:
+    """Return the CPU and memory limits that active faults have set for a node."""
     return world.ledger.conditions(target.node, Share)
 
 
-def _least(shares: Sequence[Share]) -> Share:
+def _strictest(shares: Sequence[Share]) -> Share:
     """Return the lowest CPU limit and the lowest memory limit among the shares of several faults."""
     cpu_limits = [share.cpu for share in shares if share.cpu is not None]
     memory_limits = [share.memory for share in shares if share.memory is not None]
     return Share(min(cpu_limits, default=None), min(memory_limits, default=None))
 
 
-def _is_limited(world: World, target: TargetNode, look: LimitProbe) -> bool:
+def _has_intended_limits(world: World, target: TargetNode, measured: LimitProbe) -> bool:
     """Whether the kernel has a limit for exactly those resources that the active faults limit."""
-    intended = _least(_shares(world, target))
-    cpu_agrees = (intended.cpu is None) == (look.cpu_most is None)
-    memory_agrees = (intended.memory is None) == (look.memory_most is None)
+    intended = _strictest(_active_shares(world, target))
+    cpu_agrees = (intended.cpu is None) == (measured.cpu_most is None)
+    memory_agrees = (intended.memory is None) == (measured.memory_most is None)
     return cpu_agrees and memory_agrees
 
 
 def _limits(world: World) -> Limits:
+    """Return the interface that limits the nodes' resources. Raises UnsupportedError if the cluster has none."""
     if world.limits is None:
         raise UnsupportedError("starve: these nodes get all that the machine has")
     return world.limits
@@ -117,6 +123,7 @@ def _parse_memory(text: str, memory: str | None) -> int | None:
 
 
 def _parse_starve(request: Request) -> FaultSpec:
+    """Return the spec of a fault such as ``starve:leader,cpu=10%``. Raises CatalogueError."""
     share = _parse_share(request.text, request.options)
     return request.spec(lambda asked: Starve(asked, share, word=request.word, after_s=request.after_s))
 

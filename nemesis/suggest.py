@@ -55,33 +55,41 @@ def suggestion(
     synonyms: Synonyms = SYNONYMS,
     grave: Collection[str] = (),
 ) -> str | None:
-    """The known word that was probably meant, None if none is near."""
+    """Return the known word that the user probably meant: a synonym, or else a similar spelling; None if neither.
+
+    `grave` has the destructive words, such as ``destroy``, which need a closer spelling.
+    """
     names = sorted(known)
     return synonym(word, names, synonyms) or similar(word, names, grave)
 
 
 def synonym(word: str, known: Iterable[str], synonyms: Synonyms = SYNONYMS) -> str | None:
-    """Our word for what others call so, in its plural for a plural."""
-    normalized = _plain(word)
+    """Return the known word that means the same as `word`, or None: ``crash`` gives ``kill``, and the plural
+    ``replicas`` gives ``slaves``."""
+    normalized = _normalized(word)
     singular = f"{normalized[:-3]}y" if normalized.endswith("ies") else normalized.removesuffix("s")
-    plurals = (f"{synonym_word}s" for synonym_word in synonyms.get(singular, ()) if singular != normalized)
-    names = set(known)
-    return next((meant for meant in (*synonyms.get(normalized, ()), *plurals) if meant in names), None)
+    candidates = list(synonyms.get(normalized, ()))
+    if singular != normalized:
+        candidates += [f"{synonym_word}s" for synonym_word in synonyms.get(singular, ())]
+    known_words = set(known)
+    return next((candidate for candidate in candidates if candidate in known_words), None)
 
 
 def similar(word: str, known: Iterable[str], grave: Collection[str] = ()) -> str | None:
-    """The word that is spelt most like it."""
-    names = {name.lower(): name for name in sorted(known, reverse=True)}
-    normalized = _plain(word)
-    for candidate in difflib.get_close_matches(normalized, names, n=4, cutoff=SIMILAR):
-        if (
-            names[candidate] not in grave
-            or difflib.SequenceMatcher(None, candidate, normalized).ratio() >= GRAVE_SIMILAR
-        ):
-            return names[candidate]
+    """Return the known word that is spelt most like `word`; None if none is close.
+
+    `grave` has the destructive words, such as ``destroy``, which need a closer spelling.
+    """
+    by_lower_case = {name.lower(): name for name in sorted(known, reverse=True)}
+    normalized = _normalized(word)
+    for candidate in difflib.get_close_matches(normalized, by_lower_case, n=4, cutoff=SIMILAR):
+        known_word = by_lower_case[candidate]
+        similarity = difflib.SequenceMatcher(None, candidate, normalized).ratio()
+        if known_word not in grave or similarity >= GRAVE_SIMILAR:
+            return known_word
     return None
 
 
-def _plain(word: str) -> str:
-    """Small letters of the usual width."""
+def _normalized(word: str) -> str:
+    """Return a word in lower case, without full-width characters and without punctuation around it."""
     return unicodedata.normalize("NFKC", word).strip(" .,;").lower()

@@ -133,8 +133,9 @@ def is_data_centre(word: str) -> bool:
 
 
 def names_clients(text: str) -> bool:
-    """Whether a fault, as plans write it, names client hosts by a word or by their names."""
-    return any(word in without_pattern(text).replace("clients=", "") for word in ("client", PRODUCER, CONSUMER))
+    """Whether a fault such as ``pause:consumer`` or ``kill:client-1`` targets client hosts."""
+    searched = without_pattern(text).replace("clients=", "")  # neither a pattern nor this option names a target
+    return any(word in searched for word in ("client", PRODUCER, CONSUMER))
 
 
 class TargetError(MissedError):
@@ -158,9 +159,9 @@ class VacantTargetError(TargetError):
 
 
 def needs_leader(word: str) -> bool:
-    """Whether the word means a leader, so that no node fits it during an election."""
+    """Whether a target such as ``broker-a/leader+client`` includes a leader, which may not exist during an election."""
     for part in word.split("+"):
-        target_word = part.strip().rpartition("/")[2]
+        _group, _, target_word = part.strip().rpartition("/")
         role = ROLE_WORDS.get(target_word.removesuffix("s"))
         if role is Role.MASTER or target_word in LED_WORDS:
             return True
@@ -168,12 +169,12 @@ def needs_leader(word: str) -> bool:
 
 
 def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
-    """Whether every group that the word can mean has a living leader now."""
+    """Whether each group in a target such as ``broker-a/leader`` has a living leader; all groups if it names none."""
     reports = list(roles.values())
     led_groups: set[str] = set()
     for member in in_each_group(reports + _in_hosted_role(reports)):
         if member.role is Role.MASTER and member.alive:
-            led_groups.update((member.group, member.kind))
+            led_groups.update((member.group, member.kind))  # a role can stand for a group: controller/leader
     return bool(led_groups) and _groups_meant(word, reports) <= led_groups
 
 
@@ -189,11 +190,11 @@ def _groups_meant(word: str, reports: Sequence[RoleReport]) -> set[str]:
 
 def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
     """One report for each group that a node belongs to, with its role there."""
-    return [
-        replace(report, group=part.group, role=part.role, epoch=part.epoch, parts=())
-        for report in reports
-        for part in report.parts or (Part(report.group, report.role, report.epoch),)
-    ]
+    by_group = []
+    for report in reports:
+        memberships = report.parts or (Part(report.group, report.role, report.epoch),)
+        by_group += [replace(report, group=one.group, role=one.role, epoch=one.epoch, parts=()) for one in memberships]
+    return by_group
 
 
 def _in_hosted_role(reports: Iterable[RoleReport]) -> list[RoleReport]:
@@ -202,15 +203,19 @@ def _in_hosted_role(reports: Iterable[RoleReport]) -> list[RoleReport]:
 
 
 def resolve(word: str, roles: Mapping[str, RoleReport], rng: random.Random) -> tuple[str, ...]:
-    """The names that the word means now, without repetition, in the order of ``roles``. Raises TargetError."""
-    by_part: dict[str, list[str]] = {}
+    """Return the nodes that a target such as ``leader+follower`` selects now, each once, in the order of `roles`.
+
+    A repeated part, as in ``follower+follower``, selects a further node if there is one. Raises TargetError.
+    """
+    nodes_by_part: dict[str, list[str]] = {}
     for part in map(str.strip, word.split("+")):
-        if (taken := by_part.get(part)) is None:
-            by_part[part] = [*_resolve_part(part, roles, rng)]
+        if part not in nodes_by_part:
+            nodes_by_part[part] = list(_resolve_part(part, roles, rng))
             continue
-        with contextlib.suppress(TargetError):  # follower+follower means two, if there are so many
-            taken += _resolve_part(part, {name: one for name, one in roles.items() if name not in taken}, rng)
-    chosen = {name for names in by_part.values() for name in names}
+        remaining = {name: report for name, report in roles.items() if name not in nodes_by_part[part]}
+        with contextlib.suppress(TargetError):
+            nodes_by_part[part].extend(_resolve_part(part, remaining, rng))
+    chosen = set[str]().union(*nodes_by_part.values())
     return tuple(name for name in roles if name in chosen)
 
 
@@ -238,7 +243,7 @@ def _translate_hosted_role(part: str, reports: Sequence[RoleReport]) -> str:
     name_servers = [report for report in reports if report.role is Role.NAME_SERVER]
     roles_in_name_servers = {hosted.group for report in name_servers for hosted in report.parts}
     for role in roles_in_name_servers:
-        part = re.sub(rf"^{role}(?=s?$|/)", "namesrv", part)
+        part = re.sub(rf"^{role}(?=s?$|/)", "namesrv", part)  # matches ROLE, ROLEs and ROLE/…
     runs_in_brokers = any(part == report.group for report in _in_hosted_role(reports))
     has_own_nodes = any(part == report.kind for report in reports)
     if runs_in_brokers and not has_own_nodes:
@@ -268,7 +273,7 @@ def _role_as_broker_group(role: str, word: str, reports: Sequence[RoleReport]) -
 
 
 def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
-    """Return the nodes among `reports` that one target word selects. Raises TargetError."""
+    """Return the nodes that one target word, such as ``majority`` or ``followers``, selects. Raises TargetError."""
     brokers = _brokers(reports)
     if is_data_centre(word):
         return [report for report in reports if report.site == word]
@@ -289,7 +294,8 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
     if word == CLUSTER:
         return [report for report in reports if report.role is not Role.CLIENT]
     candidates = _candidates_for_role_word(word, reports)
-    return candidates if word.endswith("s") else _draw_one(candidates, rng)
+    is_plural = word.endswith("s")
+    return candidates if is_plural else _draw_one(candidates, rng)
 
 
 def _brokers(reports: Sequence[RoleReport]) -> list[RoleReport]:
@@ -363,10 +369,11 @@ def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
     followers = [report for report in brokers if report.role is Role.SLAVE and report.running]
     if len({report.group for report in followers}) > 1:
         raise TargetError(f"{LONGEST_LOG} needs a group in front, as in {followers[0].group}/{LONGEST_LOG}")
-    silent = [report.node for report in followers if report.end is None]
-    if 0 < len(silent) < len(followers):
-        raise TargetError(f"the end of the log of {', '.join(silent)} is not known")
-    return sorted(followers, key=lambda report: report.end or 0, reverse=True)[:1]
+    with_unknown_end = [report.node for report in followers if report.end is None]
+    if 0 < len(with_unknown_end) < len(followers):
+        raise TargetError(f"the end of the log of {', '.join(with_unknown_end)} is not known")
+    longest_first = sorted(followers, key=lambda report: report.end or 0, reverse=True)
+    return longest_first[:1]
 
 
 def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
@@ -383,10 +390,14 @@ def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[R
 
 
 def _is_own_role(word: str, report: RoleReport) -> bool:
-    """Whether the word is the singular or the plural of a role that the node's system has named."""
-    is_usual = report.kind in (*ROLE_WORDS, "broker") and report.kind not in (PRODUCER, CONSUMER)
+    """Whether `word`, such as ``controller`` or ``controllers``, names this node's system-specific role."""
     spellings = (report.kind, f"{report.kind}s", f"{report.kind}es", f"{report.kind[:-1]}ies")
-    return bool(report.kind) and word in spellings and (report.role is Role.OTHER or not is_usual)
+    if not report.kind or word not in spellings:
+        return False
+    if report.role is Role.OTHER or report.kind in (PRODUCER, CONSUMER):  # a system may reuse these two names
+        return True
+    built_in_roles = (*ROLE_WORDS, "broker")
+    return report.kind not in built_in_roles
 
 
 def _prefer_living(members: list[RoleReport], *, keep_slow: bool) -> list[RoleReport]:
@@ -404,6 +415,7 @@ def _prefer_living(members: list[RoleReport], *, keep_slow: bool) -> list[RoleRe
 
 
 def _has_newest_epoch(report: RoleReport, masters: Sequence[RoleReport]) -> bool:
+    """Whether no other master of the node's group reports a higher epoch."""
     epochs = [other.epoch or 0 for other in masters if other.group == report.group]
     return (report.epoch or 0) >= max(epochs)
 

@@ -24,7 +24,7 @@ class TopicChange(StrEnum):
 
     @property
     def is_of_group(self) -> bool:
-        """Whether it concerns another consumer group of the load's topic, which has no members."""
+        """Whether it creates or deletes a consumer group. That group has no members, and the load does not use it."""
         return self in (TopicChange.CREATE_GROUP, TopicChange.DELETE_GROUP)
 
     @property
@@ -55,7 +55,8 @@ class TopicAdmin(Protocol):
         ...
 
     async def requests(self, change: TopicChange) -> Sequence[TopicRequest]:
-        """Return the requests that make this change now, in their order. Raises MissedError if it has no occasion."""
+        """Return the admin requests that make this change, in their order. Raises MissedError if it is not possible
+        now."""
         ...
 
     async def send(self, request: TopicRequest) -> None:

@@ -29,29 +29,32 @@ class Unplug:
         self._word = word
         self._after_s = after_s  # seconds after the moment of an election that the word waits for
         self._fault_id = ""
-        self._pulled: dict[str, int] = {}  # host to the number of its unplugged interface
+        self._unplugged: dict[str, int] = {}  # host to the number of its unplugged interface
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Unplug them. Raises FaultError for a host without a second network interface."""
+        """Unplug the active network interface of each target's host, and return what was done and when.
+
+        Raises FaultError if a host has no second working interface.
+        """
         self._fault_id = fault_id
         cables = _cables(world)
         roles = await roles_for(self._word, world)
-        self._word, seen = await resolve_moments(self._word, world, self._after_s)
+        self._word, election_evidence = await resolve_moments(self._word, world, self._after_s)
         hosts = dict.fromkeys(roles[node].host for node in resolve(self._word, roles, world.rng))
         for host in hosts:
             if not await self._has_spare(world, host):
                 raise FaultError(f"{host} has only one network interface and would be cut off: use blackhole:{host}")
         async with world.ledger.network_lock:
-            # The kernel tells late of a carrier that is gone, too.
+            # The kernel reports a lost carrier late, so the check above can miss another fault.
             if busy_hosts := [host for host in hosts if world.ledger.conditions(host, UnpluggedInterface)]:
                 raise FaultError(f"another fault has just unplugged a network interface of {' and '.join(busy_hosts)}")
             for host in hosts:
-                self._pulled[host] = cables.plugged(host).index(True)
+                self._unplugged[host] = cables.plugged(host).index(True)  # the first one with a carrier
                 world.ledger.set_condition(fault_id, host, UnpluggedInterface())
             begun_ns = world.now_ns()
-            descriptions = [await cables.unplug(host, line) for host, line in self._pulled.items()]
+            descriptions = [await cables.unplug(host, interface) for host, interface in self._unplugged.items()]
             done_ns = world.now_ns()
-        return Done(tuple(hosts), "; ".join(descriptions), done_ns, dict(seen), t_begun_ns=begun_ns)
+        return Done(tuple(hosts), "; ".join(descriptions), done_ns, dict(election_evidence), t_begun_ns=begun_ns)
 
     @staticmethod
     async def _has_spare(world: World, host: str) -> bool:
@@ -59,20 +62,21 @@ class Unplug:
         waits."""
         cables = _cables(world)
 
-        async def shows() -> bool:
+        async def has_two_carriers() -> bool:
             return sum(cables.plugged(host)) > 1
 
-        return len(cables.plugged(host)) > 1 and await poll(world, shows, world.patience.matrix_s)
+        interface_count = len(cables.plugged(host))
+        return interface_count > 1 and await poll(world, has_two_carriers, world.patience.matrix_s)
 
     async def prove_injected(self, world: World) -> Proof:
         """The hosts see no carrier on the interface, and all hosts reach each other as before."""
         return await self._prove(world, plugged=False)
 
     async def heal(self, world: World) -> Done:
-        """Plug them in."""
+        """Plug the unplugged network interfaces in again, and return what was done and when."""
         async with world.ledger.network_lock:
-            descriptions = [await _cables(world).plug(host, line) for host, line in self._pulled.items()]
-            for host in self._pulled:
+            descriptions = [await _cables(world).plug(host, interface) for host, interface in self._unplugged.items()]
+            for host in self._unplugged:
                 world.ledger.clear_condition(self._fault_id, host)
             done_ns = world.now_ns()
         return Done((), "; ".join(descriptions), done_ns)
@@ -82,19 +86,22 @@ class Unplug:
         return await self._prove(world, plugged=True)
 
     async def _prove(self, world: World, *, plugged: bool) -> Proof:
+        """Return the proof that the interfaces of this fault have a carrier (if `plugged`) or none, and that the hosts
+        still reach each other as intended."""
         cables = _cables(world)
 
-        async def shows() -> bool:
-            return all(cables.plugged(host)[line] is plugged for host, line in self._pulled.items())
+        async def carriers_are_as_expected() -> bool:
+            return all(cables.plugged(host)[interface] is plugged for host, interface in self._unplugged.items())
 
-        shown = await poll(world, shows, world.patience.matrix_s)
+        is_confirmed = await poll(world, carriers_are_as_expected, world.patience.matrix_s)
         evidence = {
-            host: ["works" if has_carrier else "dead" for has_carrier in cables.plugged(host)] for host in self._pulled
+            host: ["works" if has_carrier else "dead" for has_carrier in cables.plugged(host)]
+            for host in self._unplugged
         }
-        if not shown:
+        if not is_confirmed:
             return Proof.of(False, lines=evidence)
-        reach = await prove_matrix(world)
-        return Proof.of(reach.verified is Verified.TRUE, lines=evidence, **reach.evidence)
+        reachability = await prove_matrix(world)
+        return Proof.of(reachability.verified is Verified.TRUE, lines=evidence, **reachability.evidence)
 
 
 def _cables(world: World) -> NetworkInterfaces:

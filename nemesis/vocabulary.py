@@ -94,18 +94,18 @@ def all_kinds() -> tuple[Kind, ...]:
 
 @cache
 def drawn_kinds() -> Mapping[str, Drawn]:
-    """Return the kinds that a search draws if the plan names no faults, in the order of their turns."""
+    """Return the kinds of faults that a random search uses by default, by name, in the order in which it tries them."""
     drawn = {kind.word: kind.drawn for kind in all_kinds() if kind.drawn}
     return dict(sorted(drawn.items(), key=lambda pair: pair[1].turn))
 
 
 def kind_of(text: str) -> str:
-    """The word that a spec begins with; options may follow it at once (``add,back=yes``)."""
+    """Return the kind of a fault: ``kill`` for ``kill:leader``, and ``add`` for ``add,back=yes``."""
     return text.strip().split(":")[0].split(",")[0]
 
 
 def target_of(text: str) -> str:
-    """Return the target that a spec names behind its kind; empty if it names none."""
+    """Return the target of a fault: ``leader`` for ``kill:leader,after=1s``; empty if it names none."""
     return text.split(",")[0].partition(":")[2].strip()
 
 
@@ -121,12 +121,28 @@ def effects_of(text: str) -> Effects:
     """
     if kind_of(text) not in MODULES:
         return Effects()
-    kind = declared_kind(kind_of(text))
-    options = {key: value for key, _, value in (part.strip().partition("=") for part in text.split(",")[1:])}
-    usual = kind.effects_by_word.get(target_of(text), kind.effects)
-    written = (word for key, value in options.items() for word in (f"{key}={value}", key))
-    effects = next((kind.effects_with[word] for word in written if word in kind.effects_with), usual)
-    if calls := calls_in(options.get("when", "")):
-        needs = {Need.WATCHED_FILES, Need.WATCHED_WRITES} if calls & WRITES else {Need.WATCHED_FILES}
+    options = _options_of(text)
+    effects = _declared_effects(declared_kind(kind_of(text)), target_of(text), options)
+    if awaited_file_calls := calls_in(options.get("when", "")):  # as in when=file:sync:*
+        needs = {Need.WATCHED_FILES, Need.WATCHED_WRITES} if awaited_file_calls & WRITES else {Need.WATCHED_FILES}
         return replace(effects, needs=effects.needs | needs)
     return effects
+
+
+def _options_of(text: str) -> dict[str, str]:
+    """Return the unchecked options of a fault: ``{"how": "slow"}`` for ``disk:leader,how=slow``."""
+    options = {}
+    for option in text.split(",")[1:]:
+        key, _, value = option.strip().partition("=")
+        options[key] = value
+    return options
+
+
+def _declared_effects(kind: Kind, target: str, options: Mapping[str, str]) -> Effects:
+    """Return the effects that a kind of fault declares for one of the options, or else for the target, or else its
+    default ones."""
+    for key, value in options.items():
+        for option in (f"{key}={value}", key):
+            if option in kind.effects_with:
+                return kind.effects_with[option]
+    return kind.effects_by_word.get(target, kind.effects)

@@ -14,7 +14,7 @@ Seen = TypeVar("Seen")
 
 
 async def poll(world: World, shows: Callable[[], Awaitable[bool]], timeout_s: float) -> bool:
-    """Look again and again until it shows, or ``timeout_s`` is over; always look at least once."""
+    """Call the condition `shows` until it is true, at least once. Return False if `timeout_s` passes first."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout_s
     while not await shows():
@@ -25,78 +25,91 @@ async def poll(world: World, shows: Callable[[], Awaitable[bool]], timeout_s: fl
 
 
 async def roles_for(word: str, world: World) -> Mapping[str, RoleReport]:
-    """Who plays which part now. Where groups elect, a word that means a leader waits until an election is over."""
-    seen = [await world.roles.roles()]
-    if world.members is None or not needs_leader(word) or has_leader(word, seen[0]):
-        return seen[0]
+    """Return the current role of each node, for resolving the fault target `word`.
+
+    If the target is a leader and an election is under way, wait a limited time for its result first.
+    """
+    roles = await world.roles.roles()
+    has_elections = world.members is not None
+    if not has_elections or not needs_leader(word) or has_leader(word, roles):
+        return roles
 
     async def leader_known() -> bool:
-        seen[0] = await world.roles.roles()
-        return has_leader(word, seen[0])
+        nonlocal roles
+        roles = await world.roles.roles()
+        return has_leader(word, roles)
 
     await poll(world, leader_known, world.patience.elect_s)
-    return seen[0]
+    return roles
 
 
 async def resolve_moments(word: str, world: World, after_s: float = 0.0) -> tuple[str, dict[str, object]]:
-    """The word with ``elected`` and ``voter`` replaced by the node that next wins or votes, and the evidence.
+    """Wait for the election that a target such as ``broker-a/elected+client`` depends on, and `after_s` longer.
 
-    ``after_s`` seconds later it returns. Raises FaultError if nothing happens, UnsupportedError where nobody elects.
+    Return the target with node names in place of ``elected`` and ``voter``, and the evidence. Raises FaultError if no
+    election comes, and UnsupportedError if the system has none.
     """
     parts = [part.strip().rpartition("/") for part in word.split("+")]
-    waits = {last: (Moment(last), group) for group, _, last in parts if last in MOMENT_WORDS}
-    if not waits:
+    group_by_event = {name: group for group, _, name in parts if name in MOMENT_WORDS}
+    if not group_by_event:
         return word, {}
-    elections_seen = await asyncio.gather(*(moment_of(world, *wait) for wait in waits.values()))
-    seen = dict(zip(waits, elections_seen, strict=True))
+    waits = [moment_of(world, Moment(event), group) for event, group in group_by_event.items()]
+    elections = await asyncio.gather(*waits)
     await asyncio.sleep(after_s)
-    names = [seen[last].node if last in seen else f"{group}{slash}{last}" for group, slash, last in parts]
-    return "+".join(names), election_evidence(*elections_seen)
+    node_by_event = {event: election.node for event, election in zip(group_by_event, elections, strict=True)}
+    resolved_parts = [node_by_event.get(name, f"{group}{slash}{name}") for group, slash, name in parts]
+    return "+".join(resolved_parts), election_evidence(*elections)
 
 
 async def moment_of(
     world: World, moment: Moment, group: str = "", nodes: Collection[str] = (), within_s: float | None = None
 ) -> Election:
-    """Wait for this moment of an election, at one of ``nodes`` if there are any. The nodes' election logs tell it
-    sooner than their answers. Raises MomentMissedError, and UnsupportedError where nothing shows it."""
+    """Wait until a node wins an election or votes, as `moment` says, and return that event.
 
-    async def logged(elections: Elections) -> Election:
+    `group` and `nodes` restrict the nodes, unless they are empty. Election logs are preferred, since they show it
+    sooner than polling. Raises MomentMissedError after a timeout, and UnsupportedError if the event cannot be observed.
+    """
+
+    async def next_in_logs(elections: Elections) -> Election:
         while True:
             election = await elections.next(moment, group)
             if not nodes or election.node in nodes:
                 return election
 
     if world.elections is not None:
-        coming = logged(world.elections)
+        next_event = next_in_logs(world.elections)
     elif world.watch is not None and moment is Moment.ELECTED:
-        coming = world.watch.elected(group, nodes)
+        next_event = world.watch.elected(group, nodes)
     else:
         raise UnsupportedError(f"{moment.value}: nobody elects here")
-    what = "won an election" if moment is Moment.ELECTED else "gave its vote to another"
-    return await in_time(world, coming, what, nodes, within_s)
+    description = "won an election" if moment is Moment.ELECTED else "gave its vote to another"
+    return await in_time(world, next_event, description, nodes, within_s)
 
 
 async def in_time(
     world: World, coming: Awaitable[Seen], what: str, nodes: Collection[str], within_s: float | None
 ) -> Seen:
-    """Return what a wait for a moment has seen. Raises MomentMissedError, which says that no node did ``what``, when
-    the time is over or the load has ended."""
+    """Await the event `coming`, which triggers a fault, and return its result.
+
+    Raises MomentMissedError if `within_s` passes or the load ends first. `what` (such as "won an election") and the
+    watched `nodes` are only for its message.
+    """
     within_s = world.patience.moment_s if within_s is None else within_s
-    waiting = asyncio.ensure_future(coming)
-    ended = asyncio.ensure_future(world.ledger.waiting_ended.wait())
-    world.ledger.note_wait()  # its listeners run after the first step of `waiting`, which marks the logs
+    event = asyncio.ensure_future(coming)
+    load_end = asyncio.ensure_future(world.ledger.waiting_ended.wait())
+    world.ledger.note_wait()  # its listeners run only after `event` has begun to watch the logs
     try:
-        await asyncio.wait((waiting, ended), timeout=within_s, return_when=asyncio.FIRST_COMPLETED)
-        if waiting.done() and not ended.done():
-            return waiting.result()
-        limit = "before the load ended" if ended.done() else f"within {within_s:g} s"
+        await asyncio.wait((event, load_end), timeout=within_s, return_when=asyncio.FIRST_COMPLETED)
+        if event.done() and not load_end.done():
+            return event.result()
+        limit = "before the load ended" if load_end.done() else f"within {within_s:g} s"
         among = f" (watched: {', '.join(nodes)})" if nodes else ""
         raise MomentMissedError(f"nobody {what} {limit}{among}")
     finally:
-        waiting.cancel()
-        ended.cancel()
+        event.cancel()
+        load_end.cancel()
 
 
 def election_evidence(*elections: Election) -> dict[str, object]:
-    """What a fault waited for, for its record."""
+    """Return the node and term of each election that a fault has waited for, as evidence for the history."""
     return {"elections": [{"node": election.node, "term": election.term} for election in elections]}

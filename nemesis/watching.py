@@ -28,7 +28,8 @@ class Elections(Protocol):
     """What nodes write about elections, as they write it: faults wait for it."""
 
     async def next(self, moment: Moment, group: str) -> Election:
-        """Wait, maybe for ever, until this happens to a node of the group ("": of any), counted from the call."""
+        """Wait without a timeout until a node of the group ("": any) next wins an election or votes, as `moment`
+        says."""
         ...
 
 
@@ -56,11 +57,11 @@ class Watch(Protocol):
         ...
 
     async def lagging(self, lag: Lag, nodes: Collection[str]) -> Sighting:
-        """Wait until a replica lags in this way; it may do so already."""
+        """Wait until one of these replicas is behind its leader or catching up, as `lag` says; return which one."""
         ...
 
     async def logged(self, pattern: LogPattern, nodes: Collection[str]) -> Sighting:
-        """Wait until a node logs such a line, counted from the call."""
+        """Wait until one of these nodes logs a new line that matches the pattern; return the node and what was seen."""
         ...
 
 

@@ -20,10 +20,10 @@ def window_options(fault: str, ending: str) -> tuple[Option, Option]:
     `fault` is the fault's text for the examples, and `ending` the part of the help that is special to it.
     """
     example = f"{fault},window=replication"
-    says = f"replication: during its last few sends, the target's packets to the other brokers are lost; {ending}"
-    says += "; outside-replication: several targets still reach each other"
+    help_text = f"replication: during its last few sends, the target's packets to the other brokers are lost; {ending}"
+    help_text += "; outside-replication: several targets still reach each other"
     return (
-        Option("window", says, example),
+        Option("window", help_text, example),
         Option(
             "longest", "the window ends after this time at the latest; by default 500ms", f"{example},longest=200ms"
         ),
@@ -42,23 +42,37 @@ def spec_after_window(
 
 
 def _parse_window(text: str, options: Mapping[str, str]) -> WindowRequest | None:
-    """Return what stops just before a fault, and for how long at most; None if nothing does."""
-    if (word := options.get("window")) is None:
+    """Parse options such as ``window=replication,longest=200ms``, which stop replication or fsyncs just before a fault.
+
+    Return None without a window. Raises CatalogueError, whose message quotes `text`, the whole fault.
+    """
+    if (stopped := options.get("window")) is None:
         if "longest" in options:
             raise CatalogueError(f"{text}: longest is the length of a window; add one, such as window=replication")
         return None
-    cuts_outside = word in (Stopped.OUTSIDE_REPLICATION, FSYNC_AND_OUTSIDE)
-    word = Stopped.FSYNC if word == FSYNC_AND_OUTSIDE else word
-    if word not in (words := [member.value for member in Stopped]):
-        raise CatalogueError(f"{text}: window={word}{render_nearest(word, words)}")
+    cuts_targets_from_other_brokers = stopped in (Stopped.OUTSIDE_REPLICATION, FSYNC_AND_OUTSIDE)
+    stopped = Stopped.FSYNC if stopped == FSYNC_AND_OUTSIDE else stopped
+    _check_window(text, stopped)
+    return WindowRequest(Stopped(stopped), _longest_s(text, options), cuts_targets_from_other_brokers)
+
+
+def _check_window(text: str, word: str) -> None:
+    """Raise CatalogueError if `word`, the value of the option ``window``, is unknown or does not fit the fault."""
+    known_words = [member.value for member in Stopped]
+    if word not in known_words:
+        raise CatalogueError(f"{text}: window={word}{render_nearest(word, known_words)}")
     effects = effects_of(text)
     if word == Stopped.FSYNC and not effects.has(Effect.LOSES_UNSYNCED):
         raise CatalogueError(f"{text}: an fsync matters only to a power cut; write window=replication, or use power")
     if effects.permanent:
         raise CatalogueError(f"{text}: the cut of this window lasts until the healing; add rejoin=yes")
+
+
+def _longest_s(text: str, options: Mapping[str, str]) -> float:
+    """Return the option ``longest`` in seconds, or its default. Raises CatalogueError if it is out of range."""
     longest_s = parse_seconds(text, "longest", options["longest"]) if "longest" in options else LONGEST_S
     if not 0 < longest_s <= LONGEST_MAX_S:
         raise CatalogueError(
             f"{text}: a window lasts from 1ms to {LONGEST_MAX_S:g}s; make a longer one a fault of its own"
         )
-    return WindowRequest(Stopped(word), longest_s, cuts_outside)
+    return longest_s

@@ -202,23 +202,25 @@ class WrongTime:
     limit_s: float = 0.0
 
     def may_be(self, wrong_s: float) -> bool:
-        """Whether a clock that was made wrong like this may be off by so much a moment later."""
-        gained = wrong_s - self.step_s
+        """Whether a measured clock offset of `wrong_s` seconds fits this fault's step, drift rate and drift limit."""
+        drift_s = wrong_s - self.step_s
         if not self.rate:
-            return gained == 0
-        return gained * self.rate > 0 and (not self.limit_s or abs(gained) <= self.limit_s)
+            return drift_s == 0
+        has_sign_of_rate = drift_s * self.rate > 0
+        is_within_limit = not self.limit_s or abs(drift_s) <= self.limit_s
+        return has_sign_of_rate and is_within_limit
 
 
 class Clocks(Protocol):
     """Wall clocks of single hosts."""
 
     async def go_wrong(self, node: str, wrong: WrongTime) -> str:
-        """Let the clock of the node's host be wrong in this way from now on; return what was done."""
+        """Apply this step and drift to the wall clock of the node's host; return what was done."""
         ...
 
     async def told(self, node: str) -> float | None:
-        """By how many seconds the time is wrong that a program of the host is told; None if the node does not ask the
-        same clock."""
+        """Return the offset in seconds of the wall clock that programs on the node's host see; None if the node does
+        not use that clock."""
         ...
 
 
@@ -240,7 +242,7 @@ class LimitProbe:
     memory_most: int | None  # bytes
 
     def told(self) -> dict[str, object]:
-        """As evidence."""
+        """Return the measured CPU time and the kernel's limits as evidence for the history."""
         return {"cpu": round(self.cpu, 3), "cpu_most": self.cpu_most, "memory_most": self.memory_most}
 
 
@@ -248,11 +250,11 @@ class Limits(Protocol):
     """CPU time and memory of single nodes. Levers raise LeverError."""
 
     async def limit(self, node: str, share: Share) -> str:
-        """Give the node this share from now on; return what was done."""
+        """Limit the node's CPU time and memory to `share`; return what was done."""
         ...
 
     async def look(self, node: str) -> LimitProbe:
-        """Measure what it gets."""
+        """Return the CPU time that the node gets, as measured now, and the limits that the kernel reports for it."""
         ...
 
 
@@ -286,7 +288,7 @@ class BrokerGroups(Protocol):
         ...
 
     def is_used(self, group: str) -> bool:
-        """Whether the group has the topic, and was not closed."""
+        """Whether a group of brokers has the load's topic and has not been closed to sends."""
         ...
 
     async def routes(self, group: str) -> Mapping[str, str]:
@@ -310,7 +312,8 @@ class Members(Protocol):
     """Groups that elect their leader by majority: who belongs to them, and who leads. Levers raise LeverError."""
 
     async def configurations(self, group: str) -> Mapping[str, Configuration]:
-        """Node to the configuration it reports, of all nodes of the group that answer and were not taken out of it."""
+        """Return by node the voters and learners that it reports for its group. Silent and removed nodes are left
+        out."""
         ...
 
     async def spare(self, group: str) -> str | None:
@@ -357,7 +360,7 @@ class Producers(Protocol):
     """The lab's own producers, which several steps may keep idle at once."""
 
     def stop(self, step_id: str) -> Sequence[str]:
-        """Let them begin no further send; return their hosts."""
+        """Keep the producers from sending until the plan's step `step_id` resumes them; return their hosts."""
         ...
 
     def resume(self, step_id: str) -> Sequence[str]:
@@ -365,7 +368,7 @@ class Producers(Protocol):
         ...
 
     async def silent_hosts(self) -> Sequence[str]:
-        """Return the hosts that run, and do not confirm that they have got the last order."""
+        """Return the running producer hosts that have not confirmed the last `stop` or `resume`."""
         ...
 
 

@@ -17,6 +17,7 @@ Changes = Iterator[tuple[str, ast.AST]]
 
 
 def _both_ways(*pairs: tuple[type[ast.AST], type[ast.AST]]) -> dict[type[ast.AST], type[ast.AST]]:
+    """Return a dictionary that maps each member of a pair to the other one."""
     return dict(pairs) | {second: first for first, second in pairs}
 
 
@@ -67,6 +68,7 @@ def _copy_with(node: Node, **fields: object) -> Node:
 
 
 def _comparison_changes(node: ast.Compare) -> Changes:
+    """Yield the mutations of a comparison with their kinds: ``<`` becomes ``>=`` (negation) or ``<=`` (boundary)."""
     for kind, replacements in (("negation", NEGATIONS), ("boundary", BOUNDARIES)):
         for index, operator in enumerate(node.ops):
             if replacement := replacements.get(type(operator)):
@@ -74,6 +76,7 @@ def _comparison_changes(node: ast.Compare) -> Changes:
 
 
 def _operation_changes(node: ast.AST) -> Changes:
+    """Yield the mutations of an operation with their kinds: another operator, a dropped operand, or a negation."""
     if isinstance(node, ast.BoolOp | ast.BinOp | ast.AugAssign) and type(node.op) in OPERATORS:
         yield "operator", _copy_with(node, op=OPERATORS[type(node.op)]())
     match node:
@@ -91,6 +94,7 @@ def _operation_changes(node: ast.AST) -> Changes:
 
 
 def _value_changes(node: ast.AST) -> Changes:
+    """Yield the mutations of a constant or a name with their kinds, such as 2 for 1, or ``max`` for ``min``."""
     match node:
         case ast.Constant(value=bool(truth)):
             yield "constant", ast.Constant(not truth)
@@ -107,6 +111,8 @@ def _value_changes(node: ast.AST) -> Changes:
 
 
 def _flow_changes(node: ast.AST, parent: ast.AST | None) -> Changes:
+    """Yield the mutations of control flow with their kinds: a dropped statement, ``if … and False``, or a loop that
+    ends early."""
     if isinstance(node, ast.Continue):
         yield "only the first", ast.Break()
     elif isinstance(node, ast.Expr | ast.Raise | ast.Break):
@@ -134,7 +140,7 @@ def _proof_functions(tree: ast.Module) -> set[str]:
     """Return the functions of a file that prove a fault, and those of the same file which they use."""
     functions = dict(functions_in(tree))
     proofs = [name for name in functions if PROOF.search(name)]
-    for proof in proofs:
+    for proof in proofs:  # the list grows, so indirect callees are visited too
         used = {getattr(node, "id", None) or getattr(node, "attr", None) for node in ast.walk(functions[proof])}
         proofs.extend([name for name, function in functions.items() if function.name in used and name not in proofs])
     return set(proofs)

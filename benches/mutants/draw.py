@@ -66,6 +66,8 @@ class Draw:
         return True
 
     def _selection(self, items: list[pytest.Item]) -> Selection:
+        """Return the selector of tests for mutants. New tests are measured first, and tests that have caught mutants in
+        earlier calls get priority."""
         self.folder.mkdir(parents=True, exist_ok=True)
         selection = Selection(items, self.folder)
         if selection.unmeasured:
@@ -80,6 +82,7 @@ class Draw:
         return selection
 
     def _outcomes_file(self, items: list[pytest.Item]) -> Path:
+        """Return the path of the cached outcomes. Its name changes with the sources, the tests and the CPU limit."""
         texts = [source.text for source in self.sources]
         texts += [path.read_text() for path in sorted({item.path for item in items})]
         checksum = zlib.crc32(msgspec.json.encode([self.cpu_s, texts, sorted(map(checksum_of, items))]))

@@ -61,6 +61,7 @@ class _Probes(ast.NodeTransformer):
         self.numbers = numbers
 
     def visit(self, node: ast.AST) -> ast.AST | list[ast.AST]:
+        """Return the node, preceded by the probe ``HITS[number] = 1`` if it is a numbered statement."""
         if not isinstance(node, ast.expr):
             self.generic_visit(node)
         if node not in self.numbers:
@@ -73,6 +74,7 @@ class _Recorder:
     """Installs the probes, and appends the measurement of each test to a file that begins with the list of places."""
 
     def __init__(self, sources: list[Source], file: Path) -> None:
+        """Number all statements, and instrument each so that it sets its byte of `hits`, which forks share."""
         places: list[Place] = []
         for source in sources:
             numbers: dict[ast.AST, int] = {}
@@ -98,6 +100,8 @@ class _Recorder:
         return value
 
     def record(self, tests: list[pytest.Item]) -> int:
+        """Run the tests, and append the result, CPU time and reached statements of each to the file. Return exit code
+        0."""
         for test, following in itertools.zip_longest(tests, tests[1:]):
             self.hits[:] = 0
             before = _cpu_s()

@@ -47,6 +47,7 @@ class MeasuredTest:
 
 
 def _words(name: str) -> set[str]:
+    """Return the stems (the first five letters) of the words in a name that have at least four letters."""
     return {word[:5] for word in re.findall(r"[a-z]{4,}", name)}
 
 
@@ -54,6 +55,7 @@ class Selection:
     """The collected tests that have passed a measurement in `folder`, and have not been edited since."""
 
     def __init__(self, items: list[pytest.Item], folder: Path) -> None:
+        """Load the stored coverage of each test that has passed and is unchanged; all others are `unmeasured`."""
         checksums = {item.nodeid: checksum_of(item) for item in items}
         by_name = {item.nodeid: item for item in items}
         self.tests: dict[str, MeasuredTest] = {}
@@ -74,21 +76,26 @@ class Selection:
         self._catches[source_path, test] += 1
         self._catches_of_file[test.partition("::")[0]] += 1
 
+    def _relevance(self, test: str, source_path: str, file_words: set[str]) -> int:
+        """Return a heuristic score, at least 1, of how likely a test is to catch a mutant of a source file."""
+        shared_words = sum(word in test for word in file_words)
+        own_catches = min(self._catches[source_path, test], 3)
+        test_file, _, _ = test.partition("::")
+        catches_of_test_file = min(self._catches_of_file[test_file], 10)
+        return 1 + 10 * shared_words**2 + 20 * own_catches + catches_of_test_file
+
     def tests_for(self, place: Place) -> list[MeasuredTest]:
         """Return the tests that reach a statement. A test comes early if it is cheap, is named like the source file,
         has caught mutants of it, or reaches other statements of it than the tests before."""
-        subject = _words(Path(place.path).stem)
+        file_words = _words(Path(place.path).stem)
         reaching = [test for test in self.tests.values() if test.statements & test.masks.nearest(place)]
         costs = {}
         for test in reaching:
-            name = test.item.nodeid
-            shared_words = sum(word in name for word in subject)
-            closeness = 1 + 10 * shared_words**2 + 20 * min(self._catches[place.path, name], 3)
-            closeness += min(self._catches_of_file[name.partition("::")[0]], 10)
-            costs[name] = (test.cpu_s + SETUP_S) / closeness
-        seen: Counter[int] = Counter()
+            relevance = self._relevance(test.item.nodeid, place.path, file_words)
+            costs[test.item.nodeid] = (test.cpu_s + SETUP_S) / relevance
+        tests_by_coverage: Counter[int] = Counter()
         for test in sorted(reaching, key=lambda test: costs[test.item.nodeid]):
-            in_file = test.statements & test.masks.of_file[place.path]
-            seen[in_file] += 1
-            costs[test.item.nodeid] *= seen[in_file]
+            coverage = test.statements & test.masks.of_file[place.path]
+            tests_by_coverage[coverage] += 1
+            costs[test.item.nodeid] *= tests_by_coverage[coverage]
         return sorted(reaching, key=lambda test: costs[test.item.nodeid])

@@ -56,7 +56,7 @@ class Trials:
         self.passes_unchanged: dict[str, bool] = {}
 
     def _first_failure(self, mutant: Mutant | None, tests: list[MeasuredTest]) -> tuple[int, MeasuredTest | None]:
-        """Return how many tests have passed, and the test that has failed."""
+        """Run the tests in a fork. Return how many passed (counted in shared memory), and the failed one or None."""
         passed = ctypes.c_int.from_buffer(mmap.mmap(-1, ctypes.sizeof(ctypes.c_int)))
         code = exit_code_of(functools.partial(_run, mutant, tests, self.cpu_s, passed))
         if code == BROKEN:
@@ -68,11 +68,18 @@ class Trials:
         if no other test has run before."""
         name = test.item.nodeid
         if name not in self.passes_unchanged:
-            self.passes_unchanged[name] = self._first_failure(None, [test])[1] is None
-        return self.passes_unchanged[name] and (ran_first or self._first_failure(mutant, [test])[1] is not None)
+            _, failure = self._first_failure(mutant=None, tests=[test])
+            self.passes_unchanged[name] = failure is None
+        if not self.passes_unchanged[name]:
+            return False
+        if ran_first:
+            return True
+        _, failure_alone = self._first_failure(mutant, [test])
+        return failure_alone is not None
 
     def outcome(self, mutant: Mutant, tests: list[MeasuredTest]) -> Outcome:
-        """Run `tests` in their order with the mutant."""
+        """Run `tests` in their order with the mutant, and return which one caught it, if any. A test that fails for
+        another reason is skipped."""
         outcome = Outcome(str(mutant), mutant.source.path, mutant.kind, "", 0, len(tests))
         remaining = [test for test in tests if self.passes_unchanged.get(test.item.nodeid, True)]
         while remaining:

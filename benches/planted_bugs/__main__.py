@@ -17,6 +17,7 @@ from lab.plans.duration import Duration
 
 
 def _chosen(words: Sequence[str]) -> list[Subject]:
+    """Return the servers that the values of --only name, or all without any. Raises UsageError for an unknown one."""
     chosen: list[Subject] = []
     for word in words:
         if not (named := subjects_named(word)):

@@ -55,7 +55,8 @@ class Insertion(msgspec.Struct, frozen=True):
     text: str
 
     def applied_to(self, source: str) -> str:
-        """Return Go source with the text inserted. Raises SetupError unless there is exactly one place for it."""
+        """Return Go source with `text` inserted above the line that has `anchor` in the method `function`. Raises
+        SetupError unless there is exactly one such place."""
         methods = re.finditer(rf"^func \([^)]*\) {self.function}\(.*?^}}", source, re.MULTILINE | re.DOTALL)
         anchored = [method for method in methods if self.anchor in method[0]]
         if len(anchored) != 1 or anchored[0][0].count(self.anchor) != 1:
@@ -72,7 +73,7 @@ class NatsMutants:
     names: tuple[str, ...]
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
-        """Make the programs in ``scratch/server``."""
+        """Download NATS, insert all bugs, compile it, and write a copy for each bug's name to ``scratch/server``."""
         module = f"{MODULE}@v{cluster.release}"
         tool_output(["go", "mod", "download", module], scratch)
         original = tool_output(["go", "list", "-m", "-f", "{{.Dir}}", module], scratch).splitlines()[-1]
@@ -99,7 +100,7 @@ class SkippedSyncs:
     macro: str
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
-        """Make the library and the launcher in ``scratch/server``."""
+        """Compile the library that skips syncs into ``scratch/server``, with a script that starts Valkey with it."""
         original = _fetched(cluster) / "bin/valkey-server"
         library = scratch / "server/syncs.so"
         library.parent.mkdir()
@@ -122,7 +123,7 @@ class JavaMethod:
     result: str
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
-        """Make an unpacked release in ``scratch/server``."""
+        """Copy the release to ``scratch/server``, and replace the method in its jar with Javassist."""
         jar = scratch / f"server/{self.jar}-{cluster.release}.jar"
         shutil.copytree(_fetched(cluster), jar.parent)
         javassist = scratch / "javassist"
@@ -141,7 +142,7 @@ class ErlangFunction:
     definition: str
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
-        """Make an unpacked release in ``scratch/server``."""
+        """Copy RabbitMQ to ``scratch/server``, and replace the function in its compiled module."""
         original = _fetched(cluster) / "lib"
         libraries = scratch / "server/lib"
         shutil.copytree(original / "rabbitmq", libraries / "rabbitmq", symlinks=True)
@@ -195,6 +196,7 @@ def prepared_version(subject: Subject) -> str:
 
 
 def _switch_of(subject: Subject) -> str:
+    """Return the program name that switches a bug on in the NATS build, such as ``no-quorum``."""
     return subject.name.removeprefix("nats-")
 
 
@@ -206,6 +208,7 @@ def _fetched(cluster: Cluster) -> Path:
 
 
 def _folder_of(change: Change, cluster: Cluster) -> Path:
+    """Return the cache folder of a changed server. Its name has a digest of the change and of its source files."""
     digest = hashlib.sha256(repr(change).encode())
     for name in change.sources:
         digest.update((CHANGES / name).read_bytes())
@@ -213,6 +216,7 @@ def _folder_of(change: Change, cluster: Cluster) -> Path:
 
 
 def _built(change: Change, cluster: Cluster) -> Path:
+    """Return the cache folder of a changed server, after building it if it is missing. Raises SetupError."""
     folder = _folder_of(change, cluster)
     if not folder.is_dir():
         try:

@@ -51,7 +51,7 @@ class Score(msgspec.Struct, kw_only=True):
 
 
 def score_of(subject: Subject, runs: Sequence[SearchRun]) -> Score:
-    """Return the score of a search from its runs, in the order in which they ended."""
+    """Return the score of a search: count and classify its runs, up to the first one that shows the subject's bug."""
     score = Score(code=code_digest())
     accepted = subject.accepted
     for run in runs:
@@ -119,6 +119,7 @@ class Search:
         return score
 
     def _search(self) -> Score:
+        """Run `lab search` until it has found the bug or used its time, and return the score. Raises SetupError."""
         log = self.folder / "output.txt"
         with running_lab(self.arguments(prepared_version(self.subject)), log) as process:
             while process.returncode is None:
@@ -132,7 +133,7 @@ class Search:
         return list(self.folder.glob(f"{SEARCH}/*/results.jsonl"))
 
     def _final_score(self) -> Score | None:
-        """Return the score if a stored run counts or the search has used its time, and otherwise None."""
+        """Return the score from the stored runs if one has found the bug or the search has ended; otherwise None."""
         newest = max(self._result_files(), key=lambda path: path.stat().st_mtime, default=None)
         if newest is None:
             return None

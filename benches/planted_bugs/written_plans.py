@@ -35,7 +35,7 @@ class PlanRun:
         return run
 
     def harm_in(self, run: ExaminedRun) -> list[str]:
-        """Return what would count in a search."""
+        """Return the violations or known defects by which a run shows this bug; none if it does not."""
         return self.bug.harm.shown_by(run, self.bug.accepted)
 
     def expects(self, run: ExaminedRun) -> bool:

@@ -43,22 +43,30 @@ class _Count(NamedTuple):
 
 
 def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sentence | None:
-    """Return the first sentence of the verdict, with its check and finding, if that check has found more loss than the
-    final read and the `unhandled` messages show; else None."""
-    promised = int(np.count_nonzero(facts.promised))
-    proven = proven_lost_count(facts, records) + unhandled
+    """Return the verdict's first sentence if another check has found more loss than the final read; otherwise None.
+
+    `unhandled` is the number of messages that no consumer has handled.
+    """
+    acknowledged = int(np.count_nonzero(facts.promised))
+    already_proven = proven_lost_count(facts, records) + unhandled
     found = _largest_count(records, LOST_MESSAGES)
     # Consumers cannot handle what the log has lost, so the loss is the result if it accounts for all unhandled ones.
-    explains_unhandled = unhandled > 0 and _largest_count(records, _LOST_WRITES).violations == proven
-    if found.violations > proven or explains_unhandled:
+    explains_unhandled = unhandled > 0 and _largest_count(records, _LOST_WRITES).violations == already_proven
+    if found.violations > already_proven or explains_unhandled:
         verb = "is" if found.violations == 1 else "are"
-        text = f"At least {found.violations:,} of {promised:,} acknowledged messages {verb} lost to readers."
+        text = f"At least {found.violations:,} of {acknowledged:,} acknowledged messages {verb} lost to readers."
         return Sentence(SentenceKind.RESULT, text, found.check, found.finding)
+    return None if already_proven else _possible_loss(facts, records, acknowledged)
+
+
+def _possible_loss(facts: Facts, records: Sequence[Record], acknowledged: int) -> Sentence | None:
+    """Return the sentence that messages may be lost, if some could not be read back and a check shows dropped records;
+    otherwise None."""
     found = _largest_count(records, LOST_DATA)
-    if proven or not found.violations or not (unread := _unread_count(facts)):
+    if not found.violations or not (unread := _unread_count(facts)):
         return None
     text = (
-        f"{unread:,} of {promised:,} acknowledged messages may be lost: they could not be read back, "
+        f"{unread:,} of {acknowledged:,} acknowledged messages may be lost: they could not be read back, "
         f"and {found.check} shows that records were dropped."
     )
     return Sentence(SentenceKind.RESULT, text, found.check, found.finding)
@@ -70,7 +78,8 @@ def proven_lost_count(facts: Facts, records: Sequence[Record]) -> int:
 
 
 def _largest_count(records: Sequence[Record], findings: Mapping[str, tuple[str, ...]]) -> _Count:
-    """Return the one of these findings that has the most violations. They may count the same messages."""
+    """Return the count, check and name of the most frequent among `findings`, which lists names by check; a count of 0
+    if none occurred. Counts are not added, since they may cover the same messages."""
     counts = [_Count(0, "", "")]
     for record in records:
         counts += [_Count(record.counts.get(name, 0), record.name, name) for name in findings.get(record.checker, ())]
@@ -80,4 +89,5 @@ def _largest_count(records: Sequence[Record], findings: Mapping[str, tuple[str, 
 def _unread_count(facts: Facts) -> int:
     """Return how many acknowledged messages an incomplete final read lacks, even if some replica has them."""
     is_unread = facts.promised & ~facts.logs.drained[facts.history.sends.value]
-    return int(np.count_nonzero(is_unread & np.isin(facts.send_queue, list(facts.drain.doubts))))
+    is_in_incomplete_queue = np.isin(facts.send_queue, list(facts.drain.doubts))
+    return int(np.count_nonzero(is_unread & is_in_incomplete_queue))

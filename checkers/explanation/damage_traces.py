@@ -43,9 +43,11 @@ def damage_traces(facts: Facts) -> Iterator[LossTrace]:
 def damaged_sends(facts: Facts) -> list[int]:
     """Return the rows of the sends whose message was delivered with another body."""
     history = facts.history
-    never_sent = (history.values[int(value)] for value in np.flatnonzero(facts.logs.seen & ~facts.logs.attempted))
-    sent = [history.value_numbers.get(name.removesuffix(event.DAMAGED), -1) for name in never_sent]
-    return [int(row) for row in np.flatnonzero(np.isin(history.sends.value, sent))]
+    # A damaged message is recorded as a value that nobody sent: the original name with the suffix DAMAGED.
+    never_sent = np.flatnonzero(facts.logs.seen & ~facts.logs.attempted)
+    original_names = [history.values[int(value)].removesuffix(event.DAMAGED) for value in never_sent]
+    original_values = [history.value_numbers.get(name, -1) for name in original_names]
+    return [int(row) for row in np.flatnonzero(np.isin(history.sends.value, original_values))]
 
 
 def damaged_name(facts: Facts, row: int) -> str:
@@ -54,6 +56,7 @@ def damaged_name(facts: Facts, row: int) -> str:
 
 
 def _trace(facts: Facts, outcome: str, cause: str, rows: list[int], faults: Sequence[Window]) -> LossTrace:
+    """Return the evidence about the sends at `rows`, in the form that is matched against known defects."""
     sent = _times_of_sends(facts)[rows]
     return LossTrace(
         outcome=outcome,
@@ -82,8 +85,10 @@ def _is_torn_by(facts: Facts, row: int, fault: Window) -> bool:
         return False
     if sends.type[row] in (OK, FAIL) or facts.logs.seen[sends.value[row]]:
         return False
-    is_later = facts.promised & (facts.send_queue == facts.send_queue[row]) & (sends.invoked > sends.returned[row])
-    return not (time[sends.returned[is_later]] <= fault.inject_begin).any()
+    is_same_queue = facts.send_queue == facts.send_queue[row]
+    is_later = sends.invoked > sends.returned[row]
+    later_ack_times = time[sends.returned[facts.promised & is_same_queue & is_later]]
+    return not (later_ack_times <= fault.inject_begin).any()
 
 
 def _is_changed_by(facts: Facts, row: int, flip: Window, group: str) -> bool:
@@ -99,8 +104,10 @@ def _lies_between_send_and_damage(facts: Facts, row: int, fault: Window) -> bool
     time = history.events.time
     if time[history.sends.invoked[row]] > fault.inject_end:
         return False
-    reads = history.entries.read[history.entries.value == history.value_numbers[damaged_name(facts, row)]]
-    return bool((time[history.reads.returned[reads]] > fault.inject_begin).all())
+    damaged_value = history.value_numbers[damaged_name(facts, row)]
+    damaged_reads = history.entries.read[history.entries.value == damaged_value]
+    read_times = time[history.reads.returned[damaged_reads]]
+    return bool((read_times > fault.inject_begin).all())
 
 
 def _met_unsynced_bytes(fault: Window) -> bool:
@@ -129,17 +136,25 @@ def _taken_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[
         return []
     if not all(np.array_equal(dump.digest, whole.digest) for dump in intact):
         return []
+    return _sends_in_gaps(facts, replica, whole, flips)
+
+
+def _sends_in_gaps(facts: Facts, replica: Dump, whole: Dump, flips: Sequence[Window]) -> list[int]:
+    """Return the rows of the sends that the log `whole` has and `replica` lacks, if each gap can be paired with its own
+    bit flip that came after the gap's first message was sent; otherwise an empty list."""
     is_lacked = ~np.isin(whole.digest, replica.digest) & (whole.value >= 0)
     begins_gap = np.diff(is_lacked.astype(int), prepend=0) > 0
     values = facts.history.sends.value
-    gaps_sent = sorted(_times_of_sends(facts)[np.isin(values, whole.value[begins_gap])], reverse=True)
-    flipped_at = sorted((flip.inject_end for flip in flips), reverse=True)
-    if len(gaps_sent) > len(flips) or any(sent > at for sent, at in zip(gaps_sent, flipped_at, strict=False)):
+    is_first_send_of_gap = np.isin(values, whole.value[begins_gap])
+    gap_times = sorted(_times_of_sends(facts)[is_first_send_of_gap], reverse=True)
+    flip_times = sorted((flip.inject_end for flip in flips), reverse=True)
+    if len(gap_times) > len(flips) or any(gap > flipped for gap, flipped in zip(gap_times, flip_times, strict=False)):
         return []
     return [int(row) for row in np.flatnonzero(np.isin(values, whole.value[is_lacked]))]
 
 
 def _may_have_lost_data(facts: Facts, node: str, faults: Sequence[Window]) -> bool:
+    """Tell whether one of the faults can have destroyed stored data of a node. A power cut cannot if the node syncs."""
     harms = {*TAKES_COPIES, Effect.FAILS_DISK}
     if facts.history.meta.claims.synced:
         harms.discard(Effect.LOSES_UNSYNCED)

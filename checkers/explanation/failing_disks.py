@@ -21,7 +21,8 @@ _STATES: Final = {"ENOSPC": "was full", "EROFS": "was read-only", "EIO": "return
 
 
 def restart_on_failing_disk(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """A node was restarted during a fault of its disk, and was the first to lead afterwards."""
+    """Return an explanation of the loss if a node was restarted while its disk failed, and was the first leader
+    afterwards; otherwise None."""
     for stop in faults_in_reach(facts, loss, [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], group.nodes):
         node = group.nodes[0] if len(group.nodes) == 1 else first_leader_after(facts, loss.group, stop)
         if node in stop.targets and stop.heal_seen and _disk_fault(facts, stop, node) is not None:
@@ -34,19 +35,27 @@ def restart_on_failing_disk(facts: Facts, loss: Loss, group: GroupMeta) -> LossE
 
 
 def with_failing_disk(facts: Facts, explanation: LossExplanation, node: str) -> LossExplanation:
-    """Add the fault that a node's disk had at its stop or its next start, if any, to an explanation whose only fault is
-    that stop, and whose first sentence ends with it."""
+    """Return the explanation of a loss by a node's stop, with a clause such as "while its disk was full" added to its
+    first sentence. It is unchanged if the disk had no fault at the stop or the restart."""
     (stop,) = explanation.faults
     disk = _disk_fault(facts, stop, node)
     if disk is None:
         return explanation
-    evidence = disk.evidence.get("inject")
-    proof = evidence.get(node) if isinstance(evidence, Mapping) else None
-    error = str(proof.get("file")).partition(" ")[0] if isinstance(proof, Mapping) else ""
+    error = _error_name(disk, node)
     when = "while" if disk.inject_begin <= stop.inject_end else "and started again while"
     first, *others = explanation.story
     first = f"{first.removesuffix('.')}, {when} its disk {_STATES.get(error, 'was failing')}."
     return replace(explanation, story=(first, *others), faults=(disk, stop))
+
+
+def _error_name(disk_fault: Window, node: str) -> str:
+    """Return the error, such as ``ENOSPC``, with which the proof of a node's disk fault begins; empty without one."""
+    evidence = disk_fault.evidence.get("inject")
+    proof = evidence.get(node) if isinstance(evidence, Mapping) else None
+    if not isinstance(proof, Mapping):
+        return ""
+    first_word, _, _ = str(proof.get("file")).partition(" ")
+    return first_word
 
 
 def _disk_fault(facts: Facts, stop: Window, node: str) -> Window | None:

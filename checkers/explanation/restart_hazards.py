@@ -13,7 +13,8 @@ _ROLE = re.compile(r"^role\.[^.]+\.")
 
 
 def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterator[Sentence]:
-    """Yield a warning for each such value among the settings of the run's rolls and the ``advised`` ones."""
+    """Yield one warning for each setting that loses messages if a restart deploys it: first for those that the run's
+    rolling restarts deployed, then for the `advised` ones."""
     claims = facts.history.meta.claims
     rolled: dict[str, str] = {}
     for roll in rolls(facts.history):
@@ -27,6 +28,7 @@ def restart_hazard_sentences(facts: Facts, advised: Mapping[str, str]) -> Iterat
 
 
 def _warnings(claims: Claims, settings: Mapping[str, str]) -> dict[str, str]:
-    """Return those of the claims' restart hazards that are among these settings."""
+    """Return the warnings, by ``key=value``, for those settings that are unsafe to deploy by a restart. Case and a
+    prefix ``role.NAME.`` are ignored."""
     changes = {f"{_ROLE.sub('', key)}={value}".casefold() for key, value in settings.items()}
     return {change: warning for change, warning in claims.restart_hazards.items() if change.casefold() in changes}

@@ -15,7 +15,7 @@ from checkers.text.formatting import joined, many
 
 
 def routes_sentence(facts: Facts) -> str:
-    """Return one sentence for a load with several topics or groups; for any other load an empty string."""
+    """Return a sentence such as "The load had 3 topics; orders lost 12."; empty for a load with one topic and group."""
     meta = facts.history.meta
     routes = meta.traits.routes
     if routes is None:
@@ -37,8 +37,9 @@ def unclaimed_count(facts: Facts) -> int:
     history = facts.history
     if history.meta.traits.routes is None:
         return 0
-    is_left = facts.promised & facts.logs.drained[history.sends.value]
-    is_left[receipts(history)[0]] = False
+    is_unclaimed = facts.promised & facts.logs.drained[history.sends.value]
+    received_sends = receipts(history)[0]
+    is_unclaimed[received_sends] = False
     for group in history.meta.consumer_groups:
-        is_left &= ~subscribed_sends(history, group)
-    return int(np.count_nonzero(is_left))
+        is_unclaimed &= ~subscribed_sends(history, group)
+    return int(np.count_nonzero(is_unclaimed))

@@ -24,21 +24,29 @@ STALE_LEADER: Final = "stale-leader"
 
 
 def stale_leader(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The next leader was away from the first acknowledgement on, and had no chance to copy the messages before it led.
-    Unlike `taken_over`, this needs no setting that allows it, and advises none."""
+    """Return an explanation of the loss if the next leader was down or paused when the messages were acknowledged, and
+    could not copy them before it took over; otherwise None."""
     leader = reported_successor(facts, loss) if loss.is_anonymous else successor(facts, loss)
     if leader is None or leader.node not in group.nodes:
         return None
     others = [node for node in group.nodes if node != loss.holder]
-    harms = proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], others, loss.first_ack)
-    if any(loss.first_ack < harm.inject_begin <= leader.since for harm in harms):
+    store_faults = proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], others, loss.first_ack)
+    if any(loss.first_ack < damage.inject_begin <= leader.since for damage in store_faults):
         return None  # another replica may have had the messages, and have lost them
-    stop = fatal_fault(facts, loss)
-    if stop is not None and stop.inject_begin > leader.since:
-        stop = None
-    absence = next((fault for fault in reversed(facts.windows) if _kept_away(facts, loss, leader, fault, stop)), None)
+    old_leader_stop = fatal_fault(facts, loss)
+    if old_leader_stop is not None and old_leader_stop.inject_begin > leader.since:
+        old_leader_stop = None
+    absence = next(
+        (fault for fault in reversed(facts.windows) if _kept_away(facts, loss, leader, fault, old_leader_stop)), None
+    )
     if absence is None:
         return None
+    return _explanation(loss, leader, absence, old_leader_stop)
+
+
+def _explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | None) -> LossExplanation:
+    """Return the sentences about a new `leader` that missed the lost messages during the fault `absence`. `stop` is the
+    fault that stopped the old leader, if any."""
     them = pronoun(loss)
     state = "down" if absence.has(Effect.ENDS_PROCESS) else "paused"
     sent = f"{sent_text(loss)}, and {loss.holder} acknowledged {them} while {leader.node} was {state}."
@@ -50,7 +58,8 @@ def stale_leader(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation 
 
 
 def _kept_away(facts: Facts, loss: Loss, leader: Successor, fault: Window, stop: Window | None) -> bool:
-    """Tell whether a fault kept the next leader from the messages, until their holder's `stop` or its own takeover."""
+    """Tell whether `fault` kept the next `leader` down or paused, so that it could not copy the lost messages before it
+    took over. `stop` is the fault that stopped the old leader, which held them."""
     if not fault.injected.holds or fault.inject_begin > loss.first_ack:
         return False
     if not fault.has(*SILENCES) or leader.node not in fault.targets or fault.heal_begin > leader.since:

@@ -45,50 +45,53 @@ def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tupl
     ``matches`` has the evidence of each loss, crash and stall, with the defects that it shows.
     """
     recognized = [trace for trace, defects in matches if defects]
-    open_outcomes = {trace.outcome for trace, defects in matches if not defects}
+    unexplained_outcomes = {trace.outcome for trace, defects in matches if not defects}
     for outcome in (traces.LOST, traces.NEVER_HANDLED):  # only the largest losses have a trace
         missing = sum(cause.messages for cause in verdict.causes if cause.outcome == outcome)
         if missing > sum(trace.messages for trace in recognized if trace.outcome == outcome):
-            open_outcomes.add(outcome)
+            unexplained_outcomes.add(outcome)
     if set(damaged_sends(facts)) - _damaged_rows(recognized):
-        open_outcomes.add(traces.DAMAGED)
-    consequences = _Consequences(facts, recognized, open_outcomes)
+        unexplained_outcomes.add(traces.DAMAGED)
+    consequences = _Consequences(facts, recognized, unexplained_outcomes)
     failed = (record for record in verdict.records if record.valid is Validity.INVALID)
     return tuple(record.name for record in failed if not consequences.include(record))
 
 
 def _damaged_rows(recognized: Sequence[LossTrace]) -> set[int]:
+    """Return the rows of the sends whose damaged bodies a known defect explains."""
     return set[int]().union(*(trace.rows for trace in recognized if trace.outcome == traces.DAMAGED))
 
 
 class _Consequences:
-    """The findings that follow from the ``recognized`` traces. Of each of the ``open_outcomes``, the run also has a
-    trace without a defect."""
+    """The findings that follow from the ``recognized`` traces. Of each of the ``unexplained_outcomes``, the run also
+    has a trace without a defect."""
 
-    def __init__(self, facts: Facts, recognized: Sequence[LossTrace], open_outcomes: set[str]) -> None:
+    def __init__(self, facts: Facts, recognized: Sequence[LossTrace], unexplained_outcomes: set[str]) -> None:
+        """Collect the findings, messages, nodes and groups that the traces of known defects account for."""
         outcomes = {trace.outcome for trace in recognized}
         self._lost = LostMessages(facts)
         self._damaged = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
-        self._open_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in open_outcomes}
+        self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
         self._crashed = {trace.crash.node for trace in recognized if trace.crash is not None}
         self._findings: set[str] = set()
         for outcome in outcomes:
             self._findings.update(_FINDINGS_OF_OUTCOME.get(outcome, ()))
         is_damaged = bool(self._crashed) or any(trace.is_topic_gone for trace in recognized)
-        self._explains_outages = is_damaged or (bool(outcomes & _OUTAGES) and not open_outcomes & _OUTAGES)
+        self._explains_outages = is_damaged or (bool(outcomes & _OUTAGES) and not unexplained_outcomes & _OUTAGES)
         self._groups = _groups_that_differ_only_there(facts, recognized)
         self._groups_with_other_terms = {trace.group for trace in recognized if trace.outcome == traces.TERMS_DIFFER}
 
     def include(self, record: Record) -> bool:
-        """Return whether all violations of a failed check are among them."""
+        """Return whether known defects explain all violations of a failed check."""
         if record.checker in _OF_SERVICE:
             return self._explains_outages
         violations = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.VIOLATION]
-        if record.checker in self._open_checks or not violations:
+        if record.checker in self._unexplained_checks or not violations:
             return False
         return all(self._follows(record.checker, violation) for violation in violations)
 
     def _follows(self, check: str, violation: Anomaly) -> bool:
+        """Return whether a known defect explains a violation: by its type, its messages, its node or its group."""
         if violation.type in self._findings or self._lost.covers(violation):
             return True
         if violation.values and self._damaged.issuperset(violation.values):
@@ -97,22 +100,27 @@ class _Consequences:
             return True
         if check == CheckCode.PROCESSES_HEALTHY:
             return violation.scope in self._crashed
-        return check in _OF_REPLICAS and violation.scope.partition("/")[0] in self._groups
+        group, _, _ = violation.scope.partition("/")
+        return check in _OF_REPLICAS and group in self._groups
 
 
 def _groups_that_differ_only_there(facts: Facts, recognized: Sequence[LossTrace]) -> set[str]:
-    """Return the groups of the traces' messages whose replicas have all other acknowledged messages in one order.
+    """Return the groups that known defects have affected, and whose replicas agree on all other acknowledged messages.
 
-    A finding about replicas names their first difference, and so does not tell how far the damage goes.
+    A finding about replicas names only their first difference, so it does not show this.
     """
     is_affected = np.zeros_like(facts.promised)
     for trace in recognized:
         if trace.outcome != traces.DAMAGED:
             is_affected[list(trace.rows)] = True
-    others = facts.history.sends.value[facts.promised & ~is_affected]
+    unaffected_values = facts.history.sends.value[facts.promised & ~is_affected]
+    affected_groups = {facts.group_of(queue) for queue in np.unique(facts.send_queue[is_affected]).tolist()}
     groups = set()
-    for group in {facts.group_of(queue) for queue in np.unique(facts.send_queue[is_affected]).tolist()}:
-        held = (dump.value[np.isin(dump.value, others)].tolist() for dump in facts.replicas.final.get(group, ()))
-        if len({tuple(dict.fromkeys(values)) for values in held}) <= 1:
+    for group in affected_groups:
+        distinct_orders = set()
+        for replica in facts.replicas.final.get(group, ()):
+            values = replica.value[np.isin(replica.value, unaffected_values)].tolist()
+            distinct_orders.add(tuple(dict.fromkeys(values)))
+        if len(distinct_orders) <= 1:
             groups.add(group)
     return groups

@@ -20,17 +20,28 @@ from checkers.text.formatting import at, joined
 HELD_BACK: Final = "held-back"
 
 
-def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The logs hold the messages only in an internal topic, where transactions and timers wait."""
-    values = facts.history.sends.value[loss.rows]
+def _other_topics_holding(facts: Facts, loss: Loss) -> list[str] | None:
+    """Return the topics in which the final logs have the lost messages. Return None unless every replica has all of
+    them, and only outside the topics to which they were sent."""
+    lost_values = facts.history.sends.value[loss.rows]
     dumps = facts.replicas.final.get(loss.group, ())
-    held = [(dump, np.isin(dump.value, values)) for dump in dumps]
-    if not held or not all(np.isin(values, dump.value[mask]).all() for dump, mask in held):
+    held = [(dump, np.isin(dump.value, lost_values)) for dump in dumps]
+    if not held or not all(np.isin(lost_values, dump.value[is_lost]).all() for dump, is_lost in held):
         return None
-    queues = np.unique(np.concatenate([dump.queue[mask] for dump, mask in held])).tolist()
+    queues = np.unique(np.concatenate([dump.queue[is_lost] for dump, is_lost in held])).tolist()
     topics = sorted({split_queue(facts.queue_name(queue))[0] for queue in queues})
-    own = {split_queue(facts.queue_name(queue))[0] for queue in np.unique(facts.send_queue[loss.rows]).tolist()}
-    if min(queues) < 0 or not own.isdisjoint(topics):
+    sent_to = {split_queue(facts.queue_name(queue))[0] for queue in np.unique(facts.send_queue[loss.rows]).tolist()}
+    has_unknown_queue = min(queues) < 0
+    if has_unknown_queue or sent_to.intersection(topics):
+        return None
+    return topics
+
+
+def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
+    """Return an explanation of the loss if the logs hold the messages only in an internal topic, where transactions
+    and delayed messages wait until the broker releases them to readers; otherwise None."""
+    topics = _other_topics_holding(facts, loss)
+    if topics is None:
         return None
     story = f"{sent_text(loss)}, and every log holds {pronoun(loss)} only in {joined(topics)}."
     if (fault := _failover_after_release(facts, loss)) is None:
@@ -43,8 +54,10 @@ def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | N
 
 
 def _failover_after_release(facts: Facts, loss: Loss) -> Window | None:
-    """Return the fault that stopped the holder after readers had got all the messages from it. It must have led to the
-    only change of the leader since the sends, or else another one may have taken the released copies."""
+    """Return the fault that stopped the old leader (`loss.holder`) after readers had seen all the lost messages.
+
+    Return None unless it is the only such fault and led to the only change of leader, since the cause is then unclear.
+    """
     if not facts.logs.seen[facts.history.sends.value[loss.rows]].all():
         return None
     leaders = [leader for leader in leaderships(facts, loss.group) if leader.last > loss.sent]

@@ -18,14 +18,16 @@ SETTING_CHANGED: Final = "setting-changed"
 
 
 def setting_changed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
-    """The node acknowledged the messages without a safeguard of the plan's settings, and then met a fault against which
-    that protects."""
+    """Return an explanation of the loss if a step had turned off a safeguard of the node, such as fsync, and a fault
+    against which it protects followed; otherwise None."""
     changes = [change for change in changed_settings(facts.history) if change.node == loss.holder]
     if not changes:
         return None
     # The node's own report is the evidence, so it also counts when a check is repeated without the commands.
     steps = {window.id: window for window in windows(facts.history, facts.span)}
-    earlier = [one for one in changes if one.fault in steps and _begin(steps[one.fault]) <= loss.first_ack]
+    earlier = [
+        one for one in changes if one.fault in steps and _earliest_change_time(steps[one.fault]) <= loss.first_ack
+    ]
     if not earlier:
         return None
     change = earlier[-1]
@@ -40,13 +42,14 @@ def setting_changed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanati
     return LossExplanation(SETTING_CHANGED, story, faults=(step, fault), unpromised=change.clause)
 
 
-def _begin(step: Window) -> int:
+def _earliest_change_time(step: Window) -> int:
     """Return from when on a step may have changed settings: a command while it runs, and a fault by its restart."""
     return step.heal_begin if step.heal_seen and not step.is_command else step.inject_begin
 
 
 def _unprotected_fault(facts: Facts, loss: Loss, change: ChangedSettings) -> Window | None:
-    """Return the fault of the node that can have taken the messages only because of the change."""
+    """Return the fault that can have lost the messages only because `change` dropped a safeguard, or None: a crash
+    without writes, a power cut without syncs, or a failover or a lost disk without copies."""
     for safeguard, effect in ((Safeguard.WRITE, Effect.ENDS_PROCESS), (Safeguard.SYNC, Effect.LOSES_UNSYNCED)):
         fault = fatal_fault(facts, loss, [effect])
         if safeguard in change.dropped and fault is not None and not destroys_disk(fault):

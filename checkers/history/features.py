@@ -57,6 +57,7 @@ def has_effect(effect: str) -> Condition:
 
 
 def _reports_late_beginning(drain_step: Mapping[str, Any]) -> bool:
+    """Return whether an event of the final read reports that a log no longer has its oldest messages."""
     return value_at(drain_step, "rule") == DrainRule.RETAINED and value_at(drain_step, "ok") is False
 
 
@@ -67,6 +68,7 @@ def _has_new_traits(meta: Mapping[str, Any]) -> bool:
 
 
 def _requires_check_of_message_kind(meta: Mapping[str, Any]) -> bool:
+    """Return whether a history's meta event requires a check of delayed, transactional or ordered messages."""
     return any(check in (value_at(meta, "required") or ()) for check in ("held-messages-released", "handled-in-order"))
 
 
@@ -164,7 +166,8 @@ class FeatureFinder:
         self._seen_events.add(name)
 
     def _can_occur(self, feature: Feature) -> bool:
-        """Return whether the events so far meet a feature's `after` and `claim`."""
+        """Return whether a feature's preconditions hold: the event `after` has occurred, and the history has
+        `claim`."""
         if feature.after and feature.after not in self._seen_events:
             return False
         return not feature.claim or value_at(self._meta, "claims", feature.claim) is not None

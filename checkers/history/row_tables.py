@@ -27,32 +27,38 @@ class RowTable:
         self.buffer += self.pack(*row)
 
     def rows(self) -> npt.NDArray[np.int64]:
+        """Return the buffer as a two-dimensional array, without copying it."""
         return np.frombuffer(self.buffer, dtype=np.int64).reshape(-1, len(self.column))
 
     def get(self, name: str, dtype: Any = np.int64) -> npt.NDArray[Any]:
+        """Return a copy of the column with this name."""
         return self.rows()[:, self.column[name]].astype(dtype)
 
 
 def event_columns(table: RowTable) -> Events:
-    """Return the columns of all events, with the partner of each and its position in the order of time."""
-    rows = table.rows()
-    time = rows[:, 0].copy()
-    client = rows[:, 1].astype(np.int32)
-    kind = rows[:, 2].astype(np.int8)
-    partner = rows[:, 4].astype(np.int32)
-    completions = np.flatnonzero(partner >= 0)
-    partner[partner[completions]] = completions
+    """Return the columns of all events. `partner` links each invocation and its completion to each other."""
+    time = table.get("time")
+    client = table.get("process", np.int32)
+    kind = table.get("type", np.int8)
+    partner = table.get("partner", np.int32)
+    completions = np.flatnonzero(partner >= 0)  # so far, only they point to their partners
+    invocations = partner[completions]
+    partner[invocations] = completions
+    position = _positions_in_time(time, is_completion=(kind != 0) & (client >= 0))
+    return Events(time=time, process=client, type=kind, f=table.get("f", np.int16), partner=partner, position=position)
+
+
+def _positions_in_time(time: npt.NDArray[np.int64], is_completion: npt.NDArray[np.bool_]) -> npt.NDArray[np.int64]:
+    """Return the rank of each event. At equal times invocations come before completions, so that the operations count
+    as concurrent. Events that are not sorted by time keep their recorded order."""
     position = np.arange(len(time), dtype=np.int64)
-    # At equal times invocations come before completions, so that the operations count as concurrent.
-    is_completion = (kind != 0) & (client >= 0)
-    misplaced = (time[1:] == time[:-1]) & is_completion[:-1] & ~is_completion[1:]
+    has_time_of_next = time[1:] == time[:-1]
+    misplaced = has_time_of_next & is_completion[:-1] & ~is_completion[1:]
     if bool(misplaced.any()) and bool((time[1:] >= time[:-1]).all()):
         order = np.lexsort((position, is_completion, time))
         position = np.empty_like(position)
         position[order] = np.arange(len(time), dtype=np.int64)
-    return Events(
-        time=time, process=client, type=kind, f=rows[:, 3].astype(np.int16), partner=partner, position=position
-    )
+    return position
 
 
 def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int, int]) -> Sends:

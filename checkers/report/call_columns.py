@@ -27,9 +27,10 @@ class CallFate(IntEnum):
 
 
 def call_columns(history: History, place: Int, example_lines: Collection[int], late_ns: int) -> dict[str, Any]:
-    """Return the members of the page's operations that differ from those of a run with messages.
+    """Return the data with which the HTML report draws calls, in the columns that it uses for sends.
 
-    `place` has the number on the page of each invocation, or -1. `late_ns` is the unit of the column `late`.
+    `place` has each invocation's number on the page, or -1 if it is not shown. `example_lines` are the history lines of
+    the counter-example, and `late_ns` is the unit of the column `late`. The first three columns are delta-encoded.
     """
     model = history.meta.traits.model
     reads = model.reads if model else ()
@@ -62,6 +63,7 @@ def call_columns(history: History, place: Int, example_lines: Collection[int], l
 
 
 def _fate(call: Operation, reads: Collection[str], example_lines: Collection[int]) -> CallFate:
+    """Return the category that colours a call in the report: part of the counter-example, or else its outcome."""
     if call.invoked.index + 1 in example_lines:
         return CallFate.IN_EXAMPLE
     if call.type == "ok":
@@ -72,6 +74,7 @@ def _fate(call: Operation, reads: Collection[str], example_lines: Collection[int
 
 
 def _lateness_ns(call: Operation) -> int:
+    """Return how long after its scheduled time a call began; 0 if it had none."""
     intended = call.invoked.intended
     return 0 if intended is None else max(0, call.invoked.time - intended)
 

@@ -37,7 +37,8 @@ def outage_bands(verdict: Verdict) -> list[OutageBand]:
 
 
 def _bands_of(rto: Mapping[str, Any]) -> Iterator[OutageBand]:
-    """Yield the outage of one recovery time, and those of the groups that producers avoided."""
+    """Yield the chart's bands for one fault's recovery time (`rto`): the outage that producers noticed, and each outage
+    of a broker group that they routed around."""
     if downtime := downtime_of(rto):
         length = outage_text(time_away(rto)) + idle_suffix(rto)
         silence = downtime.silence if downtime.affected is Affected.TOPIC else None

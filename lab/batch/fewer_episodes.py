@@ -12,7 +12,8 @@ from lab.plans.plan import FaultStep, Plan
 
 
 def suspected_episodes(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
-    """Yield the plan with only one episode, for each that has a fault with one of these ids."""
+    """Yield a smaller plan for each episode (a group of dependent faults) that has a fault whose id is in
+    `suspects`."""
     episodes = episodes_of(plan)
     for episode in episodes:
         if len(episodes) > 1 and any(step.id in suspects for step in episode):
@@ -20,9 +21,10 @@ def suspected_episodes(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
 
 
 def fewer_episodes(plan: Plan) -> Iterator[Plan]:
-    """Yield the plan with each episode alone, then without each episode, and then without each step that can go.
+    """Yield smaller variants of a failing plan: each episode (a group of dependent faults) alone, then the plan without
+    each episode, and then without each step that no other one needs.
 
-    Of the single episodes, those with the fewest faults come first, and among these the last, whose harm stays.
+    Of the single episodes, the shortest come first, and among these the latest.
     """
     episodes = episodes_of(plan)
     if len(episodes) > 1:
@@ -41,7 +43,9 @@ def _without(episode: Steps, name: str) -> list[FaultStep]:
     """Return the episode without this step; nothing if another step would then lack its beginning or its end."""
     kept = []
     for step in episode:
-        if name in (step.after, step.during, step.until) or (step.outlasts == (name,) and step.lasting is None):
+        is_timed_by_it = name in (step.after, step.during, step.until)
+        ends_only_with_it = step.outlasts == (name,) and step.lasting is None
+        if is_timed_by_it or ends_only_with_it:
             return []
         if step.id != name:
             kept.append(replace(step, outlasts=tuple(other for other in step.outlasts if other != name)))

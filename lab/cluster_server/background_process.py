@@ -45,7 +45,8 @@ class BackgroundProcess:
         return bool(self._differences.read())
 
     def new_differences(self) -> list[str]:
-        """Return a sentence for each such call that was not returned before."""
+        """Return a sentence for each newly logged client call that Apache RocketMQ would treat differently from our
+        nodes."""
         texts = self._differences.read()[self._reported_differences :]
         self._reported_differences += len(texts)
         return texts

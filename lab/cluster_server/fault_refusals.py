@@ -46,7 +46,7 @@ class FaultRefusals:
 
     def __init__(self, cluster: TestCluster, typed: str) -> None:
         self._cluster = cluster
-        self._typed = typed
+        self._up_command = typed
 
     async def refuse_impossible(self, spec: FaultSpec, earlier: Sequence[FaultStep], world: World) -> None:
         """Raise PlanError, with the remedy, unless the fault can be injected after these steps."""
@@ -79,7 +79,8 @@ class FaultRefusals:
             raise PlanError(mistakes[0].words)
 
     def _lack(self, spec: FaultSpec, world: World) -> Lack | None:
-        """Return what a run of a plan with this fault would have set up, and this cluster has not."""
+        """Return what the fault needs and the cluster was started without, such as disks or a spare node; None if
+        nothing."""
         plan = self._cluster.plan
         effects = spec.effects
         if effects.has(Need.DISK_WITHOUT_FUSE) and not has_effect(plan, Need.DISK_WITHOUT_FUSE):
@@ -110,21 +111,24 @@ class FaultRefusals:
         return False
 
     def _lack_error(self, spec: FaultSpec, lack: Lack) -> PlanError:
-        start = f"`{self._typed} {lack.option}`" if self._typed else f"cluster(…, {lack.argument})"
+        """Return the error that names what the cluster lacks, and the option or Python argument that provides it."""
+        start = f"`{self._up_command} {lack.option}`" if self._up_command else f"cluster(…, {lack.argument})"
         return PlanError(f"{spec.text}: {lack.reason}; start the cluster with {start}")
 
     def _load_advice(self) -> str:
-        return f"start the cluster with `{self._typed} --load`" if self._typed else "call load() first"
+        return f"start the cluster with `{self._up_command} --load`" if self._up_command else "call load() first"
 
     def _healing_advice(self, node: str, world: World) -> str:
+        """Return the advice for a fault whose target is down: choose another one, or heal the node's last fault."""
         fault_ids = world.ledger.later_faults("", node)
         if not fault_ids or world.processes.state(node) is NodeState.DESTROYED:
             return "name another target"
-        healing = f"`lab heal {fault_ids[-1]}`" if self._typed else "heal()"
+        healing = f"`lab heal {fault_ids[-1]}`" if self._up_command else "heal()"
         return f"name another target, or first bring it back with {healing}"
 
 
 def _unprepared(spec: FaultSpec, reason: str) -> Lack:
+    """Return a missing prerequisite whose remedy is to start the cluster with --prepare-for and this fault."""
     return Lack(reason, f"--prepare-for {shlex.quote(spec.text)}", f'prepare_for=["{spec.text}"]')
 
 

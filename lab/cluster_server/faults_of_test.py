@@ -26,14 +26,17 @@ class FaultsOfTest:
         self._healed_ns = 0  # when all faults were last healed
 
     def inject(self, spec: str, programs: Sequence[Program]) -> Fault:
-        """Inject a fault into these programs, or without any into the cluster; see `Cluster.fault`."""
+        """Inject a fault into the user's `programs`, or without any into the cluster, and return it.
+
+        A fault of client hosts hits the programs on them, unless only the lab's own load is running.
+        """
         self._experiment.refuse_after_verdict()
-        known = self._recording.programs
-        may_mean_workers = self._experiment.has_load and all(program.ended for program in known)
-        if not programs and not may_mean_workers and (client_fault := split_client_fault(spec)):
+        spawned = self._recording.programs
+        only_load_runs = self._experiment.has_load and all(program.ended for program in spawned)
+        if not programs and not only_load_runs and (client_fault := split_client_fault(spec)):
             spec, hosts = client_fault
             programs = self._programs_on(hosts, spec)
-        if any(program not in known for program in programs):
+        if any(program not in spawned for program in programs):
             raise PlanError("after the fault, name programs that spawn() of this cluster has returned")
         asked_ns = time.monotonic_ns()
         if programs:
@@ -44,7 +47,7 @@ class FaultsOfTest:
         return self._recorded_fault(injection, programs, asked_ns)
 
     def arm(self, spec: str) -> ArmedFault:
-        """Let a fault wait for its moment; see `Cluster.arm`."""
+        """Start a fault that waits for its trigger (`when=…`), and return at once with a handle to await it."""
         self._experiment.refuse_after_verdict()
         asked_ns = time.monotonic_ns()
         fault_id = self._process.ask(Arm(spec)).id
@@ -68,6 +71,7 @@ class FaultsOfTest:
             fault.healed_ns = fault.healed_ns or self._healed_ns
 
     def _inject_into_programs(self, action: str, programs: Sequence[Program]) -> Injection:
+        """Kill or pause the programs, or for a partition isolate their hosts; return the result."""
         if action == PARTITION:
             return self._process.ask(Inject(isolation_of([program.host for program in programs])))
         names = list(dict.fromkeys(program.name for program in programs))
@@ -78,14 +82,18 @@ class FaultsOfTest:
         return injection
 
     def _recorded_fault(self, injection: Injection, programs: Sequence[Program], asked_ns: int) -> Fault:
-        """Add an injection to the recording, and return its fault if it is proven."""
+        """Add an injection, requested at `asked_ns`, to the test's recording, and return the handle that heals it.
+
+        Raises UnprovenError, after recording it, if its effect is not proven.
+        """
         folder = self._process.folder
         done = injection.done.replace(f"{folder.path}/", "")
         times = FaultTimes(injection.id, injection.spec, done, injection.lasts, injection.t_ns, asked_ns=asked_ns)
         times.programs = tuple(program.name for program in programs)
         times.hit = Hit.CLIENTS if programs else Hit[injection.hit]
         times.misses_replicas = injection.misses_replicas
-        if not (injection.lasts or injection.is_open):
+        is_already_healed = not (injection.lasts or injection.is_open)
+        if is_already_healed:
             times.healed_ns = self._healed_ns or time.monotonic_ns()
         self._recording.faults.append(times)
         if not injection.proven:

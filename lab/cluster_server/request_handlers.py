@@ -77,6 +77,7 @@ class RequestHandlers:
     background process, and ``typed`` is as for `FaultRefusals`."""
 
     def __init__(self, cluster: TestCluster, pool: WorkerPool, stop: Callable[[], None], typed: str) -> None:
+        """Build the tables of handlers by request type: faults, all changes of the cluster, and all known requests."""
         self._cluster = cluster
         self._stop = stop
         self._topics = KnownTopics(cluster, cluster.plan.cluster.topics)
@@ -161,12 +162,15 @@ class RequestHandlers:
         return status
 
     async def _begin_recording(self, request: BeginRecording) -> RecordingStart:
+        """Begin a new history for a test. Return its start time, its metadata, and the system's guide for users'
+        programs."""
         meta = self.run.begin_recording()
         self._programs.connections.close()
         guide = guide_of() if (guide_of := self._cluster.system.abilities.guide) else ProgramGuide()
         return RecordingStart(self.run.recording.journal.start_ns, meta, replace(guide, environment={}, tools={}))
 
     async def _start_program(self, request: StartProgram) -> StartedProgram:
+        """Start a user's program, or an operator's command if the request is a step of the run."""
         if request.step is None:
             return await self._programs.start(request)
         self.run.refuse_after_drain()
@@ -183,6 +187,7 @@ class RequestHandlers:
         self._topics.created.update(request.names)
 
     async def _empty(self, request: EmptyTopics) -> None:
+        """Reset the cluster's topics for the next test, which gets the requested ones without messages."""
         self._topics.follow_first()
         await self._reset.empty({*self._topics.created, *request.names}, request.names)
         self._topics.reset(request.names)
@@ -191,6 +196,7 @@ class RequestHandlers:
         return FollowedTopic(exists=await self._topics.follow(request.topic))
 
     async def _read(self, request: ReadTopic) -> TopicRead:
+        """Return the messages of a topic, on request without those that the lab's own load has sent."""
         open_faults = [spec for spec in self._scheduler.open_specs if not effects_of(spec).has(Effect.STOPS_LOAD)]
         read = await self._topics.read(request.topic, open_faults, whole=request.whole)
         if request.without_load:
@@ -202,12 +208,15 @@ class RequestHandlers:
         return await other_topics(self._cluster, known, request.topic)
 
     async def _send(self, request: SendMessage) -> SendOutcome:
+        """Send a test's message and return the outcome. A topic that does not exist is created first."""
         created = (*self._topics.created, self._cluster.plan.load.topic)
         if request.topic not in created and await is_unknown(self._cluster, request.topic):
             await self._create_topics(CreateTopics([request.topic]))
         return await send_message(self._cluster, request)
 
     async def _examine_stores(self, request: ExamineStores) -> StoreDoubts:
+        """Return a sentence for each fault of a store, such as a power cut, that is not shown to have reached
+        messages."""
         await self._cluster.infrastructure.write_file_operations()  # without a load, this request precedes the verdict
         recording = self.run.recording
         record = partial(recording.record.note, "stores")
@@ -221,20 +230,24 @@ class RequestHandlers:
 
     @property
     def _scheduler(self) -> FaultScheduler:
-        """That of a plan's faults, once they are played; until then that of single faults."""
+        """The scheduler that has the open faults: that of a plan once one is played, or else that of single faults."""
         return self.run.faults.scheduler if self._played is None else self._played.scheduler
 
     async def _play(self, request: PlayFaults) -> None:
+        """Begin to inject the scheduled faults of a plan in the background."""
         journal = self.run.recording.journal
         describe = partial(self.run.faults.reach.half_of, start_ns=journal.start_ns)
         self._played = PlayedFaults(self._cluster, self._programs, journal, request, self._topics.look, describe)
 
     async def _report_to_play(self, request: ReportToPlay) -> PlayState:
+        """Pass the caller's progress to the running fault schedule, and return its state. Raises PlanError without
+        one."""
         if self._played is None:
             raise PlanError("no faults are being played")
         return self._played.exchange(request)
 
     async def _heal(self, request: Heal) -> Healing:
+        """Heal the requested fault, or all faults if a plan's schedule is running; return the result."""
         if self._played is None:
             return await self.run.faults.heal(request.id)
         await self._topics.look()

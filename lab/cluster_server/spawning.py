@@ -66,7 +66,7 @@ class Spawner:
         request.step = self._experiment.command_step(run, target, exit_code, may_remove)
         if launch.env or launch.cwd is not None:
             self._experiment.note_unplanned(f"it ran the program {request.name} with env or cwd")
-        return self._start(request, None, None)
+        return self._start(request, acknowledged=None, handled=None)
 
     def _environment(self, launch: Launch) -> dict[str, str]:
         environment = {"PYTHONUNBUFFERED": "1", **os.environ, **launch.cluster_env, **launch.env}
@@ -75,12 +75,15 @@ class Spawner:
         return environment
 
     def _request(self, launch: Launch, environment: dict[str, str]) -> StartProgram:
+        """Return the request that starts a program, with its command line and a unique name."""
         folder = Path.cwd() if launch.cwd is None else Path(launch.cwd).absolute()
         argv = command_of(launch.program, launch.arguments, folder, environment.get("PATH"))
         name = f"{name_of(launch.program, launch.arguments, folder)}-{next(self._numbers)}"
         return StartProgram(name, argv, launch.host, environment, str(folder), launch.supervision)
 
     def _start(self, request: StartProgram, acknowledged: str | None, handled: str | None) -> Program:
+        """Start a program, record it and return it. `acknowledged` and `handled` are patterns for keys in its
+        output."""
         program = Program(self._process.folder, request.name, request, acknowledged, handled)
         self._recording.programs.append(program)
         return program

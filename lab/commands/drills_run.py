@@ -68,6 +68,7 @@ def run_drills(
         return plan_of(drills[cell.scenario].plan, replace(options, seed=seed, rate=rate))
 
     def command(cell: Cell, run: CellRun | None) -> Sequence[str]:
+        """Return the command line that repeats a cell's run with the same seed and rate."""
         words = drills[cell.scenario].command(simulated=options.simulated).split()
         drawn = run or cell
         return (*words, "--seed", str(drawn.seed), "--rate", str(drawn.rate), *option_words(options))
@@ -107,6 +108,8 @@ def _possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, P
 
 
 def _cell(drill: Drill, plan: Plan, system: str, execution: Execution) -> Cell:
+    """Return the cell of the result table for one drill on one system, with its resource demand if scheduling needs
+    it."""
     cell = Cell(
         scenario=drill.name,
         text=drill.texts[ENGLISH].question,

@@ -41,6 +41,7 @@ def _has_synonyms(model: str, operations: list[str]) -> bool:
 
 
 def _operation_names(path: Path) -> list[str]:
+    """Return the distinct operation names in another tool's history; none for the lab's own or an unreadable file."""
     try:
         with open_history(path, LIMITS) as source:
             if detect(source) == "lab":

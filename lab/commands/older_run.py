@@ -19,6 +19,8 @@ def print_newer_work(shown: Path, runs: Path) -> None:
 
 
 def _newer_work(shown: Path, runs: Path) -> Iterator[str]:
+    """Yield a clause for each cluster that is still up, and for the latest search if it is newer than the file
+    `shown`."""
     shown_s = _changed_s(shown) or _changed_s(shown.parent)
     for cluster in running_clusters(runs):
         next_step = "`lab down` judges it" if cluster.journal(META).exists() else "`lab status` shows it"

@@ -21,6 +21,11 @@ def explain_system_option(command: click.Command) -> None:
 
 
 def _with_explanation(callback: Callable[..., Any]) -> Callable[..., Any]:
+    """Wrap a command so that it first prints which server runs in place of the one that --system names, if any.
+
+    The environment variable `TOLD` keeps child processes from printing it again.
+    """
+
     @functools.wraps(callback)
     def carry_out(*arguments: Any, **options: Any) -> Any:
         text = substitution_text(str(options.get("system")), str(options.get("version")))

@@ -71,7 +71,8 @@ def decoded_answer(request: Request[AnswerT], value: Mapping[str, Any]) -> Answe
     object is no such answer."""
     if "error" in value:
         raise msgspec.convert(value, Failure).exception()
-    (answer_type,) = get_args(vars(type(request))["__orig_bases__"][0])
+    generic_base = vars(type(request))["__orig_bases__"][0]  # such as Request[Healing]
+    (answer_type,) = get_args(generic_base)
     try:
         answer: AnswerT = msgspec.convert(value, answer_type)
     except msgspec.ValidationError as error:

@@ -26,7 +26,7 @@ def occurred_situations(folder: RunDir) -> tuple[str, ...]:
 
 
 def timelines(history: History, load: Load) -> list[Timeline]:
-    """Return the timeline of each group of a run with this load."""
+    """Return for each replica group of a run its proven faults, changes of leader, sends and deliveries."""
     faults = [_proven_fault(window) for window in windows(history, phases(history)) if window.injected.holds]
     observed = observe(history)
     is_promised = promises(history)
@@ -35,7 +35,7 @@ def timelines(history: History, load: Load) -> list[Timeline]:
     found = []
     for name, group in history.meta.groups.items():
         queues = [number for number, queue in enumerate(history.queues) if split_queue(queue)[1] == name]
-        is_of_group = np.isin(history.sends.queue, [-1, *queues])
+        is_of_group = np.isin(history.sends.queue, [-1, *queues])  # -1: the send's queue is not known
         timeline = Timeline(
             replicas=frozenset(group.voters or group.nodes),
             faults=faults,
@@ -54,24 +54,29 @@ def timelines(history: History, load: Load) -> list[Timeline]:
 
 
 def _waiting_ns(load: Load) -> int:
+    """Return how long a transactional or delayed message of this load may wait in the broker before readers get it."""
     if load.traits.in_transactions:
         return load.transaction_time.ns + NS_PER_S
     return load.declared.longest_delay_s * NS_PER_S
 
 
 def _proven_fault(window: Window) -> ProvenFault:
-    risk = window.risk_window
+    """Convert a fault of the history into one of a timeline. If replication or fsyncs were stopped just before it, it
+    begins with that stop."""
+    prior_stop = window.risk_window
     evidence = window.evidence.get("inject")
-    moment = evidence.get("moment") if isinstance(evidence, Mapping) else None
+    trigger = evidence.get("moment") if isinstance(evidence, Mapping) else None
     return ProvenFault(
         effects=window.effects,
         targets=frozenset(window.targets),
-        begin=risk.begin if risk else window.inject_begin,  # an election may fall into the window
+        begin=prior_stop.begin if prior_stop else window.inject_begin,  # an election may fall into the window
         active=window.inject_end,
         end=window.heal_begin,
         cut=window.cut or frozenset(),
-        held_fsyncs=Span(risk.begin, risk.end) if risk and risk.stopped is Stopped.FSYNC else None,
-        awaited_election=isinstance(moment, Mapping) and moment.get("word") == "elected",
+        held_fsyncs=Span(prior_stop.begin, prior_stop.end)
+        if prior_stop and prior_stop.stopped is Stopped.FSYNC
+        else None,
+        awaited_election=isinstance(trigger, Mapping) and trigger.get("word") == "elected",
     )
 
 
@@ -90,6 +95,7 @@ def _takeovers(statuses: Iterable[Status]) -> list[Takeover]:
 
 
 def _sends(history: History, is_wanted: Mask) -> list[Span]:
+    """Return the start and end time of each completed send that the mask selects, apart from end markers."""
     sends = history.sends
     rows = is_wanted & (sends.sentinel == 0) & (sends.returned >= 0)
     times = history.events.time

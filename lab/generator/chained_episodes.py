@@ -43,7 +43,8 @@ def with_episodes(plan: Plan, episodes: Sequence[Steps]) -> Plan:
 
 
 def episodes_of(plan: Plan) -> list[list[FaultStep]]:
-    """Return the episodes of a plan; none unless its first fault begins one."""
+    """Split a plan's faults into episodes, each of which begins at a step with `episode_leader`. Return none unless the
+    first step begins one."""
     episodes: list[list[FaultStep]] = []
     for step in plan.fault:
         if step.episode_leader:

@@ -20,7 +20,8 @@ BOUNDS: Final = ("rto_s", "detect_s", "repairs")
 
 
 def call_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield a mistake if the system cannot have such a workload, or one for each key without effect."""
+    """Yield the mistakes of a plan whose workload sends no messages: each key that only applies to messages, or that
+    the system cannot run the workload."""
     load = plan.load
     if load.sends_messages:
         return
@@ -38,6 +39,8 @@ def call_mistakes(plan: Plan) -> Iterator[Mistake]:
 
 
 def _places_about_messages(plan: Plan) -> Iterator[Place]:
+    """Yield the path, such as ``("load", "consumers")``, of each key that the plan sets and that only applies to
+    messages."""
     defaults = Load(**SYSTEM_FILE_DEFAULTS["load"])
     for key in Load.__struct_fields__:
         value = getattr(plan.load, key)

@@ -42,6 +42,8 @@ def why_impossible(text: str, plan: Plan) -> str:
 
 
 def _why_no_filter(deployment: Deployment, planned: list[Deployment], plan: Plan) -> str:
+    """Return why a deployment cannot give its consumer group the new filter of labels; empty if it can. `planned` has
+    all deployments of the plan."""
     routes = routes_of(plan.load)
     sharing = plan.load.sharing
     group = deployment.group or routes.groups[0]
@@ -57,10 +59,7 @@ def _why_no_filter(deployment: Deployment, planned: list[Deployment], plan: Plan
         return f"{group} does not read {plan.load.topic} here; choose {' or '.join(filters)}"
     if sharing != OVERLAPPING and deployment.change is ConsumerChange.ADD:
         return "all members of a group have the same filter here; write deploy:roll"
-    lasting = {name: set(own) for name, own in filters.items()}  # the labels that no step takes from each group
-    for step in (deployment, *planned):
-        if step.labels:
-            lasting.get(step.group or routes.groups[0], set()).intersection_update(step.labels)
+    lasting = _lasting_labels(filters, (deployment, *planned), default_group=routes.groups[0])
     if sharing == DISJOINT:
         return _why_overlapping(group, deployment.labels, lasting)
     dropped = sorted(set(labels).difference(*lasting.values()))
@@ -69,6 +68,18 @@ def _why_no_filter(deployment: Deployment, planned: list[Deployment], plan: Plan
     if sharing == BOUND and not lasting[group]:
         return f"{group} must keep {' or '.join(sorted(filters[group]))}, by which the lab measures its queue"
     return ""
+
+
+def _lasting_labels(
+    filters: Mapping[str, set[str]], deployments: Iterable[Deployment], default_group: str
+) -> dict[str, set[str]]:
+    """Return for each consumer group the labels of its initial filter that none of the deployments takes away."""
+    lasting = {group: set(labels) for group, labels in filters.items()}
+    for deployment in deployments:
+        group = deployment.group or default_group
+        if deployment.labels and group in lasting:
+            lasting[group].intersection_update(deployment.labels)
+    return lasting
 
 
 def _why_overlapping(group: str, labels: Iterable[str], lasting: Mapping[str, set[str]]) -> str:
@@ -83,6 +94,7 @@ def _why_overlapping(group: str, labels: Iterable[str], lasting: Mapping[str, se
 
 
 def _deployments(texts: Iterable[str]) -> list[Deployment]:
+    """Return the parsed deployments, such as ``deploy:roll``, among these faults. Malformed ones are skipped."""
     found = []
     for text in texts:
         if effects_of(text).has(Effect.CHANGES_CONSUMERS):

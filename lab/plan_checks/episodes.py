@@ -15,7 +15,7 @@ from lab.plans.topology import topology_of
 
 
 def episode_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield the mistakes that show without the system's claims."""
+    """Yield the mistakes in a plan's dependent fault steps and in `nemesis.situations` that hold for any system."""
     yield from _step_mistakes(plan)
     names = plan.nemesis.situations
     if names and not plan.nemesis.adaptive:
@@ -36,6 +36,7 @@ def refused_situations(plan: Plan, envelope: Envelope) -> Iterator[Mistake]:
 
 
 def _why_load_unfit(situation: Situation, plan: Plan, envelope: Envelope) -> str:
+    """Return what a situation needs and the plan's load lacks, as in "it needs a consumer group"; empty if nothing."""
     traits = plan.load.traits
     is_met = {
         LoadNeed.CONSUMERS: plan.load.consumes,
@@ -46,18 +47,20 @@ def _why_load_unfit(situation: Situation, plan: Plan, envelope: Envelope) -> str
 
 
 def _step_mistakes(plan: Plan) -> Iterator[Mistake]:
+    """Yield the mistakes in the keys `sends`, `episode_leader` and `outlasts` of a plan's faults, including faults that
+    would wait for each other."""
     ids = [step.id or f"f{number}" for number, step in enumerate(plan.fault, 1)]
-    single_ids = [name for name, step in zip(ids, plan.fault, strict=True) if not _is_repeated(step)]
+    unrepeated_ids = [name for name, step in zip(ids, plan.fault, strict=True) if not _is_repeated(step)]
     for number, step in enumerate(plan.fault):
         if step.sends is not None and step.until != SENDS:
             yield Mistake(f'sends needs until = "{SENDS}"', ("fault", number, "sends"))
         if step.episode_leader and step.episode_leader not in (brokers := topology_of(plan).brokers):
-            words = f"episode_leader = {step.episode_leader!r} is not a broker{nearest(step.episode_leader, brokers)}"
-            yield Mistake(words, ("fault", number, "episode_leader"), (("cluster",),))
+            message = f"episode_leader = {step.episode_leader!r} is not a broker{nearest(step.episode_leader, brokers)}"
+            yield Mistake(message, ("fault", number, "episode_leader"), (("cluster",),))
         for name in step.outlasts:
-            if name not in single_ids:
-                words = f"outlasts = {name!r}: no fault that happens once has that id{nearest(name, single_ids)}"
-                yield Mistake(words, ("fault", number, "outlasts"))
+            if name not in unrepeated_ids:
+                message = f"outlasts = {name!r}: no fault that happens once has that id{nearest(name, unrepeated_ids)}"
+                yield Mistake(message, ("fault", number, "outlasts"))
     if any(step.outlasts for step in plan.fault) and (circle := _waiting_circle(plan, ids)):
         yield Mistake(f"these faults would wait for each other: {', '.join(circle)}", ("fault", ids.index(circle[0])))
 

@@ -38,6 +38,8 @@ def _base_names(tables: Mapping[str, Any]) -> list[Any]:
 
 
 def _complete_tables(tables: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a plan's tables merged over those of its `based_on` plans, recursively. Later bases override earlier
+    ones."""
     merged: dict[str, Any] = {}
     for name in dict.fromkeys(_base_names(tables)):
         text = (SHIPPED / f"{name}{SUFFIX}").read_text("utf-8") if name in PARTIAL_PLANS else shipped_text(name)

@@ -15,10 +15,11 @@ _PROPERTY_TABLES: Final = ("broker", *ROLE_TABLES)
 
 
 def place_in_plan(tables: Mapping[str, Any], name: str) -> tuple[str, ...] | None:
-    """Return the place in a plan's tables that a name of --set means, or None if it names a setting of the system.
+    """Return the path in a plan for a name of --set, such as ``("load", "rate")`` for ``load.rate``; None if the name
+    is a setting of the broker.
 
-    Settings may have dots, too, such as NATS' ``cluster.pool_size``. RocketMQ's have none, so there a misspelt key
-    goes into its table, where the plan's checks suggest the right one.
+    Settings may have dots, too, such as NATS' ``cluster.pool_size``. RocketMQ's have none, so there a misspelt key goes
+    into its table, where the plan's checks suggest the right one.
     """
     system = system_named(str(value_at(tables, SYSTEM) or OWN_NODES))
     place = tuple(name.split(".", 2))
@@ -61,5 +62,6 @@ def typed_value(place: tuple[str, ...], text: str) -> object:
 
 
 def _key_at(place: tuple[str, ...]) -> Key | None:
+    """Return the declaration of the plan key at a path such as ``("load", "rate")``; None if there is none."""
     path = ".".join(place[:2])
     return next((key for key in plan_keys() if key.path == path), None)

@@ -13,16 +13,8 @@ from lab.workload_catalogue.declaration import BOUND, DISJOINT, OF_PLAN, OVERLAP
 @lru_cache(maxsize=16)
 def routes_of(load: Load) -> Routes:
     """Return the topics and subscriptions of a load, under the names that the brokers know."""
-    routes = load.declared.routes
     has_filters = load.filters and load.consumes
-    if not load.consumes:
-        routes = replace(routes, subscriptions=())
-    if load.sharing == BOUND and has_filters and routes.topics[0].labels:
-        routes = _with_bound_queues(routes)
-    elif load.sharing != OVERLAPPING:
-        routes = _without_overlaps(routes)
-        if load.sharing != DISJOINT or not has_filters:
-            routes = _with_one_group_per_topic(routes)
+    routes = _possible_routes(load, has_filters=has_filters)
     topics = [
         replace(topic, name=_joined(load.topic, topic.name), labels=topic.labels if has_filters else ())
         for topic in routes.topics
@@ -39,7 +31,24 @@ def routes_of(load: Load) -> Routes:
     return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions), bound=bound)
 
 
+def _possible_routes(load: Load, *, has_filters: bool) -> Routes:
+    """Return the workload's topics and subscriptions, reduced to the way in which consumer groups can share a topic
+    on this system (`load.sharing`)."""
+    routes = load.declared.routes
+    if not load.consumes:
+        routes = replace(routes, subscriptions=())
+    if load.sharing == BOUND and has_filters and routes.topics[0].labels:
+        return _with_bound_queues(routes)
+    if load.sharing == OVERLAPPING:
+        return routes
+    routes = _without_overlaps(routes)
+    if load.sharing == DISJOINT and has_filters:
+        return routes
+    return _with_one_group_per_topic(routes)
+
+
 def _joined(*names: str) -> str:
+    """Join names with dashes, leaving out the placeholder for the plan's own topic or group."""
     return "-".join(name for name in names if name != OF_PLAN)
 
 
@@ -52,6 +61,7 @@ def _with_bound_queues(routes: Routes) -> Routes:
 
 def _without_overlaps(routes: Routes) -> Routes:
     """Return the routes in which each message goes only to the first group that subscribes to it."""
+    # A topic without labels counts as having the single label "", which no filter keeps.
     free_labels = {topic.name: list(topic.labels or [""]) for topic in routes.topics}
     kept = []
     for subscription in routes.subscriptions:
@@ -75,6 +85,8 @@ def _with_one_group_per_topic(routes: Routes) -> Routes:
 
 
 def _parts_of(topic: LoadTopic, readers: Sequence[Subscription]) -> list[LoadTopic]:
+    """Split a topic into one for each subscription, and divide its share of the sends by their numbers of labels. The
+    first part keeps the name."""
     parts: list[LoadTopic] = []
     label_count = sum(len(reader.labels) for reader in readers)
     for reader in readers:

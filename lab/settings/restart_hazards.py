@@ -8,7 +8,8 @@ from lab.settings.resolved import Resolved
 
 
 def possible_hazards(values: Resolved) -> dict[str, RestartHazard]:
-    """Return the hazards of the values that a cluster does not have yet, by the names of their settings."""
+    """Return by setting name the values that lose messages if a restart deploys them, and that the cluster lacks so
+    far."""
     hazards = {}
     for setting in values.declared:
         hazard = setting.restart_hazard
@@ -26,7 +27,8 @@ def restart_warning(values: Resolved, changes: Mapping[str, str]) -> str:
     """Return a clause that warns against deploying these changes by a restart; empty if that is harmless."""
     warnings = []
     for key, text in changes.items():
-        setting = values.declared[role_and_key(key)[1]]
+        _role, name = role_and_key(key)
+        setting = values.declared[name]
         hazard = setting.restart_hazard
         if hazard is not None and setting.is_same(text, hazard.value) and not values.has(setting.name, text):
             warnings.append(hazard.warning)

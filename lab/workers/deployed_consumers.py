@@ -16,6 +16,7 @@ class WorkerConsumers:
     """Implements `nemesis.consumer_lever.Consumers`."""
 
     def __init__(self, pool: WorkerPool, threads: Threads, load: Load) -> None:
+        """Begin with a group member for each consumer thread, with its filter on the load's first topic."""
         routes = routes_of(load)
         self.filters_are_disjoint = load.sharing == DISJOINT
         self.lock = asyncio.Lock()
@@ -41,7 +42,8 @@ class WorkerConsumers:
         return list(self._members.values())
 
     def order(self, members: Sequence[Member]) -> None:
-        """Send the workers these orders, together with all that are still in force."""
+        """Store the wanted state of these consumers (whether they consume, and their filters) as newly numbered orders,
+        and send all current orders to the workers."""
         self._refiltered.update(one.thread for one in members if one.labels != self._members[one.thread].labels)
         self._members.update((member.thread, member) for member in members)
         number = 1 + max((order.number for order in self._orders.values()), default=0)
@@ -56,7 +58,8 @@ class WorkerConsumers:
         self._pool.send(OrderMembers(dict(self._orders)))
 
     def presence(self, member: Member) -> Presence | None:
-        """Return what a member's worker has reported about its last order."""
+        """Return whether a consumer is starting, has joined or has left; None until its worker reports on its last
+        order."""
         progress = self._pool.progress.get(member.host)
         report = None if progress is None else progress.members.get(member.thread)
         if report is None or report.order != self._orders[member.thread].number:

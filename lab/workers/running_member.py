@@ -30,24 +30,27 @@ class RunningMember:
         return self._newest.consumes
 
     def take(self, order: MemberOrder) -> None:
-        """Take an order, which may be known already."""
+        """Store an order to start, stop or change the consumer, and make it leave its group first. Old orders are
+        ignored."""
         if order.number > self._newest.number:
             self._newest = order
             self._process.membership.leaving.set()
 
     def report(self) -> MemberReport:
-        """Return the last order that it has obeyed, and how far it has come."""
+        """Return the number of the last order carried out, and whether the consumer is starting, has joined or has
+        left."""
         if not self._obeyed.consumes:
             return MemberReport(self._obeyed.number, Presence.LEFT)
         has_joined = self._process.membership.has_joined
         return MemberReport(self._obeyed.number, Presence.JOINED if has_joined else Presence.STARTING)
 
     async def run(self, clock: LoadClock) -> None:
-        """Obey orders until the clock is stopped."""
+        """Run the consumer or keep it stopped, as the newest order says, and start over at each order until the load
+        ends."""
         while not clock.stopped.is_set():
             order = self._obeyed = self._newest
             self._process.membership = Membership(is_absence=not order.consumes, must_rebind=order.rebinds)
-            if order.number:
+            if order.number:  # 0 is the initial state, which changes nothing
                 self._begin(order)
             if order.consumes:
                 await self._work.run()

@@ -54,7 +54,8 @@ def key_suffix(run: str) -> str:
 
 
 def needed_reads(journals: Iterable[Path], model: ModelTraits) -> list[Operation]:
-    """Return each distinct read of the load, and one for each key that it has only changed."""
+    """Return the reads that fetch the final state: each distinct read in the journals, and one for each key that was
+    only written. In key-value models, a call with ``[key, value]`` needs the read ``[key, None]``."""
     if not model.reads:
         return []
     reads: dict[bytes, Operation] = {}
@@ -74,7 +75,10 @@ def needed_reads(journals: Iterable[Path], model: ModelTraits) -> list[Operation
 
 
 def final_results(journals: Iterable[Path]) -> list[tuple[Operation, Any]]:
-    """Return each successful read of the drain with its last result. One thread has made them all."""
+    """Return each successful read of the final state with its last result.
+
+    Only those reads have a `round`. One thread makes them all, so each "ok" belongs to the invocation before it.
+    """
     results: dict[bytes, tuple[Operation, Any]] = {}
     for call in _calls(journals):
         if call.round and call.type == "invoke":
@@ -85,6 +89,7 @@ def final_results(journals: Iterable[Path]) -> list[tuple[Operation, Any]]:
 
 
 def _calls(journals: Iterable[Path]) -> Iterator[_Call]:
+    """Yield the events in the workers' journals, without a last line that is incomplete."""
     decode = msgspec.json.Decoder(_Call).decode
     for path in journals:
         with path.open("rb") as lines:

@@ -74,12 +74,14 @@ def answer_of(line: int, client: Any, report: Mapping[str, Any]) -> Answer | Non
 
 
 def _add_reads(answer: Answer, result: Mapping[str, Any]) -> None:
+    """Add each key of an etcd range result, with its revision, to `answer.read`, unless the same request has put it."""
     for pair in result.get("KVs") or ():
         if (pair.get("ModRevision") or 0) > 0 and pair["Key"] not in answer.put:
             answer.read.append((pair["Key"], pair["ModRevision"]))
 
 
 def _add_transaction(answer: Answer, request: Mapping[str, Any], response: Mapping[str, Any]) -> None:
+    """Add to `answer` the revisions that an etcd transaction compared, and the keys that it put, deleted and read."""
     has_failed = response.get("Failure")
     conditions = request.get("Conditions") or ()
     expected = [
@@ -87,7 +89,7 @@ def _add_transaction(answer: Answer, request: Mapping[str, Any], response: Mappi
     ]
     if not has_failed:
         answer.met_conditions = expected
-    elif len(expected) == len(conditions):
+    elif len(expected) == len(conditions):  # otherwise a condition of another kind may have failed
         answer.failed_conditions = expected
     results = iter(response.get("Results") or ())
     for operation in request.get("OperationsOnFailure" if has_failed else "OperationsOnSuccess") or ():
@@ -123,12 +125,13 @@ def revision_anomalies(answers: Sequence[Answer]) -> list[FileAnomaly]:
 
 
 def _against_real_time(by_call: Sequence[Answer]) -> Iterator[FileAnomaly]:
-    """Compare each answer with the highest revision that had been returned before its call."""
-    waiting = sorted(by_call, key=lambda answer: answer.returned, reverse=True)
+    """Yield an anomaly for each request that found an older revision than one that had been returned before its
+    call."""
+    not_yet_returned = sorted(by_call, key=lambda answer: answer.returned, reverse=True)
     highest: Answer | None = None
     for answer in by_call:
-        while waiting and waiting[-1].returned < answer.called:
-            earlier = waiting.pop()
+        while not_yet_returned and not_yet_returned[-1].returned < answer.called:
+            earlier = not_yet_returned.pop()
             if highest is None or earlier.revision > highest.revision:
                 highest = earlier
         if highest is None or answer.revision_before >= highest.revision:
@@ -194,11 +197,13 @@ class _Changes:
 
     def _is_unchanged(self, key: str, since: int, until: int) -> bool:
         """Return whether revision `since` put a key, and all later ones up to `until` are known to have spared it."""
-        known = bisect_right(self._revisions, until) - bisect_right(self._revisions, since)
-        is_last = self._last_change(key, until) == since and key in self._by_revision[since].put
-        return is_last and known == until - since
+        known_changes = bisect_right(self._revisions, until) - bisect_right(self._revisions, since)
+        are_all_changes_known = known_changes == until - since
+        is_last_put = self._last_change(key, until) == since and key in self._by_revision[since].put
+        return is_last_put and are_all_changes_known
 
 
 def _anomaly(name: str, answer: Answer, predicate: str, other: Answer | None) -> FileAnomaly:
+    """Return an anomaly with the text "process N `predicate`", which cites the lines of both answers."""
     lines = (answer.line,) if other is None else (other.line, answer.line)
     return FileAnomaly(name, (), f"process {answer.client} {predicate}", lines)

@@ -83,6 +83,7 @@ def model_operations(calls: Sequence[Call], model: str | None, path: str = "the 
 
 
 def _refuse_unknown_names(raw_history: RawHistory, model: str) -> None:
+    """Raise FormatError with the first line of each operation name that the model does not have."""
     known = functions(model)
     first_lines = {call.f: call.line for call in reversed(raw_history.calls)}
     for name, line in first_lines.items():

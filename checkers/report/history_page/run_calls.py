@@ -51,7 +51,7 @@ def example_of_run(verdict: Verdict) -> ExamplePicture | None:
 
 
 def call_section(verdict: Verdict, facts: Facts) -> QueueSection:
-    """Return the section, which has one entry for all operations."""
+    """Return the report's section on linearizability, with one entry for all operations; empty if none was judged."""
     record = verdict.record(CheckCode.OPERATIONS_LINEARIZABLE)
     result = call_result_of(record)
     if record is None or result is None:
@@ -71,6 +71,10 @@ def call_section(verdict: Verdict, facts: Facts) -> QueueSection:
 
 
 def _with_view(entry: QueueResult, result: CallResult, facts: Facts) -> QueueResult:
+    """Return a report's entry with the data for the interactive view of one key, whose calls are checked again for it.
+
+    The entry is unchanged if the key has too many calls, or if that check does not reach the run's result.
+    """
     model = model_of_run(facts.history, facts.model)
     calls = _calls_to_show(result, facts)
     if model is None or not 0 < len(calls) <= KEY_OPERATIONS_MAX:
@@ -87,7 +91,7 @@ def _with_view(entry: QueueResult, result: CallResult, facts: Facts) -> QueueRes
 
 
 def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
-    """Return the calls of the key that the view shows."""
+    """Return all calls on one key: that of the counter-example, or else the first one used after the first fault."""
     events = facts.history.lab(CALL)
     if result.example:
         candidates = (event for event in events if event.index + 1 == result.example[-1].line)
@@ -99,7 +103,7 @@ def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
 
 
 def _counter_example(result: CallResult, sentence: str, operations: Sequence[Operation]) -> CounterExample | None:
-    """Return the check's counter-example as a part of these operations."""
+    """Rebuild the stored counter-example from `operations`, matched by line number; None if they have no part of it."""
     by_line = {operation.invoked_line: operation for operation in operations}
     stored = [one for one in result.example if one.line in by_line]
     if not stored:

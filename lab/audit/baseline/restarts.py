@@ -14,7 +14,8 @@ from lab.settings.restart_hazards import hazards_between
 
 
 def unsafe_restart_findings(new: Subject, old: Subject) -> Iterator[Finding]:
-    """Yield a warning for each setting that gets such a value, on single nodes or in the whole cluster."""
+    """Yield a warning for each setting that changes, from the `old` to the `new` configuration, to a value that loses
+    messages if a restart deploys it."""
     for setting in new.values.declared:
         hazard = setting.restart_hazard
         if hazard is None:

@@ -63,6 +63,8 @@ def figures_of(outcome: Outcome) -> Figures:
 
 
 def _detection_times(outcome: Outcome) -> tuple[float | None, ...]:
+    """Return for each fault the most seconds until monitoring noticed it, or None if it did not. The result is empty
+    for a run without monitoring."""
     check = outcome.check(CheckCode.MONITORING_NOTICES)
     if not check.counts:
         return ()

@@ -37,6 +37,7 @@ def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
 
 
 def _outage_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
+    """Yield the phrases that say what was down in a drill and for how long, or that nothing was."""
     if avoided := figures.avoided_outage:
         yield phrases.groups_down.format(groups=avoided.group, time=f"{avoided.seconds:.1f} s")
     if figures.outage_s is None:
@@ -59,6 +60,7 @@ def _outage_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
 
 
 def _send_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
+    """Yield the phrases that say how many sends were not acknowledged, and whether new clients could send."""
     if unacknowledged := figures.sends - figures.acknowledged:
         yield phrases.unacknowledged.format(count=unacknowledged, total=figures.sends)
     else:
@@ -68,6 +70,7 @@ def _send_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
 
 
 def _monitoring_parts(noticed_after_s: Sequence[float | None], phrases: Phrases) -> Iterator[str]:
+    """Yield the phrases that say how many faults the monitoring noticed, and how long it took at most."""
     times = [seconds for seconds in noticed_after_s if seconds is not None]
     yield phrases.noticed.format(count=len(times), total=len(noticed_after_s))
     if times:

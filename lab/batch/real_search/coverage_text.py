@@ -9,7 +9,8 @@ from lab.finished_runs.known_defects import category_noun_of
 
 
 def coverage_rows(result: RealSearchResult) -> Iterator[tuple[str, str]]:
-    """Yield the situations and the workloads for the terminal, as labels with their text."""
+    """Yield rows of a label and a text that say which fault situations and workloads a search has tested, and which
+    not."""
     situations = result.tried.situations
     workloads = result.tried.workloads
     yield from (("occurred", f"{one.title} ({many(one.runs, 'run')})") for one in situations if one.runs)
@@ -62,6 +63,7 @@ def _render_runs(workload: WorkloadCoverage) -> str:
 
 
 def _by_reason(names_with_reasons: Iterable[tuple[str, str]]) -> list[str]:
+    """Return one line such as "a, b: reason" for each distinct reason."""
     names: dict[str, list[str]] = {}
     for name, reason in names_with_reasons:
         names.setdefault(reason, []).append(name)

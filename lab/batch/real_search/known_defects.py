@@ -49,7 +49,8 @@ def dropped_faults(runs: Sequence[SearchRun]) -> dict[str, str]:
 
 
 def without_faults(envelope: Envelope, dropped: Collection[str]) -> Envelope:
-    """Return the envelope without these kinds of faults and operations; the same one if no fault would be left."""
+    """Return the faults that a search may draw (`envelope`) without the `dropped` ones; unchanged if none would be
+    left."""
     smaller = replace(
         envelope,
         reach={kind: reach for kind, reach in envelope.reach.items() if kind not in dropped},
@@ -59,19 +60,23 @@ def without_faults(envelope: Envelope, dropped: Collection[str]) -> Envelope:
 
 
 def _faults_of(run: SearchRun) -> set[str]:
+    """Return the names of a run's operator actions, such as a rolling restart, and the kinds of its proven faults."""
     return {*run.operations, *(kind for kind in run.outcome.proven if not is_operation(kind))}
 
 
 def _fault_that_shows(defect: str, runs: Sequence[SearchRun]) -> str:
-    """Return the fault that all runs with the defect had, and the fewest others; empty if it seldom shows the defect.
+    """Return the kind of fault that most likely triggers a known defect; empty if the runs point to none.
 
-    Among equals an operation or a damage is taken, since plain faults accompany those.
+    It must occur in all runs with the defect, and at least `LEAST_SHARE` of its runs must have the defect. The rarest
+    such fault wins. Ties go to operator actions and then to damaging faults, since plain faults accompany those.
     """
-    showing = [run for run in runs if defect in run.outcome.known_losses]
-    if len(showing) < LEAST_RUNS:
+    defect_runs = [run for run in runs if defect in run.outcome.known_losses]
+    if len(defect_runs) < LEAST_RUNS:
         return ""
-    common = set.intersection(*map(_faults_of, showing))
-    uses = {fault: sum(fault in _faults_of(run) for run in runs) for fault in sorted(common)}
-    frequent = [fault for fault, count in uses.items() if len(showing) >= LEAST_SHARE * count]
-    operations = showing[0].operations
-    return min(frequent, key=lambda fault: (uses[fault], fault not in operations, fault not in DAMAGING), default="")
+    common = set.intersection(*map(_faults_of, defect_runs))
+    run_counts = {fault: sum(fault in _faults_of(run) for run in runs) for fault in sorted(common)}
+    suspects = [fault for fault, count in run_counts.items() if len(defect_runs) >= LEAST_SHARE * count]
+    operations = defect_runs[0].operations
+    return min(
+        suspects, key=lambda fault: (run_counts[fault], fault not in operations, fault not in DAMAGING), default=""
+    )

@@ -102,24 +102,16 @@ class LoadMaker:
         self._added: dict[str, str] = {}
 
     def loads(self, tables: Tables, checked: CheckedPlan) -> Loads:
-        """Return the loads for the user's tables, whose plan is ``checked``. Every key that they have stays."""
+        """Return the variants of the user's load that a search runs: plain, with consumers, with retries, with
+        rejections, and with other workloads. `tables` is the user's TOML, whose keys all stay, and `checked` is its
+        plan."""
         plain = _Draft(tables, checked)
         consuming, why_no_consumers = self._with_consumers(plain)
         retrying = consuming
         if checked.plan.load.sends_messages:
             retrying = self._with_settings(consuming, consuming.claims.to_retry_safely.settings)
         rejecting = self._with_rejections(plain) or consuming
-        others = []
-        left_out = {}
-        names = dict.fromkeys(
-            (checked.plan.load.workload, *WORKLOADS, *product_of(checked.plan).own_workloads(checked.plan))
-        )
-        _, *other_names = names
-        for name in other_names:
-            try:
-                others.append(self._load(self._with_workload(plain, name)))
-            except (PlanError, SetupError) as refusal:
-                left_out[name] = str(refusal).splitlines()[-1].strip().removeprefix(f"{OPTIONS}: ").removesuffix(".")
+        others, left_out = self._other_workloads(plain)
         added = ", ".join(f"{key}={value}" for key, value in self._added.items())
         return Loads(
             plain=self._load(plain),
@@ -132,15 +124,32 @@ class LoadMaker:
             assumed=(f"The search adds these settings to runs with consumers or retries: {added}.",) if added else (),
         )
 
+    def _other_workloads(self, plain: _Draft) -> tuple[list[SearchLoad], dict[str, str]]:
+        """Return a load for each further workload that can run, and by name the reasons why the others cannot."""
+        plan = plain.checked.plan
+        loads = []
+        left_out = {}
+        for name in dict.fromkeys((*WORKLOADS, *product_of(plan).own_workloads(plan))):
+            if name == plan.load.workload:
+                continue
+            try:
+                loads.append(self._load(self._with_workload(plain, name)))
+            except (PlanError, SetupError) as refusal:
+                last_line = str(refusal).splitlines()[-1].strip()
+                left_out[name] = last_line.removeprefix(f"{OPTIONS}: ").removesuffix(".")
+        return loads, left_out
+
     def _load(self, draft: _Draft) -> SearchLoad:
+        """Return a checked plan as a load of the search, with the faults that it tolerates and whether its retries are
+        safe."""
         plan = draft.checked.plan
-        to_retry = draft.claims.to_retry_safely.settings if plan.load.sends_messages else {}
+        retry_settings = draft.claims.to_retry_safely.settings if plan.load.sends_messages else {}
         has_safe_consumers = plan.load.consumes and plan.load.handling is not None and not _to_consume_safely(draft)
         return SearchLoad(
             base=replace(plan, versions={}),
             envelope=self._envelope_of(plan),
             signs=product_of(plan).aging_signs(plan) if plan.load.sends_messages else {},
-            has_retries=bool(to_retry) and not draft.checked.settings.lacking(to_retry),
+            has_retries=bool(retry_settings) and not draft.checked.settings.lacking(retry_settings),
             tolerates_consumer_faults=has_safe_consumers and not plan.load.traits.in_transactions,
         )
 
@@ -164,7 +173,10 @@ class LoadMaker:
         return draft
 
     def _with_consumers(self, plain: _Draft) -> tuple[_Draft, str]:
-        """Return the load with consumers that hold messages; or the same load, and why it gets none."""
+        """Add slow consumers to a load, with the settings under which they miss no message.
+
+        Return the new load and "", or else the unchanged load and the reason why it can have no consumers.
+        """
         given = plain.tables.get("load", {})
         if given.get("consumers") == 0:
             return plain, "the plan has load.consumers = 0"
@@ -196,7 +208,8 @@ class LoadMaker:
         return None
 
     def _with_held_messages(self, draft: _Draft) -> _Draft:
-        """Slow the consumers down. Where they remove messages they leave a backlog, or no fault could lose any."""
+        """Return the load with slower consumers. If consuming deletes messages, they are slow enough to leave a
+        backlog, since a fault could otherwise lose none."""
         if not draft.claims.consuming_removes:
             return self._with_keys(draft, "load", HOLDING)
         plan = draft.checked.plan
@@ -207,7 +220,7 @@ class LoadMaker:
         return self._with_keys(slowed, "drain", BACKLOG_DRAIN)
 
     def _with_keys(self, draft: _Draft, table: str, keys: Mapping[str, Any]) -> _Draft:
-        """Return the load with those of these keys that its table lacks. Raises PlanError."""
+        """Return the load with `keys` as defaults in one table of its plan; existing keys win. Raises PlanError."""
         tables = {**draft.tables, table: {**keys, **draft.tables.get(table, {})}}
         return _Draft(tables, self._check(tables))
 

@@ -42,7 +42,7 @@ class _Progress:
 
     @property
     def choices(self) -> list[Choice]:
-        """Those of all runs, except the ones that are repeated with smaller messages."""
+        """The choices of all finished and running runs, except those that are repeated with smaller messages."""
         return [*(run.choice for run in self.finished if not run.needs_smaller_messages), *self.running]
 
 
@@ -64,7 +64,11 @@ class RunChooser:
         return Scope(self._refusals, {**drawn, **loads.left_out}, loads.why_no_consumers, self._drops_faults)
 
     def next_run(self, seed: int, runs: Sequence[SearchRun], running: Sequence[Choice]) -> DrawnRun:
-        """Return the run with this seed, after the finished ``runs`` and beside the ``running`` ones."""
+        """Return the plan of a search's next run and why it was chosen, given the finished `runs` and the `running`
+        ones.
+
+        If the cluster has refused messages of the drawn size before, the plan gets a smaller size.
+        """
         progress = _Progress([run for run in runs if not run.is_repetition], running)
         load, choice = self._choose(seed, progress)
         plan = self._plan(load, choice, seed, progress.finished)
@@ -98,11 +102,13 @@ class RunChooser:
         return "other faults were asked for" if named.faults or self._crash_seeds is CrashSeeds.ALL else ""
 
     def _choose(self, seed: int, progress: _Progress) -> tuple[SearchLoad, Choice]:
+        """Return the load and the purpose of the next run. Fault situations that still need a try come first. After
+        them, runs follow `CYCLE` through random faults, rare situations and other workloads."""
         rarest = self._rarest_situations(progress)
         if missing := _missing(rarest, progress):
             return self._choose_situations(missing, Purpose.MISSING_SITUATIONS, seed, progress)
-        place = sum(choice.purpose in CYCLE for choice in progress.choices)
-        purpose = CYCLE[place % len(CYCLE)]
+        runs_in_cycle = sum(choice.purpose in CYCLE for choice in progress.choices)
+        purpose = CYCLE[runs_in_cycle % len(CYCLE)]
         if purpose is Purpose.OTHER_WORKLOAD and self._loads.others and self._crash_seeds is not CrashSeeds.ALL:
             return self._choose_workload(rarest, progress)
         if rarest and (purpose is not Purpose.RANDOM_FAULTS or self._loads.plain.base.nemesis.situations):
@@ -132,6 +138,11 @@ class RunChooser:
     def _choose_situations(
         self, wanted: Sequence[Situation], purpose: Purpose, seed: int, progress: _Progress
     ) -> tuple[SearchLoad, Choice]:
+        """Return a load that fits the first `wanted` fault situation, and the situations that share its run.
+
+        The load has retries by default. A simpler one replaces it for some seeds, and for the first runs with large
+        messages.
+        """
         loads = self._loads
         load = loads.with_retries
         if LoadNeed.REJECTIONS in wanted[0].needs and _fits(wanted[0], loads.with_rejections):
@@ -147,7 +158,7 @@ class RunChooser:
         return load, Choice(purpose=purpose, situations=tuple(situation.id for situation in chosen))
 
     def _choose_workload(self, rarest: Sequence[Situation], progress: _Progress) -> tuple[SearchLoad, Choice]:
-        """The runs of each further workload have situations and random faults in turn."""
+        """Return the least used of the other workloads, and its faults: rare situations and random faults alternate."""
         load = _least_used(self._loads.others, progress)
         fitting = [situation for situation in rarest if _fits(situation, load)]
         chosen = next_situations(fitting) if fitting and _uses_of(load, progress) % 2 == 0 else ()
@@ -160,11 +171,14 @@ class RunChooser:
         number = turn - self._first
         operations = drawn_operations(loads.plain.envelope.operations, turn, loads.plain.base.nemesis.faults)
         if self._crash_seeds.includes(turn) or any(operation.has_own_runs for operation in operations):
-            return loads.with_consumers if number // ROUND % 2 else loads.plain
+            is_odd_round = number // ROUND % 2 == 1
+            return loads.with_consumers if is_odd_round else loads.plain
         rotation = (loads.with_retries, loads.with_consumers, loads.with_retries, loads.plain)
         return rotation[number % len(rotation)]
 
     def _plan(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
+        """Return the plan of a run: the chosen situations, or else random faults, if possible also of consumers. Random
+        faults leave out those that kept showing a known defect in the earlier `runs`."""
         if choice.situations:
             return situation_plan(load.base, load.envelope, seed, [BY_ID[name] for name in choice.situations])
         base = load.base
@@ -181,6 +195,7 @@ class RunChooser:
 
 
 def _fits(situation: Situation, load: SearchLoad) -> bool:
+    """Return whether a fault situation can be tested with this load, within what the system promises."""
     return not situation.refusal(load.envelope) and not _lack(situation, load)
 
 
@@ -204,6 +219,7 @@ def _lack(situation: Situation, load: SearchLoad) -> str:
 
 
 def _tries(choices: Sequence[Choice]) -> Counter[str]:
+    """Return by the id of each situation how many runs have aimed at it."""
     tries: Counter[str] = Counter()
     for choice in choices:
         tries.update(choice.situations)
@@ -218,12 +234,16 @@ def _missing(situations: Sequence[Situation], progress: _Progress) -> list[Situa
     occurred = situation_counts(progress.finished)
     running = _tries(progress.running)
     tries = _tries(progress.choices)
-    idle = [situation for situation in situations if not running[situation.id]]
-    missing = [one for one in idle if tries[one.id] < (1 if occurred[one.id] else URGENT_TRIES)]
+    missing = []
+    for candidate in situations:
+        wanted_tries = 1 if occurred[candidate.id] else URGENT_TRIES
+        if not running[candidate.id] and tries[candidate.id] < wanted_tries:
+            missing.append(candidate)
     return sorted(missing, key=lambda situation: LoadNeed.REJECTIONS in situation.needs)
 
 
 def _uses_of(load: SearchLoad, progress: _Progress) -> int:
+    """Return how many runs so far have this load's workload."""
     return [choice.workload for choice in progress.choices].count(load.workload)
 
 

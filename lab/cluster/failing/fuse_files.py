@@ -38,6 +38,7 @@ class Files:
     """Carries out the kernel's requests in the folder below. Every method may raise OSError."""
 
     def __init__(self, root: int) -> None:
+        """Serve the folder with the descriptor `root`. `answers` has the handler of each FUSE operation."""
         self._nodes = {fuse_protocol.ROOT: _Node(root, _identity(os.fstat(root)))}
         self._numbers = {self._nodes[fuse_protocol.ROOT].identity: fuse_protocol.ROOT}
         self._next = fuse_protocol.ROOT
@@ -94,6 +95,10 @@ class Files:
             os.close(entry.fd)
 
     def _entry(self, folder: int, name: bytes) -> bytes:
+        """Look a name up in a folder, and return the FUSE reply with its node id and attributes.
+
+        A file gets its id at the first lookup, and each lookup is counted until the kernel forgets it.
+        """
         fd = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=self._nodes[folder].fd)
         status = os.fstat(fd)
         identity = _identity(status)
@@ -110,6 +115,8 @@ class Files:
         ) + fuse_protocol.attributes(status)
 
     def _new_entry(self, folder: int, name: bytes) -> bytes:
+        """Give a newly created file to the calling user, record its name as unsynced, and return its FUSE lookup
+        reply."""
         if self.caller != (0, 0):
             os.chown(name, *self.caller, dir_fd=self._nodes[folder].fd, follow_symlinks=False)
         self.unsynced.add_name(self._inode(folder), name)
@@ -141,6 +148,8 @@ class Files:
         return self._new_entry(node, name)
 
     def _link(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_LINK: make a hard link in the folder `node`, record it as unsynced, and return its lookup
+        reply."""
         (old,) = fuse_protocol.NUMBER.unpack_from(body)
         name = _name(body[fuse_protocol.NUMBER.size :])
         os.link(self._nodes[old].path, name, dst_dir_fd=self._nodes[node].fd, follow_symlinks=True)
@@ -148,6 +157,8 @@ class Files:
         return self._entry(node, name)
 
     def _rename(self, node: int, body: Body, names_at: int, flags: int) -> bytes:
+        """Handle a FUSE rename out of the folder `node`, and record it as unsynced. `body` has the target folder, and
+        from the offset `names_at` the old and the new name. `flags` are those of renameat2()."""
         (folder,) = fuse_protocol.NUMBER.unpack_from(body)
         old, new, _ = bytes(body[names_at:]).split(b"\0", 2)
         replaces = os.access(new, os.F_OK, dir_fd=self._nodes[folder].fd, follow_symlinks=False)
@@ -172,12 +183,14 @@ class Files:
         return bytes(records)
 
     def _listing(self, node: int) -> list[bytes]:
+        """Return a folder's entries, sorted by name, as `fuse_dirent` records that are padded to multiples of 8
+        bytes."""
         records = []
         folder = self._opened(node, os.O_RDONLY | os.O_DIRECTORY)
         try:
             for number, entry in enumerate(sorted(os.scandir(folder), key=lambda entry: entry.name), 1):
                 name = os.fsencode(entry.name)
-                kind = entry.stat(follow_symlinks=False).st_mode >> 12
+                kind = entry.stat(follow_symlinks=False).st_mode >> 12  # the file type, as in d_type
                 record = fuse_protocol.DIRENT.pack(entry.inode(), number, len(name), kind) + name
                 records.append(record + b"\0" * (-len(record) % 8))
         finally:
@@ -185,17 +198,21 @@ class Files:
         return records
 
     def _release_folder(self, node: int, body: Body) -> None:
+        """Handle FUSE_RELEASEDIR: forget the cached listing of the closed folder."""
         del node
         self._listings.pop(fuse_protocol.NUMBER.unpack_from(body)[0], None)
 
     # --- attributes
 
     def _attributes(self, node: int) -> bytes:
+        """Return the reply to FUSE_GETATTR: how long the kernel may cache the attributes, and the attributes."""
         return fuse_protocol.ATTRIBUTES_HOLD.pack(fuse_protocol.HOLDS_S, 0, 0) + fuse_protocol.attributes(
             os.fstat(self._nodes[node].fd)
         )
 
     def _set_attributes(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_SETATTR: set the size, mode, owner and times that the bit mask `valid` selects, and return the
+        new attributes. A truncation is recorded as unsynced."""
         valid, _, handle, size, _, atime, mtime, _, atime_ns, mtime_ns, _, mode, _, uid, gid, _ = (
             fuse_protocol.SETATTR.unpack_from(body)
         )
@@ -224,6 +241,7 @@ class Files:
         return self._attributes(node)
 
     def _set_extended(self, node: int, body: Body) -> None:
+        """Handle FUSE_SETXATTR. After its header, `body` has the attribute's name, a zero byte and the value."""
         size, flags = fuse_protocol.XATTR.unpack_from(body)
         name, _, value = bytes(body[fuse_protocol.XATTR.size :]).partition(b"\0")
         os.setxattr(self._nodes[node].path, name, value[:size], flags)
@@ -241,8 +259,10 @@ class Files:
         return os.open(self._nodes[node].path, flags | os.O_CLOEXEC)
 
     def _open(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_OPEN, and return the reply with the handle. The kernel keeps its cached pages, unless they may
+        have the bytes of a refused write."""
         flags, _ = fuse_protocol.OPEN.unpack_from(body)
-        handle = self._opened(node, _plain(flags))
+        handle = self._opened(node, _backing_flags(flags))
         entry = self._nodes[node]
         caching = 0 if entry.is_cache_wrong else fuse_protocol.KEEP_CACHE
         entry.is_cache_wrong = False
@@ -255,13 +275,15 @@ class Files:
     def note_refused_write(self, node: int, body: Body) -> None:
         """Have the next opening of a file drop its cached pages. The kernel copies the bytes of a write() there before
         it asks, and a node would find what it has failed to write. A failed writeback stays cached, as on any disk."""
-        if not fuse_protocol.WRITE.unpack_from(body)[3] & fuse_protocol.WRITEBACK:
+        _handle, _offset, _size, flags, *_ = fuse_protocol.WRITE.unpack_from(body)
+        if not flags & fuse_protocol.WRITEBACK:
             self._nodes[node].is_cache_wrong = True
 
     def _create(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_CREATE: create and open a file in the folder `node`, and return its lookup reply and handle."""
         flags, mode, _, _ = fuse_protocol.CREATE.unpack_from(body)
         name = _name(body[fuse_protocol.CREATE.size :])
-        flags = _plain(flags) | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
+        flags = _backing_flags(flags) | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
         handle = os.open(name, flags, mode, dir_fd=self._nodes[node].fd)
         try:
             return self._new_entry(node, name) + fuse_protocol.OPENED.pack(handle, fuse_protocol.KEEP_CACHE, 0)
@@ -276,6 +298,8 @@ class Files:
         return os.pread(handle, size, offset)
 
     def _write(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_WRITE, and return the reply with the number of written bytes. A write that both overwrites and
+        extends the file is recorded, for the simulation of a power cut."""
         handle, offset, size, *_ = fuse_protocol.WRITE.unpack_from(body)
         if offset < os.lseek(handle, 0, os.SEEK_END) < offset + size:
             self.unsynced.written_across_end.add(self._inode(node))
@@ -288,6 +312,7 @@ class Files:
         return fuse_protocol.WRITTEN.pack(written, 0)
 
     def _fsync(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_FSYNC: sync the file, and clear the record of its unsynced changes."""
         handle, flags, _ = fuse_protocol.FSYNC.unpack_from(body)
         (os.fdatasync if flags & fuse_protocol.DATA_ONLY else os.fsync)(handle)
         self.unsynced.sync(self._inode(node))
@@ -332,6 +357,7 @@ def _identity(status: os.stat_result) -> tuple[int, int]:
 
 
 def _name(body: Body) -> bytes:
+    """Return the zero-terminated name at the start of a request's body."""
     return bytes(body).partition(b"\0")[0]
 
 
@@ -348,7 +374,7 @@ def _sized(request: Body, value: bytes) -> bytes:
     return value if room else fuse_protocol.XATTR.pack(len(value), 0)
 
 
-def _plain(flags: int) -> int:
+def _backing_flags(flags: int) -> int:
     """Return the flags to open the file below with. The kernel handles appending and truncation itself, and may read
     from a file that the node opened for writing only."""
     access = os.O_RDWR if flags & os.O_ACCMODE == os.O_WRONLY else flags & os.O_ACCMODE

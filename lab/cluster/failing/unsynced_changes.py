@@ -36,9 +36,13 @@ class UnsyncedChanges:
 
     def rename(self, old: Name, new: Name, *, replaces: bool) -> None:
         """Record a rename. It is atomic, so the new name may be lost only if no synced name takes part in it."""
-        may_be_lost = self.has_name(*old) and (not replaces or self.has_name(*new))
-        if old[0] != new[0] and not self.has_name(*old):
-            self.destinations.add(new[0])
+        old_folder, _ = old
+        new_folder, _ = new
+        is_old_synced = not self.has_name(*old)
+        replaces_synced = replaces and not self.has_name(*new)
+        may_be_lost = not (is_old_synced or replaces_synced)
+        if old_folder != new_folder and is_old_synced:
+            self.destinations.add(new_folder)
         self.remove_name(*old)
         if may_be_lost:
             self.add_name(*new)

@@ -90,6 +90,8 @@ def opened(path: Path, access: int = os.O_RDONLY) -> Iterator[int]:
 
 
 def _entry(store: Path, path: Path, parent: Identity | None) -> Entry:
+    """Return the entry for a path in the store. Its identity is the inode's number and generation, since a number alone
+    may be reused."""
     status = os.lstat(store / path)
     target = os.readlink(store / path) if stat.S_ISLNK(status.st_mode) else ""
     is_readable = stat.S_ISDIR(status.st_mode) or stat.S_ISREG(status.st_mode)
@@ -111,4 +113,5 @@ def _born_ns(descriptor: int) -> int:
 
 
 def _natural_order(name: str) -> str:
+    """Return a sort key with zero-padded numbers, so that ``log2`` comes before ``log10``."""
     return re.sub(r"\d+", lambda number: number[0].zfill(24), name)

@@ -15,6 +15,9 @@ from lab.cluster.storage.journal_order import Change
 from lab.cluster.storage.store_entries import Entry, Identity, by_identity, entries_of
 from nemesis.world import CrashState
 
+_Link = tuple[Identity | None, str, Identity]
+"""A folder, a name in it, and the file with that name; see `Entry.link`."""
+
 
 class StoreNames:
     """The names in ``store`` after a cut, before which it had the entries ``written``. Methods raise OSError."""
@@ -29,9 +32,17 @@ class StoreNames:
         """One present path of each file and folder."""
 
     def redo_all(self) -> None:
-        """Repeat the deletions, renames, links and creations that the cut has undone."""
+        """Repeat the deletions, renames, links and creations that the power cut has undone."""
         aside = Path(tempfile.mkdtemp(dir=self._store))
         staying = {entry.link for entry in self._written} & {entry.link for entry in self._after_cut}
+        sources = self._move_aside(staying, aside)
+        self._restore_names(staying, sources)
+        shutil.rmtree(aside)
+        self.paths = {identity: entry.path for identity, entry in self.written_files.items()}
+
+    def _move_aside(self, staying: set[_Link], aside: Path) -> dict[Identity, Path]:
+        """Move all names but the `staying` ones into the temporary folder `aside`, and return each file's path there.
+        A file that stays and needs a further name gets a hard link there."""
         getting_a_name = {entry.identity for entry in self._written if entry.link not in staying}
         sources: dict[Identity, Path] = {}
         for number, old in enumerate(reversed(self._after_cut)):  # the content of a folder comes before the folder
@@ -40,6 +51,11 @@ class StoreNames:
             elif old.identity in getting_a_name:
                 sources[old.identity] = aside / str(number)
                 os.link(self._store / old.path, sources[old.identity], follow_symlinks=False)
+        return sources
+
+    def _restore_names(self, staying: set[_Link], sources: dict[Identity, Path]) -> None:
+        """Create each name from before the power cut, apart from the `staying` ones, which exist. Its file comes from
+        `sources`, or is created empty if the cut has lost it."""
         for entry in self._written:
             if entry.link in staying:
                 continue
@@ -51,13 +67,14 @@ class StoreNames:
                 sources[entry.identity].rename(path)
             else:
                 os.link(sources[entry.identity], path, follow_symlinks=False)
-        shutil.rmtree(aside)
-        self.paths = {identity: entry.path for identity, entry in self.written_files.items()}
 
     def create(self, entry: Entry) -> bool:
-        """Make a lost file or folder again, empty, with the lost folders around it; return False if the cut has given
-        one of their names back to something else."""
-        if entry.parent is None or not (entry.parent in self.paths or self.create(self.written_files[entry.parent])):
+        """Recreate, empty, a file or folder that a power cut has lost, and its lost parent folders. Return False if one
+        of their names now belongs to another file."""
+        if entry.parent is None:
+            return False
+        has_folder = entry.parent in self.paths or self.create(self.written_files[entry.parent])
+        if not has_folder:
             return False
         path = self.paths[entry.parent] / entry.path.name
         if os.path.lexists(self._store / path):
@@ -67,7 +84,8 @@ class StoreNames:
         return True
 
     def lost_changes(self) -> list[Change]:
-        """Return the creations, links, renames and deletions that the store lacks, unless all were repeated."""
+        """Return the creations, new names and removals that a power cut has undone, by comparing the entries before and
+        after it. The result does not apply after `redo_all`."""
         changes = []
         durable_links = {entry.link for entry in self._after_cut}
         for entry in self._written:
@@ -84,8 +102,10 @@ class StoreNames:
         return changes
 
     def remove_unsynced(self, state: CrashState, unsynced: UnsyncedChanges) -> list[Path]:
-        """Remove those names that the state loses, of the ones that the disk has kept without a sync of their folder.
-        Return their paths. This is the last step, since `paths` is outdated afterwards."""
+        """Delete names that survived the power cut although their folder was not synced, and return their paths.
+
+        The simulated crash `state` decides which of them are lost. Call this last, since it outdates `paths`.
+        """
         written_links = {entry.link for entry in self._written}
         at_risk = [
             entry
@@ -108,8 +128,8 @@ class StoreNames:
         return removed
 
     def _folders_with_moved_content(self, unsynced: UnsyncedChanges) -> set[Identity]:
-        """Return the folders around what was moved there from a synced name. Losing such a folder would have to bring
-        the old name back."""
+        """Return the folders into which a synced file was moved, and their ancestors. A simulated crash must keep them,
+        since it would otherwise have to restore the file's old name."""
         folders: set[Identity] = set()
         for entry in reversed(self._after_cut):
             if entry.parent is not None and (entry.identity in folders or entry.parent[0] in unsynced.destinations):

@@ -55,6 +55,7 @@ class BuildReport:
         return (defect.same_as or defect.id) in {other.same_as or other.id for other in self.accepted}
 
     def _problem(self, result: DefectResult) -> Problem | None:
+        """Return the JUnit status of a tried defect; None, which means passed, if it did not show."""
         if result.presence is Presence.SHOWN:
             return Problem.SKIPPED if self._is_accepted(result.defect) else Problem.FAILURE
         return Problem.ERROR if result.presence is Presence.UNDECIDED else None

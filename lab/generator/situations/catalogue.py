@@ -7,57 +7,62 @@ from lab.generator.situations.declaration import COMPACTED_BYTES, LoadNeed, Situ
 from lab.generator.tolerated_faults import Envelope, Reach
 
 
-def _elects_safely(envelope: Envelope) -> str:
+def _why_no_safe_election(envelope: Envelope) -> str:
+    """Return why the system does not promise to elect a leader with all messages; empty if it does."""
     if envelope.claims.successor_has_all:
         return ""
     return "the next leader may lack messages" if envelope.fails_over else "the system elects no leader"
 
 
-def _replicas_vote(envelope: Envelope) -> str:
+def _why_no_votes(envelope: Envelope) -> str:
     return "" if envelope.claims.successor == "majority" else "the replicas do not vote"
 
 
-def _spares_a_follower(envelope: Envelope) -> str:
+def _why_no_follower_may_fail(envelope: Envelope) -> str:
     claims = envelope.claims
     return "" if claims.needed_replicas < claims.replicas else "a send needs every replica"
 
 
-def _has_two_followers(envelope: Envelope) -> str:
+def _why_too_few_replicas(envelope: Envelope) -> str:
     return "" if envelope.claims.replicas > 2 else "it needs three replicas"
 
 
-def _restarted_may_lead(envelope: Envelope) -> str:
+def _why_restarted_cannot_lead(envelope: Envelope) -> str:
     if envelope.claims.start_needs_last_node:
         return "restarted nodes wait for the node that stopped last"
     return "a restarted replica waits for the former leader" if envelope.claims.restarted_need_leader else ""
 
 
-def _syncs(envelope: Envelope) -> str:
+def _why_not_synced(envelope: Envelope) -> str:
     return "" if envelope.claims.leader_synced else "acknowledged messages are not synced"
 
 
-def _has_no_power_cut(envelope: Envelope) -> str:
+def _why_kill_is_redundant(envelope: Envelope) -> str:
+    """Return why killing all nodes needs no test of its own; empty if it needs one."""
     return "the power cut of all nodes includes it" if envelope.reach.get("power") is Reach.ANY else ""
 
 
-def _transfers(envelope: Envelope) -> str:
+def _why_no_transfer(envelope: Envelope) -> str:
+    """Return why a search cannot transfer the leadership; empty if it can."""
     return envelope.left_out.get("transfer", "")
 
 
-def _is_promoted(envelope: Envelope) -> str:
+def _why_no_promotion(envelope: Envelope) -> str:
     claims = envelope.claims
     return "" if claims.successor == "by-hand" and claims.replicas > 1 else "no operator chooses another leader"
 
 
-def _replaces_leader(envelope: Envelope) -> str:
-    return _elects_safely(envelope) if _is_promoted(envelope) else ""
+def _why_no_failover(envelope: Envelope) -> str:
+    """Return why neither a promotion nor a safe election can replace the leader; empty if one can."""
+    return _why_no_safe_election(envelope) if _why_no_promotion(envelope) else ""
 
 
-def _has_leader(envelope: Envelope) -> str:
+def _why_no_leader(envelope: Envelope) -> str:
     return "the system has no leader" if envelope.claims.successor == "leaderless" else ""
 
 
-def _redelivers(envelope: Envelope) -> str:
+def _why_no_redelivery(envelope: Envelope) -> str:
+    """Return why the settings do not promise redelivery after a consumer's crash; empty if they do."""
     claims = envelope.claims
     return "a consumer that dies may lose messages" if claims.to_acknowledge_late or claims.to_keep_progress else ""
 
@@ -67,7 +72,7 @@ SITUATIONS: Final = (
         id="smallest-quorum",
         title="only the smallest quorum has a message, and its leader returns last",
         exposes="votes that ignore the log; truncation to an old commit position",
-        conditions=(_elects_safely, _has_two_followers, _spares_a_follower),
+        conditions=(_why_no_safe_election, _why_too_few_replicas, _why_no_follower_may_fail),
         steps=steps.smallest_quorum,
         has_occurred=evidence.smallest_quorum,
         needs=frozenset({LoadNeed.SMALL_MESSAGES}),
@@ -76,7 +81,7 @@ SITUATIONS: Final = (
         id="followers-lose-power",
         title="the followers lose power within an fsync, and go on without their leader",
         exposes="followers that confirm before they sync",
-        conditions=(_elects_safely, _syncs, _restarted_may_lead, _spares_a_follower),
+        conditions=(_why_no_safe_election, _why_not_synced, _why_restarted_cannot_lead, _why_no_follower_may_fail),
         steps=steps.followers_lose_power,
         has_occurred=evidence.followers_lose_power,
     ),
@@ -84,7 +89,7 @@ SITUATIONS: Final = (
         id="all-lose-power",
         title="all nodes lose power within an fsync",
         exposes="a missing or late fsync; a log that is compacted before the store is synced",
-        conditions=(_syncs,),
+        conditions=(_why_not_synced,),
         steps=steps.all_lose_power,
         has_occurred=evidence.all_lose_power,
         needs=frozenset({LoadNeed.LARGE_MESSAGES}),
@@ -94,7 +99,7 @@ SITUATIONS: Final = (
         id="all-killed",
         title="all nodes are killed at once",
         exposes="messages that are only in memory",
-        conditions=(_has_no_power_cut,),
+        conditions=(_why_kill_is_redundant,),
         steps=steps.all_killed,
         has_occurred=evidence.all_killed,
     ),
@@ -102,7 +107,7 @@ SITUATIONS: Final = (
         id="retry-across-leaders",
         title="an acknowledgement is lost, and the retry reaches a new or restarted leader",
         exposes="message ids or sequence numbers that only the leader remembers",
-        conditions=(_has_leader,),
+        conditions=(_why_no_leader,),
         steps=steps.retry_across_leaders,
         has_occurred=evidence.retry_across_leaders,
         needs=frozenset({LoadNeed.RETRIES}),
@@ -111,7 +116,7 @@ SITUATIONS: Final = (
         id="consumers-hold-messages",
         title="the leader changes or restarts while consumers hold messages",
         exposes="deliveries that count as acknowledged; lost progress of a group",
-        conditions=(_has_leader, _redelivers),
+        conditions=(_why_no_leader, _why_no_redelivery),
         steps=steps.consumers_hold_messages,
         has_occurred=evidence.consumers_hold_messages,
         needs=frozenset({LoadNeed.CONSUMERS}),
@@ -120,7 +125,7 @@ SITUATIONS: Final = (
         id="stale-returns-first",
         title="a stale replica returns first",
         exposes="unclean elections",
-        conditions=(_elects_safely, _spares_a_follower),
+        conditions=(_why_no_safe_election, _why_no_follower_may_fail),
         steps=steps.stale_returns_first,
         has_occurred=evidence.stale_returns_first,
     ),
@@ -128,7 +133,7 @@ SITUATIONS: Final = (
         id="voters-restart",
         title="the voters crash right after an election, and then meet the old leader",
         exposes="terms and votes that are not stored",
-        conditions=(_elects_safely, _replicas_vote, _spares_a_follower),
+        conditions=(_why_no_safe_election, _why_no_votes, _why_no_follower_may_fail),
         steps=steps.voters_restart,
         has_occurred=evidence.voters_restart,
     ),
@@ -136,7 +141,7 @@ SITUATIONS: Final = (
         id="leader-paused",
         title="a paused leader wakes after its successor has acknowledged",
         exposes="leases; acknowledgements and reads of an old term",
-        conditions=(_elects_safely, _spares_a_follower),
+        conditions=(_why_no_safe_election, _why_no_follower_may_fail),
         steps=steps.leader_paused,
         has_occurred=evidence.leader_paused,
     ),
@@ -144,7 +149,7 @@ SITUATIONS: Final = (
         id="leader-cut-off",
         title="a successor acknowledges while the old leader is cut off",
         exposes="commits without a quorum; conflicting entries that are kept",
-        conditions=(_elects_safely, _spares_a_follower),
+        conditions=(_why_no_safe_election, _why_no_follower_may_fail),
         steps=steps.leader_cut_off,
         has_occurred=evidence.leader_cut_off,
         ends_run=True,
@@ -153,7 +158,7 @@ SITUATIONS: Final = (
         id="caught-up-replica-leads",
         title=f"a replica leads after it has caught up on {COMPACTED_BYTES // 10**6} MB, usually by a snapshot",
         exposes="gaps in a snapshot or a catch-up",
-        conditions=(_elects_safely, _spares_a_follower, _transfers),
+        conditions=(_why_no_safe_election, _why_no_follower_may_fail, _why_no_transfer),
         steps=steps.caught_up_replica_leads,
         has_occurred=evidence.caught_up_replica_leads,
         needs=frozenset({LoadNeed.LARGE_MESSAGES}),
@@ -163,7 +168,7 @@ SITUATIONS: Final = (
         id="leader-loses-disk",
         title="the leader loses its disk, and a successor acknowledges",
         exposes="fewer copies than promised; an incomplete copy for an empty node",
-        conditions=(_elects_safely, _spares_a_follower),
+        conditions=(_why_no_safe_election, _why_no_follower_may_fail),
         steps=steps.leader_loses_disk,
         has_occurred=evidence.leader_loses_disk,
         ends_run=True,
@@ -172,7 +177,7 @@ SITUATIONS: Final = (
         id="partition-after-member-change",
         title="a partition follows a change of members",
         exposes="a quorum of the former members; a new member that lacks messages",
-        conditions=(_elects_safely,),
+        conditions=(_why_no_safe_election,),
         steps=steps.partition_after_member_change,
         has_occurred=evidence.partition_after_member_change,
         ends_run=True,
@@ -181,7 +186,7 @@ SITUATIONS: Final = (
         id="promotion-during-lag",
         title="a follower is promoted while it lags",
         exposes="asynchronous replication",
-        conditions=(_is_promoted,),
+        conditions=(_why_no_promotion,),
         steps=steps.promotion_during_lag,
         has_occurred=evidence.promotion_during_lag,
         ends_run=True,
@@ -190,7 +195,7 @@ SITUATIONS: Final = (
         id="pending-at-failover",
         title="a delayed or half-committed message is pending at a failover after a lag",
         exposes="progress that is copied apart from the log",
-        conditions=(_replaces_leader,),
+        conditions=(_why_no_failover,),
         steps=steps.pending_at_failover,
         has_occurred=evidence.pending_at_failover,
         needs=frozenset({LoadNeed.WAITING_MESSAGES}),
@@ -200,7 +205,7 @@ SITUATIONS: Final = (
         id="rejected-at-failover",
         title="a message that a consumer has rejected awaits its redelivery at a failover after a lag",
         exposes="retries that only the leader knows of",
-        conditions=(_replaces_leader, _redelivers),
+        conditions=(_why_no_failover, _why_no_redelivery),
         steps=steps.rejected_at_failover,
         has_occurred=evidence.rejected_at_failover,
         needs=frozenset({LoadNeed.REJECTIONS}),

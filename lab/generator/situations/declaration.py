@@ -58,7 +58,7 @@ class Situation:
     the promise."""
 
     def refusal(self, envelope: Envelope) -> str:
-        """Return why a system with this envelope does not get the situation; empty if its claims call for it."""
+        """Return why this situation cannot be tested within the faults that a system tolerates; empty if it can."""
         for condition in self.conditions:
             if reason := condition(envelope):
                 return reason
@@ -68,14 +68,16 @@ class Situation:
         return ""
 
     def kinds(self, envelope: Envelope) -> tuple[str, ...]:
-        """Return the entries of ``nemesis.faults`` that prepare a cluster for the episode."""
+        """Return the distinct kinds of faults in this situation's steps, as entries of ``nemesis.faults``. The steps
+        are generated for placeholder nodes."""
         followers = tuple(f"follower-{number}" for number in range(1, envelope.claims.replicas))
         steps = self.steps(Outset(envelope, Load(), "leader", followers, "spare"))
         return tuple(dict.fromkeys(_word_of(step.kind) for step in steps))
 
 
 def _word_of(fault: str) -> str:
-    """Return a fault without the nodes that it names."""
+    """Return a fault as an entry of ``nemesis.faults``: ``kill`` for ``kill:broker-a-0``. Faults of clients or ports
+    stay whole."""
     kind = kind_of(fault)
     if names_clients(fault) or effects_of(fault).has(Need.PORT_FILTER):
         return fault
@@ -83,9 +85,9 @@ def _word_of(fault: str) -> str:
 
 
 def _why_not_tolerated(kind: str, envelope: Envelope) -> str:
-    """Return why an episode must not use this kind of fault on any nodes that it likes; empty if it may.
+    """Return why the system does not tolerate this kind of fault on arbitrary nodes; empty if it does.
 
-    Only one node is ever destroyed, and no other fault is active meanwhile.
+    For ``destroy`` one node is enough, since no situation destroys more or has another fault meanwhile.
     """
     if is_operation(kind):
         refused = envelope.refused_operations

@@ -18,24 +18,24 @@ _ABSENCES: Final = (*SILENCES, Effect.CUTS_NETWORK)
 
 
 def leader_cut_off(timeline: Timeline) -> bool:
-    """A successor acknowledged while the leader ran behind a partition."""
+    """Return whether a new leader acknowledged sends while the old one still ran behind a partition."""
     failovers = _failovers(timeline, Effect.CUTS_NETWORK)
     return any(leader not in timeline.down_at(fault.end) for fault, leader in failovers)
 
 
 def leader_paused(timeline: Timeline) -> bool:
-    """A successor acknowledged while the leader was frozen."""
+    """Return whether a new leader acknowledged sends while the old one was frozen."""
     return bool(_failovers(timeline, Effect.FREEZES_PROCESS))
 
 
 def leader_loses_disk(timeline: Timeline) -> bool:
-    """A successor acknowledged while the leader was away without its store."""
+    """Return whether a new leader acknowledged sends while the old one was down and had lost its store."""
     return bool(_failovers(timeline, Effect.LOSES_STORE))
 
 
 def smallest_quorum(timeline: Timeline) -> bool:
-    """Sends were acknowledged while the leader could not reach a follower, until the leader ended. A successor
-    acknowledged before it returned."""
+    """Return whether the leader acknowledged sends while cut off from a follower, then crashed, and a new leader
+    acknowledged sends before it returned."""
     for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
         for fault in timeline.faults_with(Effect.CUTS_NETWORK):
             if _separates(timeline, fault, leader) and _has_missed_sends(timeline, fault, crash):
@@ -44,7 +44,8 @@ def smallest_quorum(timeline: Timeline) -> bool:
 
 
 def stale_returns_first(timeline: Timeline) -> bool:
-    """A follower missed acknowledged sends until the leader ended, and was back while all others were down."""
+    """Return whether a follower missed acknowledged sends until the leader crashed, and came back while all up-to-date
+    replicas were down."""
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
         for absence in timeline.faults_with(*_ABSENCES):
             stale = timeline.taken_away(absence) - {leader}
@@ -55,7 +56,8 @@ def stale_returns_first(timeline: Timeline) -> bool:
 
 
 def followers_lose_power(timeline: Timeline) -> bool:
-    """All followers lost power during the fsync of a send. The leader ended before they were back, and they went on."""
+    """Return whether all followers lost power during an fsync, the leader crashed before they were back, and one of
+    them then took over."""
     for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
         for power in _power_cuts_in_fsync(timeline):
             if timeline.taken_away(power) == timeline.replicas - {leader} and power.is_active_at(crash.active):
@@ -64,7 +66,7 @@ def followers_lose_power(timeline: Timeline) -> bool:
 
 
 def voters_restart(timeline: Timeline) -> bool:
-    """All other replicas crashed right after they had replaced a leader that was cut off."""
+    """Return whether all other replicas crashed right after they had replaced a leader that was cut off."""
     for cut, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
         for crash in timeline.faults_with(Effect.ENDS_PROCESS):
             if not cut.is_active_at(crash.begin) or timeline.taken_away(crash) != timeline.replicas - {leader}:
@@ -76,18 +78,18 @@ def voters_restart(timeline: Timeline) -> bool:
 
 
 def all_lose_power(timeline: Timeline) -> bool:
-    """All replicas lost power during the fsync of a send."""
+    """Return whether all replicas lost power during the fsync of a send."""
     return any(timeline.replicas <= power.targets for power in _power_cuts_in_fsync(timeline))
 
 
 def all_killed(timeline: Timeline) -> bool:
-    """One fault ended all replicas right after an acknowledgement."""
+    """Return whether one fault ended all replicas right after an acknowledgement."""
     crashes = [fault for fault in timeline.faults_with(Effect.ENDS_PROCESS) if timeline.replicas <= fault.targets]
     return any(timeline.acknowledged_in(crash.begin - AT_ONCE_NS, crash.active) for crash in crashes)
 
 
 def caught_up_replica_leads(timeline: Timeline) -> bool:
-    """A replica missed `COMPACTED_BYTES` of acknowledged messages, and took over later."""
+    """Return whether a replica missed `COMPACTED_BYTES` of acknowledged messages, and became the leader later."""
     for absence in timeline.faults_with(*_ABSENCES):
         missed = sum(absence.active <= send.end <= absence.end for send in timeline.acknowledged)
         later_leaders = {takeover.node for takeover in timeline.takeovers if takeover.time > absence.end}
@@ -97,7 +99,7 @@ def caught_up_replica_leads(timeline: Timeline) -> bool:
 
 
 def partition_after_member_change(timeline: Timeline) -> bool:
-    """After a change of members, a partition separated the leader from another replica."""
+    """Return whether a partition separated the leader from another replica after a change of members."""
     changes = timeline.faults_with(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
     for fault in timeline.faults_with(Effect.CUTS_NETWORK):
         leader = timeline.leader_at(fault.begin)
@@ -107,7 +109,8 @@ def partition_after_member_change(timeline: Timeline) -> bool:
 
 
 def consumers_hold_messages(timeline: Timeline) -> bool:
-    """A message was delivered before the leader failed, and was still not handled when a node took over."""
+    """Return whether a message was delivered before the leader failed, and was still not handled when a node took
+    over."""
     for fault, _ in timeline.faults_of_leader(*_ABSENCES):
         takeover = next((one for one in timeline.takeovers if one.time > fault.active), None)
         if takeover and any(held.begin < fault.begin and takeover.time < held.end for held in timeline.held):
@@ -116,7 +119,8 @@ def consumers_hold_messages(timeline: Timeline) -> bool:
 
 
 def retry_across_leaders(timeline: Timeline) -> bool:
-    """A send began while the leader got requests and could not answer them, and succeeded after another takeover."""
+    """Return whether a send began while the leader's answers to all clients were dropped, and was acknowledged only
+    after a change or restart of the leader."""
     for fault in timeline.faults_with(Effect.CUTS_NETWORK):
         leader = timeline.leader_at(fault.begin)
         is_one_way = [(leader, host) in fault.cut and (host, leader) not in fault.cut for host in timeline.clients]
@@ -130,20 +134,21 @@ def retry_across_leaders(timeline: Timeline) -> bool:
 
 
 def promotion_during_lag(timeline: Timeline) -> bool:
-    """The leader got sends that it could not replicate, and ended. Then a follower was promoted."""
+    """Return whether the leader got sends that it could not replicate, then crashed, and a follower was promoted."""
     last_promotion = max((fault.begin for fault in timeline.faults_with(Effect.PROMOTES)), default=0)
     return any(lag.end <= last_promotion and _has_sends_in(timeline, lag) for lag in _lags_before_failover(timeline))
 
 
 def pending_at_failover(timeline: Timeline) -> bool:
-    """Messages that wait in the broker were sent just before a lag, which outlasted the periodic copies and ended with
-    a failover."""
+    """Return whether delayed or transactional messages were sent just before a replication lag that ended in a
+    failover. The lag must last at least one period of the broker's copying of progress."""
     lags = [lag for lag in _lags_before_failover(timeline) if lag.end - lag.begin >= timeline.periodic_copy_ns]
     return any(timeline.acknowledged_in(lag.begin - timeline.waiting_ns, lag.begin) for lag in lags)
 
 
 def rejected_at_failover(timeline: Timeline) -> bool:
-    """A rejected message had not come again when the leader crashed or was replaced during a lag."""
+    """Return whether a message that a consumer had rejected still awaited its redelivery when the leader crashed or was
+    replaced during a replication lag."""
     failovers = [lag.end for lag in _lags_before_failover(timeline)]
     for cut, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
         failovers += [one.time for one in timeline.takeovers_in(cut.active, cut.end) if one.node != leader]
@@ -156,6 +161,7 @@ def _failovers(timeline: Timeline, effect: Effect) -> list[tuple[ProvenFault, st
 
 
 def _separates(timeline: Timeline, partition: ProvenFault, leader: str) -> bool:
+    """Return whether a partition drops the leader's packets to at least one replica."""
     return any((leader, node) in partition.cut for node in timeline.replicas)
 
 
@@ -165,6 +171,7 @@ def _has_missed_sends(timeline: Timeline, lag: ProvenFault, crash: ProvenFault) 
 
 
 def _power_cuts_in_fsync(timeline: Timeline) -> list[ProvenFault]:
+    """Return the power cuts before which fsyncs were blocked while a send was under way."""
     power_cuts = timeline.faults_with(Effect.LOSES_UNSYNCED)
     return [fault for fault in power_cuts if fault.held_fsyncs and _has_sends_in(timeline, fault.held_fsyncs)]
 

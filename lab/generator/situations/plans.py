@@ -24,12 +24,12 @@ _SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_ME
 
 
 def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:
-    """Return the situations of the run that has the first wanted one, in the order in which it plays them.
+    """Spread the `wanted` fault situations evenly over as few runs as possible, and return the run with the first one.
 
-    All wanted ones are spread evenly over as few runs as possible. A run has at most one that must be its last.
+    Only situations that need the same kind of load share a run, and at most one that must come last (`ends_run`).
     """
-    separate = wanted[0].needs & _SEPARATE_LOADS
-    fitting = [one for one in SITUATIONS if one in wanted and one.needs & _SEPARATE_LOADS == separate]
+    load_needs = wanted[0].needs & _SEPARATE_LOADS
+    fitting = [one for one in SITUATIONS if one in wanted and one.needs & _SEPARATE_LOADS == load_needs]
     runs = [[one] for one in fitting if one.ends_run]
     while len(runs) * MOST_PER_RUN < len(fitting):
         runs.append([])
@@ -46,7 +46,7 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
     ``base`` must have the workload, the consumers and the retries that the situations need.
     """
     needs = frozenset[LoadNeed]().union(*(situation.needs for situation in chosen))
-    words = fault_words(chosen, envelope)
+    faults = fault_words(chosen, envelope)
     loaded = replace(base, load=_load_for(base.load, needs)) if base.load.sends_messages else base
     restarts_leader = any(PROMOTE not in situation.kinds(envelope) for situation in chosen)
     if base.load.sends_messages:
@@ -56,14 +56,14 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
         search_plan(loaded, envelope, seed),
         cluster=base.cluster,
         time_limit=MIN_TIME_LIMIT,
-        nemesis=Nemesis(faults=words, situations=tuple(one.id for one in chosen), adaptive=True, skip_missed=True),
+        nemesis=Nemesis(faults=faults, situations=tuple(one.id for one in chosen), adaptive=True, skip_missed=True),
     )
-    if PROMOTE in words:
+    if PROMOTE in faults:
         procedure = envelope.claims.return_procedure
         returns = procedure.returns if procedure and base.cluster.returns == WITH_STORE else ""
         plan = replace(plan, cluster=promoting_cluster(base.cluster, returns))
     has_large_messages = plan.load.sends_messages and plan.load.message_bytes >= max(MESSAGE_BYTES)
-    if "power" in words and has_large_messages and not plan.aging.is_wanted:
+    if "power" in faults and has_large_messages and not plan.aging.is_wanted:
         plan = replace(plan, aging=replace(plan.aging, messages=sends_until_compaction(plan.load)))
     return plan
 
@@ -77,6 +77,8 @@ def fault_words(situations: Sequence[Situation], envelope: Envelope) -> tuple[st
 
 
 def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
+    """Return the load with the message size, rate, clients and times that `needs` call for. Only keys that still have
+    their defaults are changed."""
     size = largest_bytes(load) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
     load = with_unset(load, Load(), message_bytes=size)
     load = with_unset(load, Load(), rate=rate_for(load.message_bytes))

@@ -33,7 +33,8 @@ RELEASE_S: Final = 12.0  # until a broker has released the messages that waited 
 
 
 def leader_cut_off(outset: Outset) -> list[FaultStep]:
-    """Cut the leader off from all but the clients. In the end it leads again, so that they read what it has kept."""
+    """Return steps that cut the leader off from all but the clients, and later make it the leader again, so that
+    clients read what it has kept."""
     return _then_led_by(outset, outset.leader, _until_rerouted(outset, "away", _isolation(outset.leader)))
 
 
@@ -43,19 +44,27 @@ def leader_paused(outset: Outset) -> list[FaultStep]:
 
 
 def smallest_quorum(outset: Outset) -> list[FaultStep]:
-    """Let only the followers that a send needs get the newest messages, and keep the leader away from the election.
+    """Return steps that let only a minimal quorum get the newest messages, and then kill the leader for the
+    election."""
+    if outset.envelope.claims.successor != "in-sync":
+        return _smallest_voting_quorum(outset)
+    stale, _ = _stale_and_holders(outset)
+    timeout = _failover_timeout(outset)
+    return [
+        _step("stale", _isolation(*stale), until=LAST),
+        _until_sends(outset, LAST, _kill(outset.leader), during="stale", outlasts=("stale",), await_service=timeout),
+    ]
 
-    Where replicas vote, their confirmations are late. They end before they hear that those messages are committed, so
-    that nothing but the rules of the election protects the messages. The stale followers keep running, since a node
-    that starts alone may not stand for election.
+
+def _smallest_voting_quorum(outset: Outset) -> list[FaultStep]:
+    """Return steps that delay the followers' confirmations, cut the `stale` followers off, kill the other followers
+    (the `holders` of the newest messages), and then kill the leader.
+
+    The holders die before they hear of the commit, so only the rules of the election protect those messages. The stale
+    followers keep running, since a node that starts alone may not stand for election.
     """
     stale, holders = _stale_and_holders(outset)
-    kill_leader = f"kill:{outset.leader}"
-    if outset.envelope.claims.successor == "in-sync":
-        return [
-            _step("stale", _isolation(*stale), until=LAST),
-            _until_sends(outset, LAST, kill_leader, during="stale", outlasts=("stale",), await_service=_limit(outset)),
-        ]
+    kill_leader = _kill(outset.leader)
     delay_s = min(LONGEST_DELAY_S, DELAY_SHARE * outset.envelope.election_s)
     late_answers = f"line:{outset.leader},way=in,to={_joined(*outset.followers)},delay={1000 * delay_s:.0f}ms"
     cut = _cut_between(outset.leader, stale)
@@ -70,10 +79,11 @@ def smallest_quorum(outset: Outset) -> list[FaultStep]:
 
 
 def stale_returns_first(outset: Outset) -> list[FaultStep]:
-    """Keep followers away while the others acknowledge, end those, and give the stale ones time to take over."""
+    """Return steps that keep some followers away (`stale`) while sends are acknowledged, then kill the leader and the
+    up-to-date followers (`holders`), and give the stale ones time to take over."""
     stale, holders = _stale_and_holders(outset)
     claims = outset.envelope.claims
-    when_stale: dict[str, Any] = {"during": "stale", "await_service": _limit(outset)}
+    when_stale: dict[str, Any] = {"during": "stale", "await_service": _failover_timeout(outset)}
     has_separate_electors = claims.successor == "in-sync" and claims.replication_port is None
     if has_separate_electors or not holders:
         others = _kill(outset.leader, *holders)
@@ -100,7 +110,7 @@ def voters_restart(outset: Outset) -> list[FaultStep]:
     """Cut the leader off, and crash the others as soon as they have elected. They then meet the former leader."""
     voters = _joined(*outset.followers)
     kind = "power" if outset.envelope.reach.get("power") is Reach.ANY else "kill"
-    crash = f"{kind}:{voters},when=elected,of={voters},within={math.ceil(_limit(outset).s)}s"
+    crash = f"{kind}:{voters},when=elected,of={voters},within={math.ceil(_failover_timeout(outset).s)}s"
     return [
         _step(LAST, _isolation(outset.leader), outlasts=("crash",)),
         _step("crash", crash, DOWN_S, during=LAST),
@@ -121,16 +131,16 @@ def caught_up_replica_leads(outset: Outset) -> list[FaultStep]:
     """Keep a follower away until the log that it lacks is compacted, and make it the leader once it has caught up."""
     follower = outset.followers[0]
     sends = sends_until_compaction(outset.load)
-    limit_s = _limit(outset).s + 2 * sends / outset.load.rate
+    limit_s = _failover_timeout(outset).s + 2 * sends / outset.load.rate
     return _then_led_by(outset, follower, _step("away", _kill(follower), limit_s, until=SENDS, sends=sends))
 
 
 def leader_loses_disk(outset: Outset) -> list[FaultStep]:
     """Destroy the leader's store. It returns only after the election, since it might vote for a stale replica."""
     destruction = f"destroy:{outset.leader},rejoin=yes,window=replication"
-    step = _step("away", destruction, 2 * _limit(outset).s, until=SENDS)
+    step = _step("away", destruction, 2 * _failover_timeout(outset).s, until=SENDS)
     if outset.envelope.claims.successor == "in-sync":
-        step = replace(step, at=rounded_duration(REJOINING_S), await_service=_limit(outset))
+        step = replace(step, at=rounded_duration(REJOINING_S), await_service=_failover_timeout(outset))
     return _then_led_by(outset, outset.leader, step)
 
 
@@ -196,7 +206,8 @@ def sends_until_compaction(load: Load) -> int:
 
 
 def _failover_after(outset: Outset, lag: str, lag_s: float) -> list[FaultStep]:
-    """Return a lag, the kill of the leader during it, and a promotion if the system needs one.
+    """Return steps that stop replication with the fault `lag`, kill the leader `lag_s` later, and promote a follower if
+    the system elects none.
 
     The lag outlasts the failover, since the leader's kernel still delivers what the process had sent.
     """
@@ -204,7 +215,7 @@ def _failover_after(outset: Outset, lag: str, lag_s: float) -> list[FaultStep]:
     if outset.envelope.fails_over:
         return [
             _step(LAST, lag, at_s=FILLING_S, outlasts=("leader",)),
-            _step("leader", kill, _limit(outset).s, until=ELECTION, during=LAST, at_s=lag_s),
+            _step("leader", kill, _failover_timeout(outset).s, until=ELECTION, during=LAST, at_s=lag_s),
         ]
     return [
         _step("lag", lag, at_s=FILLING_S, outlasts=("promotion",)),
@@ -227,25 +238,28 @@ def _stale_and_holders(outset: Outset) -> tuple[tuple[str, ...], tuple[str, ...]
     return outset.followers[:spare_count], outset.followers[spare_count:]
 
 
-def _limit(outset: Outset) -> Duration:
+def _failover_timeout(outset: Outset) -> Duration:
     """Return the longest wait for a failover and its first acknowledgements; an election may fail once."""
     return rounded_duration(2 * outset.envelope.election_s + outset.load.operation_timeout.s)
 
 
 def _head_start_s(outset: Outset) -> float:
+    """Return how long stale replicas run alone, so that they are the first candidates of an election."""
     return HEAD_START_SHARE * outset.envelope.election_s
 
 
 def _until_sends(outset: Outset, name: str, fault: str, **keys: Any) -> FaultStep:
-    return _step(name, fault, _limit(outset).s, until=SENDS, **keys)
+    """Return a step whose fault lasts until sends are acknowledged again, at most for the time of a failover."""
+    return _step(name, fault, _failover_timeout(outset).s, until=SENDS, **keys)
 
 
 def _until_rerouted(outset: Outset, name: str, fault: str) -> FaultStep:
     """Return a fault that leaves the leader's connections open, and lasts until sends reach its successor."""
-    return _step(name, fault, _limit(outset).s + outset.envelope.claims.rerouting_s, until=SENDS)
+    return _step(name, fault, _failover_timeout(outset).s + outset.envelope.claims.rerouting_s, until=SENDS)
 
 
 def _step(name: str, fault: str, lasting_s: float | None = None, *, at_s: float = 0.0, **keys: Any) -> FaultStep:
+    """Return a plan's step with the id `name`, which injects `fault` after `at_s`. `keys` are further fields of it."""
     lasting = None if lasting_s is None else rounded_duration(lasting_s)
     return FaultStep(id=name, kind=fault, at=rounded_duration(at_s), lasting=lasting, **keys)
 

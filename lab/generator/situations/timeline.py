@@ -94,4 +94,5 @@ class Timeline:
         return bool(successors) and self.acknowledged_in(successors[0].time, fault.end) > 0
 
     def _reached_count(self, node: str, fault: ProvenFault) -> int:
+        """Return how many replicas, including itself, a node's packets reach during a partition."""
         return sum((node, other) not in fault.cut for other in self.replicas)

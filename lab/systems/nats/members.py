@@ -31,7 +31,10 @@ async def add(leader: Node, node: Node, topic: str) -> None:
 
 
 async def remove(leader: Node, node: Node, topic: str) -> None:
-    """Remove the server from the cluster, and lower the number of replicas to those that remain."""
+    """Remove a server from the NATS cluster, and lower the stream's replicas to those that remain.
+
+    Raises RuntimeError if it cannot finish yet. The lab then calls it again, and finished steps are skipped.
+    """
     config, servers = stream_and_servers(leader, topic)
     replicas = config["num_replicas"]
     if servers > replicas:

@@ -57,6 +57,7 @@ class Register:
         self._revisions: Revisions = {None: 0}
 
     def disclaimer(self, settings: Settings) -> str:
+        """Return why NATS does not promise linearizability for the chosen kind of reads; empty without reads."""
         if settings[READS] not in DISCLAIMERS:
             raise ValueError(f"{READS}={settings[READS]}: write {' or '.join(DISCLAIMERS)}")
         return DISCLAIMERS[settings[READS]]
@@ -66,6 +67,8 @@ class Register:
         await request(node, f"STREAM.CREATE.{topic}", config, timeout_s=2)
 
     def operations(self, process: Process) -> Generator[Operation, Outcome, None]:
+        """Yield one client's operations without end: changes for a writer, and reads for a reader if they are
+        enabled."""
         if not process.only_reads:
             yield from self._changes(process)
         while process.settings[READS] != NO_READS:
@@ -98,6 +101,7 @@ class Client:
         self._revisions = revisions
 
     async def invoke(self, operation: Operation, timeout_s: float) -> int | None:
+        """Carry out a read, write or compare-and-set. Return a read's value; remember the revision of a written one."""
         subject = f"{SUBJECTS}.{operation.key}"
         if operation.name == "read":
             return await self._read(subject, timeout_s)
@@ -122,6 +126,7 @@ class Client:
         return value
 
     async def _direct_get(self, subject: str, timeout_s: float) -> int | None:
+        """Return a key's value as any replica has it; None if the key does not exist."""
         reply = await self._connection.request(f"$JS.API.DIRECT.GET.{STREAM}.{subject}", b"", timeout_s)
         status = (reply.headers or {}).get("Status")
         if status == "404":

@@ -26,7 +26,8 @@ ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)
 
 
 def switch_value(attribute: Attributes, name: str) -> Any:
-    """Return the value of one of `SWITCHES`, or its default."""
+    """Return a boolean attribute of the user's class ``System``, or its default. The default also applies if an older
+    file uses the name of a newer switch for something else, such as a method."""
     value = attribute(name, SWITCHES[name])
     return SWITCHES[name] if name in LATER_SWITCHES and not isinstance(value, str | int) else value
 
@@ -52,10 +53,10 @@ def attribute_needs(attribute: Attributes) -> list[tuple[str, str]]:
 
 
 def role_needs(roles: list[Role]) -> list[str]:
-    """Return what a list of roles needs and does not have."""
+    """Check the names, counts and start order of a system's roles. Return for each mistake what is needed instead."""
     names = [role.name for role in roles]
-    taken = {*TARGET_WORDS, REPLICA, "monitor", "partition", "site"}
-    taken -= {
+    reserved_names = {*TARGET_WORDS, REPLICA, "monitor", "partition", "site"}
+    reserved_names -= {
         "producer",
         "producers",
         "consumer",
@@ -66,8 +67,8 @@ def role_needs(roles: list[Role]) -> list[str]:
     for role in roles:
         if not isinstance(role.name, str) or not ROLE_NAME.fullmatch(role.name):
             return [f"up to 20 lower-case letters, digits and hyphens as the name of a role, not {short(role.name)}"]
-        is_usual = role.name == (BROKER if role is roles[0] else PROXY)
-        if (role.name in taken and not is_usual) or names.count(role.name) > 1:
+        may_use_reserved_name = role.name == (BROKER if role is roles[0] else PROXY)
+        if (role.name in reserved_names and not may_use_reserved_name) or names.count(role.name) > 1:
             mistakes.append(f"another name than {role.name!r} for a role, since that means something else in faults")
         if type(role.count) is not int or not 0 <= role.count <= NODES_MAX:
             mistakes.append(f"a count from 0 to {NODES_MAX} for the role {role.name}, not {number_text(role.count)}")

@@ -5,7 +5,7 @@ from lab.workload_catalogue.declaration import ClientNeed
 
 
 def unmet_needs(file: SystemFile) -> dict[ClientNeed, str]:
-    """See `Product.unmet_needs`."""
+    """Return the features of workloads that a system file's client lacks, each with the reason."""
     only_bodies = f"{file.name} sends only bodies; RocketMQ has this workload"
     unmet = dict.fromkeys((ClientNeed.DELAYS, ClientNeed.ORDERING_KEYS), only_bodies)
     if not file.has_positions:

@@ -66,9 +66,9 @@ class FileSource:
     def failure(self, error: BaseException, method: Callable[..., Any]) -> CallFailedError:
         """Return the failure of a call to a running cluster that raised this exception."""
         frames = traceback.extract_tb(error.__traceback__)
-        is_own = bool(frames) and frames[-1].filename == str(self.path)
+        was_raised_in_file = bool(frames) and frames[-1].filename == str(self.path)
         text = self.error_text(error, getattr(method, "__name__", ""), self.place(method))
-        failure = CallFailedError(text, is_mistake=is_own and isinstance(error, PROGRAMMING_ERRORS))
+        failure = CallFailedError(text, is_mistake=was_raised_in_file and isinstance(error, PROGRAMMING_ERRORS))
         failure.code = error_code(error)
         failure.is_refusal = is_answer(error) and not failure.is_mistake
         return failure
@@ -103,9 +103,12 @@ class FileSource:
         return CallFailedError(text, is_mistake=True)
 
     def error_text(self, error: BaseException, method: str = "", place: str = "") -> str:
-        """Return an exception as one line, with the last line of this file in its traceback, or else ``place``.
-        Of the lab's own code it has only the message, unless the exception looks like a bug."""
-        lines = [
+        """Return an exception as one line without passwords: ``FILE:LINE: method(): Type: message``.
+
+        `place` replaces ``FILE:LINE`` if the traceback does not pass this file. For a driver that the lab ships, only
+        the message is returned, unless the exception looks like a bug.
+        """
+        line_numbers = [
             frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(self.path)
         ]
         try:
@@ -113,12 +116,12 @@ class FileSource:
         except Exception:  # its own __str__ has failed
             text = ""
         if isinstance(error, SyntaxError) and error.filename == str(self.path):
-            lines = [error.lineno]
+            line_numbers = [error.lineno]
             text = error.msg
         is_labs_code = self._is_shipped or not self.source  # a compose file's driver has no source
         if is_labs_code and not isinstance(error, (*PROGRAMMING_ERRORS, KeyError, IndexError)):
             return visible_line(self.masked(_message_of(error, text, method))[:TEXT_MAX])
-        place = f"{self.name}:{lines[-1]}" if lines else place or self.name
+        place = f"{self.name}:{line_numbers[-1]}" if line_numbers else place or self.name
         kind = TimeoutError if isinstance(error, NoReturnError) else type(error)
         parts = (place, f"{method}()" if method else "", kind.__name__, self.masked(text)[:TEXT_MAX])
         return visible_line(": ".join(part for part in parts if part))
@@ -143,7 +146,8 @@ class FileSource:
         return mistakes
 
     def attribute_place(self, name: str, class_name: str = "System") -> str:
-        """Return the file's name, with the line that sets an attribute of a class, or else the class's."""
+        """Return ``FILE:LINE`` of the last assignment to a class's attribute, or else of the class; without it,
+        ``FILE``."""
         statements = ast.parse(self.source).body
         classes = [one for one in statements if isinstance(one, ast.ClassDef) and one.name == class_name]
         if not classes:
@@ -174,7 +178,7 @@ def takes(method: Callable[..., Any], arguments: tuple[str, ...]) -> bool:
 
 
 def _message_of(error: BaseException, text: str, method: str) -> str:
-    """Return what an exception with this text means to a user. Some libraries say it only by the name of its class."""
+    """Return an exception's message for users. Without a text, a class such as ``NoLeader`` gives "no leader"."""
     if isinstance(error, TimeoutError):
         return f"the request {method!r} timed out" + (f": {text}" if text else "")
     return text or re.sub(r"(?<=[a-z])(?=[A-Z])", " ", type(error).__name__).lower()
@@ -190,5 +194,5 @@ def short(value: object) -> str:
 
 
 def number_text(value: object) -> str:
-    """Return a value that should be a whole number, with its type if it is none, since that may not show."""
+    """Render a value that should be an integer for an error message, as in ``3`` or ``3.0 of type float``."""
     return short(value) if is_whole(value) or value is None else f"{short(value)} of type {type(value).__name__}"

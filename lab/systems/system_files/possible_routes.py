@@ -21,10 +21,12 @@ def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
         return plan
     promise = file.promise(plan)
     possible_sharing = promise.sharing or (UNSHARED if promise.consuming_removes else OVERLAPPING)
-    sharing = max(plan.load.sharing, possible_sharing, key=SHARINGS.index)
+    sharing = max(plan.load.sharing, possible_sharing, key=SHARINGS.index)  # the more restrictive one
     filters = plan.load.filters and _can_filter(file) and not promise.limits
-    if BOUND in (sharing, possible_sharing) and not (sharing == possible_sharing and filters and _can_bind(file, plan)):
-        sharing = UNSHARED
+    if BOUND in (sharing, possible_sharing):  # a queue for each group, bound to an exchange
+        can_use_bindings = sharing == possible_sharing and filters and _can_bind(file, plan)
+        if not can_use_bindings:
+            sharing = UNSHARED
     return replace(plan, load=replace(plan.load, filters=filters, sharing=sharing))
 
 

@@ -13,8 +13,9 @@ CHANGED: Final = "membership-changed"
 
 
 def note_membership(node: Node, *, is_member: bool) -> None:
-    """Record that a broker has been added or removed."""
-    if is_member == (node.name in node.spares):
+    """Record that a broker was added or removed. A marker file exists while its membership differs from the start."""
+    was_member_at_start = node.name not in node.spares
+    if is_member != was_member_at_start:
         (node.folder / CHANGED).touch()
     else:
         (node.folder / CHANGED).unlink(missing_ok=True)
@@ -28,5 +29,6 @@ def present_brokers(nodes: Sequence[Node], first: int = 0) -> tuple[Node, ...]:
 
 
 def _is_member(node: Node) -> bool:
+    """Return whether a broker is in the cluster now: a spare that was added, or an initial one that was not removed."""
     has_changed = (node.folder / CHANGED).exists()
     return has_changed if node.name in node.spares else not has_changed

@@ -35,6 +35,7 @@ def promise_mistakes(
 
 
 def _count_mistakes(promise: Promise, settings: Settings, node_count: int) -> Iterator[str]:
+    """Yield a message for each number of nodes in a system's promise that does not fit the cluster's size."""
     if not _is_between(promise.copies, 1, node_count):
         yield f"says copies={number_text(promise.copies)}; the cluster has {node_count} node(s)"
     elif promise.replicas is not None and not _is_between(promise.replicas, promise.copies, node_count):
@@ -45,6 +46,7 @@ def _count_mistakes(promise: Promise, settings: Settings, node_count: int) -> It
 
 
 def _type_mistakes(promise: Promise) -> Iterator[str]:
+    """Yield a message for each field of a system's promise that has the wrong type."""
     to_be_atomic = promise.to_be_atomic
     tables: dict[str, object] = {
         "untried_faults": promise.untried_faults,
@@ -70,12 +72,14 @@ def _is_between(count: object, least: int, most: int) -> bool:
 
 
 def _are_needs(needs: object, counts: Mapping[str, int]) -> bool:
+    """Return whether `needs` maps known roles to numbers of nodes, each at most the role's size in `counts`."""
     if not isinstance(needs, Mapping):
         return False
     return all(_is_between(count, 0, counts.get(role, -1)) for role, count in needs.items())
 
 
 def _is_advice(advice: object, is_setting: Callable[[str], bool]) -> bool:
+    """Return whether a value is a table of known settings and of changes to the topology, whose counts are numbers."""
     if not isinstance(advice, Mapping):
         return False
     remedy = Remedy.from_table({str(key): value for key, value in advice.items()})
@@ -88,11 +92,16 @@ def _is_list_of(values: object, is_item: Callable[[object], bool]) -> bool:
 
 
 def _is_repair(repair: object) -> bool:
-    texts = (repair.sign, repair.procedure, repair.source) if isinstance(repair, Repair) else (None,)
+    """Return whether a value is a `Repair` whose three texts are not empty."""
+    if not isinstance(repair, Repair):
+        return False
+    texts = (repair.sign, repair.procedure, repair.source)
     return all(isinstance(text, str) and text for text in texts)
 
 
 def _is_limit(limit: object) -> bool:
+    """Return whether a value is a valid retention `Limit`: it has exactly one of `messages`, `size` and `age_s`, and no
+    negative number. Only the age may be a float."""
     if not isinstance(limit, Limit) or not isinstance(limit.setting, str) or type(limit.overhead) is not int:
         return False
     given = [amount for amount in (limit.messages, limit.size, limit.age_s) if amount is not None]

@@ -30,6 +30,8 @@ def with_plain_numbers(value: Value) -> Value:
 
 
 def _plain(value: Any) -> Any:
+    """Return a value with subclasses of int and float converted to those types, recursively. A container without any is
+    returned as the same object."""
     if is_whole(value) and not isinstance(value, Signals):
         return int(value)
     if isinstance(value, float):
@@ -47,5 +49,5 @@ def _plain(value: Any) -> Any:
 
 
 def _changed(members: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
-    """Return the plain form of each member that is not plain yet, by its index, key or name."""
+    """Return by key the converted form of each member that is or contains a subclass of int or float."""
     return {key: plain for key, member in members if (plain := _plain(member)) is not member}

@@ -28,13 +28,16 @@ class _Truncation:
 
 
 def torn_message_loaded(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A message that was never acknowledged is damaged, and the power was cut while it was being written."""
+    """Recognize a message that a power cut has torn while it was written. Return an empty sequence for a match, since
+    no log line shows it, and otherwise None."""
     return () if (trace.outcome, trace.cause) == (DAMAGED, TORN_WRITE) else None
 
 
 def repair_cut_at_loaded_damage(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A repair after the lost sends has cut the file at a value that ends in zeros, and that a crash before those sends
-    had left."""
+    """Recognize a loss by a repair that truncated the append-only file at a zero-filled value from an earlier crash.
+
+    Return an empty sequence for a match, since no log line shows it, and otherwise None.
+    """
     for repair in _repairs_after_sends(trace):
         for crash in trace.crashes:
             sizes = {path.rpartition("/")[2]: size for path, size in crash.file_sizes.items()}
@@ -45,8 +48,11 @@ def repair_cut_at_loaded_damage(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def repair_cut_at_open_transaction(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """A start before the lost sends has truncated the file, and a repair after them has cut it at a lower offset. What
-    the start had kept was therefore an unfinished transaction, unless it has a value that ends in zeros."""
+    """Recognize a loss by a repair that truncated the append-only file at an unfinished transaction.
+
+    The sign is that an earlier start truncated the file at a higher offset, and kept no zero-filled value. Return that
+    start's log line, or None without a match.
+    """
     for repair in _repairs_after_sends(trace):
         for start in _truncations_of_file(trace, repair):
             kept_zeros = repair.zeroed_value is not None and repair.zeroed_value < start.size
@@ -57,6 +63,7 @@ def repair_cut_at_open_transaction(trace: LossTrace) -> Sequence[LogEntry] | Non
 
 
 def _repairs_after_sends(trace: LossTrace) -> list[_Truncation]:
+    """Return the repairs of the file after the lost messages were acknowledged; none if a fault corrupted the store."""
     if trace.outcome != LOST or any(Effect.CORRUPTS_STORE in fault.effects for fault in trace.faults):
         return []
     return [repair for repair in _repairs(trace) if repair.time > trace.last_ack]
@@ -73,6 +80,8 @@ def _drops_all_since(trace: LossTrace, repair: _Truncation, started: int) -> boo
 
 
 def _repairs(trace: LossTrace) -> Iterator[_Truncation]:
+    """Yield the truncation that each run of the repair tool reports, in a line such as ``AOF analyzed: filename=F,
+    size=90, ok_up_to=70``."""
     for run in trace.repairs:
         output = "\n".join(run.output)
         if files := _ANALYZED.findall(output):

@@ -21,6 +21,7 @@ class Lock:
     model = "mutex"
 
     def disclaimer(self, settings: Settings) -> str:
+        """Return why Valkey does not promise a safe lock with these settings; empty if it does."""
         if settings.roles["broker"] > 1:
             return "Valkey does not promise that a lock survives a failover, since it replicates asynchronously."
         values = settings.resolved(DECLARED)
@@ -29,7 +30,8 @@ class Lock:
         return "Valkey promises that a lock survives a crash only with appendonly=yes and appendfsync=always."
 
     def operations(self, process: Process) -> Generator[Operation | Pause, Outcome, None]:
-        """A lock whose holder was retired stays taken, until all clients move on to the next key."""
+        """Acquire, hold and release the lock without end. After an unknown outcome it may stay taken, until all clients
+        move on to the next key."""
         while True:
             key = process.key
             token = process.fresh()
@@ -65,6 +67,8 @@ class Client:
         self._server.close()
 
     def _acquire(self, name: str, token: int, timeout_s: float) -> None:
+        """Take the lock with SET NX, and WAIT for the replicas. Raises Rejected if it is taken, NotApplied if the
+        server refuses the write, and TimeoutError if too few replicas confirm it."""
         commands = self._server.pipeline(transaction=False)  # WAIT counts only the writes of its own connection
         commands.set(name, token, nx=True)
         if self._replicas:

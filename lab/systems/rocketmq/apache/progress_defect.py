@@ -29,8 +29,11 @@ _OF_TRANSACTIONS: Final[CopyLines] = {
 
 
 def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the log line that shows that a slave copied its master's progress after the lost messages were sent, and
-    then took over with a shorter log; else None. The final logs must hold the messages in one internal topic only."""
+    """Recognize the defect in which a lagging slave copies its master's delivery progress and then takes over, so that
+    messages stay in an internal topic.
+
+    Return the slave's log line about the copy, or no lines if that topic logs none. Return None for any other loss.
+    """
     waiting_in = _internal_topics(trace)
     if len(waiting_in) != 1 or not waiting_in <= copy_lines.keys():
         return None
@@ -39,18 +42,21 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
         if (pattern := copy_lines[topic]) is None:
             return ()
         if trace.outcome == NEVER_HANDLED and (promoted < trace.last_ack or _records_per_message(trace, node) != {2}):
-            continue
+            continue  # a rejected message needs two records there: the original, and its waiting retry
         if lines := [line for time, _, line in trace.logged(node, pattern) if trace.first_sent <= time <= promoted]:
             return lines[-1:]
     return None
 
 
 def retries_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return no lines if a lagging slave took over with the rejected messages, and has no retry of any; else None."""
+    """Recognize the defect in which a lagging slave takes over with rejected messages, but without their retries.
+
+    Return an empty sequence for a match, since no log line shows it, and otherwise None.
+    """
     if trace.outcome != NEVER_HANDLED or trace.cause != REFUSED:
         return None
-    for node, promoted in _promotions_during_lag(trace):
-        if trace.last_ack <= promoted and _records_per_message(trace, node) == {1}:
+    for node, promoted_at in _promotions_during_lag(trace):
+        if trace.last_ack <= promoted_at and _records_per_message(trace, node) == {1}:  # only the originals
             return ()
     return None
 
@@ -63,7 +69,8 @@ def _internal_topics(trace: LossTrace) -> frozenset[str]:
 
 
 def _records_per_message(trace: LossTrace, node: str) -> set[int]:
-    """Return how often a node's final log has the messages. A retry adds one record, and its release another."""
+    """Return the distinct numbers of records that a node's final log has per affected message; none if it lacks a
+    message. A retry adds one record, and its redelivery another."""
     counts = Counter(copy.sent for copy in trace.copies.get(node, ()))
     return set(counts.values()) if len(counts) == trace.messages else set()
 

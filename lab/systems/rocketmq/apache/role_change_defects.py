@@ -36,7 +36,8 @@ def stale_master_address(trace: LossTrace) -> Sequence[LogEntry] | None:
     approval = _last_line(trace, masters[0], _APPROVED, until) if len(masters) == 1 else None
     if approval is None:
         return None
-    in_sync = approval[0]["ids"].split(",")
+    approval_match, _ = approval
+    in_sync = approval_match["ids"].split(",")
     wrong_connections = [lines for node in trace.logs if (lines := _wrong_connection(trace, node, until))]
     if wrong_connections and len(in_sync) + len(wrong_connections) == len(trace.logs):
         return wrong_connections[0]
@@ -70,6 +71,7 @@ def _beginnings(trace: LossTrace, node: str, epoch: int) -> dict[int, LogEntry]:
 
 
 def _was_master(trace: LossTrace, node: str, until: int) -> bool:
+    """Return whether the last change of role that a node logged before the time `until` made it the master."""
     change = _last_line(trace, node, _ROLE_CHANGED, until)
     return change is not None and change[0]["role"] == "master"
 

@@ -89,11 +89,11 @@ class LocalTransactions:
             value = value_of(context.run, process.thread, op.counter)
             commits = rng.random() >= ROLLBACK_SHARE
             is_silent = rng.random() < SILENT_SHARE
-            f = "send" if commits else "rollback"
-            process.invoke(f, value, queue=str(op.queue), intended=clocks.zero_ns + op.at_ns)
+            operation_name = "send" if commits else "rollback"
+            process.invoke(operation_name, value, queue=str(op.queue), intended=clocks.zero_ns + op.at_ns)
             with calls.context():
                 completion = await self._transact(calls, op.queue, value, commits=commits, is_silent=is_silent)
-            process.complete(f, value, completion, queue=str(op.queue), attempts=calls.attempts)
+            process.complete(operation_name, value, completion, queue=str(op.queue), attempts=calls.attempts)
             if commits:
                 count_send(context, completion, op.queue)
 
@@ -108,6 +108,8 @@ class LocalTransactions:
     async def _transact(
         self, calls: TransactionCalls, queue: Queue, value: str, *, commits: bool, is_silent: bool
     ) -> Completion:
+        """Run one transaction, and return its outcome for the history: send the half message, wait, decide locally, and
+        tell the broker. With `is_silent` the broker is not told, and has to ask."""
         begun = await calls.begin(queue, body_of(value, self._load.message_bytes, noise=self._load.bodies == NOISE))
         if isinstance(begun, Completion):
             self._state.add(Mark.ROLLED_BACK, value)

@@ -7,7 +7,7 @@ from lab.workload_catalogue.declaration import ClientNeed
 
 
 def unmet_needs(plan: Plan) -> dict[ClientNeed, str]:
-    """See `Product.unmet_needs`."""
+    """Return the features of workloads that the plan's RocketMQ client or brokers lack, each with the reason."""
     load = plan.load
     unmet = {ClientNeed.PROGRESS_IN_TRANSACTIONS: "that needs a system file with transactions, such as Kafka's"}
     if load.pops and load.client != GRPC:

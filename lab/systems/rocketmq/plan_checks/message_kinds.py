@@ -45,15 +45,21 @@ def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
         text = f"load.retries has no effect: workload {load.workload} names the queue, and client java then tries once"
         yield Mistake(text, ("load", "retries"), (WORKLOAD,))
     if load.traits.in_transactions:
-        settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)
-        interval_ms, checks = (settings[key] for key in CHECK_BACKS)
-        needed_s = plan.time_limit.s + 2 * plan.drain.recover_within.s
-        if interval_ms.isdecimal() and checks.isdecimal() and int(interval_ms) * int(checks) < needed_s * 1000:
-            yield Mistake(
-                f"transactionCheckMax = {checks}: brokers could give a transaction up while its producer is cut off, "
-                "which cannot be told from a loss; leave it out",
-                ("broker", "transactionCheckMax"),
-            )
+        yield from _check_back_mistakes(plan)
+
+
+def _check_back_mistakes(plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake if brokers could stop asking about an open transaction before the run is over."""
+    settings = {key: str(value) for key, value in CHECK_BACKS.items()} | values_of(plan)
+    interval_ms = settings["transactionCheckInterval"]
+    checks = settings["transactionCheckMax"]
+    needed_s = plan.time_limit.s + 2 * plan.drain.recover_within.s
+    if interval_ms.isdecimal() and checks.isdecimal() and int(interval_ms) * int(checks) < needed_s * 1000:
+        yield Mistake(
+            f"transactionCheckMax = {checks}: brokers could give a transaction up while its producer is cut off, "
+            "which cannot be told from a loss; leave it out",
+            ("broker", "transactionCheckMax"),
+        )
 
 
 def _names_with(need: ClientNeed) -> str:
@@ -69,7 +75,8 @@ def with_message_kind_needs(plan: Plan) -> Plan:
 
 
 def release_within_s(plan: Plan) -> int:
-    """Return how long a healthy master may take after the load to release all of its messages."""
+    """Return how long a healthy master may take after the load to make all delayed or transactional messages
+    readable."""
     load = plan.load
     if not load.traits.in_transactions:
         return RELEASE_S + load.declared.longest_delay_s

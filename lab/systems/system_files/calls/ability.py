@@ -43,7 +43,7 @@ class FileCalls:
         return NodeConnection(self.workload, node, self._enter)
 
     async def call(self, node: str, operation: Operation) -> Outcome:
-        """See `Calls`."""
+        """Carry out one operation through a new connection to a node, and return its outcome."""
         connection = self.connection(node)
         try:
             reply = await connection.invoke(operation, self._timeout_s)

@@ -34,6 +34,7 @@ class _Pauses:
     turns: int = 0  # left out since the client's last operation
 
     def remaining(self, schedule: Iterable[Op]) -> Iterator[Op]:
+        """Yield the scheduled turns that are not within a pause, and count the others."""
         for turn in schedule:
             if turn.at_ns < self.until_ns:
                 self.turns += 1
@@ -53,20 +54,21 @@ class CallClients(Clients):
         self._processes = {thread: CallProcess(self.context, thread, workload, served) for thread in self.threads}
 
     def process(self, thread: Thread) -> ClientProcess:
-        """See `Clients`."""
+        """Raise LabBugError: only workloads with messages have processes that send or read them."""
         raise LabBugError("a workload without messages has no thread that sends or reads them")
 
     async def close(self) -> None:
-        """See `Clients`."""
+        """Close the connection of each client thread."""
         for process in self._processes.values():
             process.drop_client()
 
     def load(self, clocks: Clocks) -> list[Work]:
-        """See `Clients`."""
+        """Return a coroutine for each thread that calls operations during the load."""
         return [self._call_loop(thread, clocks) for thread in self.threads if thread.kind is Kind.CALL]
 
     async def read_keys(self, reads: FinalReads) -> Unread:
-        """See `Clients`. Each broker is asked for every key, and one answer is enough."""
+        """Make the final reads at each broker, if this host has the thread for them. Return how many no broker
+        answered."""
         for thread, process in self._processes.items():
             if thread.kind is Kind.FINAL_READ:
                 nodes = [node for node in present_brokers(self._nodes) if node.name not in reads.excluded]
@@ -74,21 +76,25 @@ class CallClients(Clients):
         return Unread()
 
     async def _call_loop(self, thread: Thread, clocks: Clocks) -> None:
+        """Run one client thread: at each scheduled turn, carry out the workload's next operation or pause.
+
+        After an unknown outcome, the workload's generator starts again as a new logical process.
+        """
         context = self.context
         process = self._processes[thread]
         # A restarted worker begins above the numbers of the killed one, which took less than one in a microsecond.
         first_number = clocks.load.joined_ns // 1000 * context.threads + thread.number + 1
-        numbers = itertools.count(first_number, context.threads)
+        unique_numbers = itertools.count(first_number, context.threads)
         pauses = _Pauses()
         schedule = pauses.remaining(send_schedule(context.plan, context.seed, thread, self._overtime_ns))
         operations: Operations | None = None
-        next_look_ns = 0
+        next_node_choice_ns = 0
         async for turn in due_operations(clocks.load, schedule, context.tally):
-            if turn.at_ns >= next_look_ns:
+            if turn.at_ns >= next_node_choice_ns:
                 node = present_brokers(self._nodes, thread.number)[0]
-                next_look_ns = turn.at_ns + MEMBERS_NS
+                next_node_choice_ns = turn.at_ns + MEMBERS_NS
             if operations is None:
-                operations = self._operations(process, clocks, numbers)
+                operations = self._operations(process, clocks, unique_numbers)
             step = operations.next_step()
             if step is None:
                 return
@@ -118,7 +124,8 @@ class CallClients(Clients):
 
 
 async def _read_all(process: CallProcess, nodes: Sequence[Node], reads: FinalReads) -> Unread:
-    """Make the reads through each node, and repeat those that no node has answered until the deadline."""
+    """Make the final reads through each node, and repeat unanswered ones until the deadline. Return how many no node
+    has answered, with the last error."""
     unread = set(range(len(reads.operations)))
     error = ""
     while unread and nodes:

@@ -49,13 +49,16 @@ class NodeConnection:
         self._client: Any = None
 
     async def invoke(self, operation: Operation, timeout_s: float) -> Reply:
-        """Carry out one operation; the first call makes the client."""
+        """Carry out one operation with the user's client, connecting first if necessary, and return how it ended.
+
+        After an unexpected error a read has failed, while the outcome of a write is unknown ("info").
+        """
         try:
             await self._open()
         except CallFailedError as failure:
             return _failed("fail", "NOT_SENT", failure)
         method = self._client.invoke
-        uncertain = "fail" if operation.name in self._workload.reads else "info"
+        kind_after_error = "fail" if operation.name in self._workload.reads else "info"
         try:
             result = await self._thread.call(partial(method, operation, timeout_s), timeout_s + SEND_GRACE_S)
         except Rejected as rejection:
@@ -67,12 +70,12 @@ class NodeConnection:
             return _failed("fail", "NOT_APPLIED", refusal)
         except Exception as error:
             unexpected = self._file.failure(error, method)
-            return _failed(uncertain, unexpected.code, unexpected)
+            return _failed(kind_after_error, unexpected.code, unexpected)
         try:
             return Reply(Completion("ok"), json_copy(result), is_served=True)
         except ValueError as expected:
             wrong = self._file.wrong_result(method, result, str(expected))
-            return _failed(uncertain, wrong.code, wrong, breaks_contract=True)
+            return _failed(kind_after_error, wrong.code, wrong, breaks_contract=True)
 
     async def close(self) -> None:
         """Close the client, whatever it raises, and end its thread."""
@@ -84,6 +87,7 @@ class NodeConnection:
             self._thread.close()
 
     async def _open(self) -> None:
+        """Create the user's client unless it exists, and check its methods. Raises CallFailedError."""
         if self._client is not None:
             return
         method = self._workload.instance.client
@@ -99,5 +103,6 @@ class NodeConnection:
 
 
 def _failed(kind: str, code: str, failure: CallFailedError, *, breaks_contract: bool = False) -> Reply:
+    """Return the reply for a call that did not succeed. `kind` is "fail", or "info" for an unknown outcome."""
     completion = Completion(kind, {"error": fault_text(code, "request", str(failure))}, failure.is_refusal)
     return Reply(completion, failure=failure, breaks_contract=breaks_contract)

@@ -35,16 +35,16 @@ class LogicalProcess:
 
     @property
     def elapsed_s(self) -> float:
-        """See `Process`."""
+        """The seconds since the load began."""
         return max(0, self.clock.now()) / 1e9
 
     @property
     def key(self) -> str:
-        """See `Process`."""
+        """The key that all clients use now, such as ``k4-RUN``. It changes every `KEY_S` seconds."""
         return f"k{int(self.elapsed_s // KEY_S)}{key_suffix(self.run)}"
 
     def fresh(self) -> int:
-        """See `Process`."""
+        """Return a number that no other call returns in this run."""
         return next(self.unused_numbers)
 
 
@@ -67,15 +67,22 @@ class Operations:
             raise SetupError(str(workload.file.wrong_result(method, self._generator, "a generator")))
 
     def next_step(self) -> Operation | Pause | None:
-        """Return what the client does in its turn; None if the generator has ended."""
+        """Return the client's next operation or pause; None if the generator has ended.
+
+        A client that only reads skips other operations, and gives up its turn after `SKIPS_MAX` of them.
+        """
         for _ in range(SKIPS_MAX):
             step = self._resume()
             self.outcome = Outcome(ok=isinstance(step, Pause))
-            if not isinstance(step, Operation) or not self._only_reads or step.name in self._workload.reads:
+            is_write = isinstance(step, Operation) and step.name not in self._workload.reads
+            is_skipped = is_write and self._only_reads
+            if not is_skipped:
                 return step
         return Pause(0)
 
     def _resume(self) -> Operation | Pause | None:
+        """Send the last outcome to the user's generator, and return what it yields; None at its end. Raises
+        SetupError."""
         try:
             step: Operation | Pause = self._generator.send(self.outcome)
         except StopIteration:

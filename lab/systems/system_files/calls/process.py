@@ -15,6 +15,16 @@ from lab.workloads.outcomes import Completion
 from lab.workloads.recorded_calls import CALL
 
 
+def _event_fields(node: Node, operation: Operation, round_number: int | None) -> dict[str, object]:
+    """Return the fields that the invocation and the completion of a call both have in the history."""
+    fields: dict[str, object] = {"node": node.name, "round": round_number}
+    if operation.key is not None:
+        fields["key"] = str(operation.key)
+    if isinstance(operation.key, int):
+        fields["key_is_number"] = True
+    return fields
+
+
 class CallProcess(RecordedProcess):
     """A process of the history with the client of a workload.
 
@@ -37,11 +47,7 @@ class CallProcess(RecordedProcess):
         if self._connection is None or self._connection.node is not node:
             self.drop_client()
             self._connection = NodeConnection(self._workload, node)
-        fields: dict[str, object] = {"node": node.name, "round": round_number}
-        if operation.key is not None:
-            fields["key"] = str(operation.key)
-        if isinstance(operation.key, int):
-            fields["key_is_number"] = True
+        fields = _event_fields(node, operation, round_number)
         value = [operation.name, json_copy(operation.value)]
         self.invoke(CALL, value, **fields, **schedule)
         try:
@@ -64,7 +70,7 @@ class CallProcess(RecordedProcess):
         return reply
 
     def drop_client(self) -> None:
-        """See `RecordedProcess`."""
+        """Close the connection in the background, so that the next call opens a new one."""
         if self._connection is not None:
             self.context.close_in_background(self._connection.close())
         self._connection = None

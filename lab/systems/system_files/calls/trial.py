@@ -41,6 +41,8 @@ class OperationsTrial:
             raise last_failure
 
     async def _count_changes(self, node: str) -> int:
+        """Run `TURNS` steps of the workload at one node, and return how many writes succeeded. Raises
+        CallFailedError."""
         workload = self._calls.workload
         number = next(self._numbers)
         process = LogicalProcess(

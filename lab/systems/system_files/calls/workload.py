@@ -28,6 +28,7 @@ class FileWorkload:
     """
 
     def __init__(self, file: FileSource, definition: Any) -> None:
+        """Instantiate the user's workload and its model if they are classes, and check them. Raises PlanError."""
         self.file = file
         self.digest = digest_of(file.source)
         self.instance: Any = file.call_now("__init__", definition) if callable(definition) else definition
@@ -60,12 +61,16 @@ class FileWorkload:
         return ModelTraits(name=name, is_own=is_own, reads=self.reads, disclaimer=disclaimer)
 
     def _member(self, name: str, default: Any) -> Any:
+        """Return an attribute of the user's workload, or the default. Raises PlanError if reading it fails."""
         return self.file.call_now(name, lambda: getattr(self.instance, name, default))
 
     def _place(self, attribute: str) -> str:
+        """Return ``FILE:LINE`` of the assignment of a workload's attribute, for a message."""
         return self.file.attribute_place(attribute, type(self.instance).__name__)
 
     def _method_mistakes(self) -> Iterator[str]:
+        """Yield a message for each method of the workload that is missing, has wrong arguments, or must not be
+        async."""
         present = {name: arguments for name, arguments in OPTIONAL_METHODS.items() if self.has(name)}
         yield from self.file.signature_mistakes(self.instance, {**METHODS, **present})
         operations = self._member("operations", None)
