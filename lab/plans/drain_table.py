@@ -29,3 +29,7 @@ class Drain(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
         bool,
         key_doc("once two messages are acknowledged at one position, end the load and wait only briefly", True),
     ] = False
+    skip_handling: Annotated[
+        bool,
+        key_doc("after the healing, consumers empty a work queue without waiting for load.handling", True),
+    ] = False

@@ -10,16 +10,23 @@ from lab.workloads.values import thread_and_counter
 
 
 async def handle(
-    process: ClientProcess, clock: LoadClock, queue: str, entries: Entries, *, fails: bool = False
+    process: ClientProcess,
+    clock: LoadClock,
+    queue: str,
+    entries: Entries,
+    *,
+    fails: bool = False,
+    is_instant: bool = False,
 ) -> bool:
     """Work on messages for the plan's handling time, and record that as one operation. Return whether the work has
-    ended; it is given up when the clock is stopped. With ``fails``, it ends without success."""
+    ended; it is given up when the clock is stopped. With ``fails``, it ends without success. Work that
+    ``is_instant`` takes no time."""
     load = process.context.plan.load
     value = {queue: entries}
     extras = {"group": process.group, "reconsume": 0}
     process.invoke("handle", value, **extras)
     work_s = max(load.handling_s * len(entries), _lacking_lag_s(process.context.plan, clock, entries))
-    has_ended = not work_s or await clock.rest(work_s)
+    has_ended = is_instant or not work_s or await clock.rest(work_s)
     outcome = "fail" if fails else "ok"
     process.complete("handle", value, Completion(outcome if has_ended else "info"), **extras)
     return has_ended

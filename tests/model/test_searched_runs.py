@@ -15,15 +15,16 @@ from lab.plan_checks.checked_plan import NOWHERE, check_tables
 from nemesis.consumer_lever import ConsumerChange
 from tests.model.answer import answer_about
 from tests.model.power_cut import POWER_CUT
-from tests.model.scenario import COPY, DROP, UNREADABLE, Defect
+from tests.model.scenario import COPY, DROP, UNREADABLE, Defect, scenario_of
 from tests.model.virtual_run import recorded_plan, write_system_file
 
 SYNCED = POWER_CUT.with_settings({"sync": "true"})
 
 
-def judged_folder(scenario, parent, *, stops=True):
+def judged_folder(scenario, parent, *, stops=True, skips_handling=False):
     tables = scenario.plan_tables(write_system_file(scenario, parent))
     tables["drain"]["stop_at_violation"] = stops
+    tables["drain"]["skip_handling"] = skips_handling
     run, _ = recorded_plan(scenario, check_tables(tables, NOWHERE), parent)
     answer_about(run)
     return run.folder
@@ -45,6 +46,17 @@ def test_a_sound_broker_gets_its_whole_run(tmp_path):
     folder = judged_folder(SYNCED, tmp_path)
     assert not load_history(folder.history).lab(EARLY_END)
     assert examined(folder).verdict == "valid"
+
+
+@pytest.mark.parametrize(
+    ("skips_handling", "loses", "verdict"), [(False, False, "unknown"), (True, False, "valid"), (True, True, "invalid")]
+)
+def test_a_long_backlog_is_decided_if_the_drain_skips_the_handling(tmp_path, skips_handling, loses, verdict):
+    work_queue = scenario_of(1825)
+    skipped_message, _ = work_queue.defects
+    slow = replace(work_queue.behaviour, busy_share=8)
+    scenario = replace(work_queue, behaviour=slow, defects=(skipped_message,) if loses else ())
+    assert examined(judged_folder(scenario, tmp_path, skips_handling=skips_handling)).verdict == verdict
 
 
 def test_drawn_deployments_are_carried_out_and_can_be_repeated(tmp_path):

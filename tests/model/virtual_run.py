@@ -125,9 +125,9 @@ class InlineCalls:
         """Do nothing: there is no thread."""
 
 
-async def _recorded_handling(process, clock, queue, entries, fails):
+async def _recorded_handling(process, clock, queue, entries, fails, is_instant):
     """Handle messages as the lab does, and record the end of that work, which a broker cannot see."""
-    has_ended = await handle(process, clock, queue, entries, fails=fails)
+    has_ended = await handle(process, clock, queue, entries, fails=fails, is_instant=is_instant)
     broker = BROKER.get()
     for _, value in entries if has_ended and not fails else ():
         message = broker.record.messages[value]

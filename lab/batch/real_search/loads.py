@@ -37,7 +37,8 @@ REJECTING: Final = {"reconsume_share": 0.3}
 PUSHED: Final = {"consume": "push"}
 SLOW_HANDLING: Final = {"handling": "1s"}
 """Push consumers work on many messages at once, and so hold them like those of `HOLDING`."""
-BACKLOG_DRAIN: Final = {"consume_within": "120s"}
+BACKLOG_DRAIN: Final = {"consume_within": "120s", "skip_handling": True}
+"""The backlog grows with the length of the run, so no fixed limit is enough for consumers that stay slow."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

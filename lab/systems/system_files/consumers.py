@@ -213,7 +213,8 @@ class FileConsumer:
         """Work on a message, and acknowledge or reject it. Return False if the clock was stopped meanwhile."""
         fails = self._draw_failure(delivery)
         queue = self._queues[delivery.partition]
-        if not await handle(self.process, clock, queue, [self._entry(delivery)], fails=fails):
+        is_instant = self._shall_suspend and self.process.context.plan.drain.skip_handling
+        if not await handle(self.process, clock, queue, [self._entry(delivery)], fails=fails, is_instant=is_instant):
             return False
         if self._member is member:  # a consumer that was closed has no use for its receipts
             answer = self._reject if fails else self._acknowledge
