@@ -30,6 +30,7 @@ _REPOSITORIES: Final = {
     "nats": "nats-io/nats-server",
     "rocketmq": "apache/rocketmq",
     "rabbitmq": "rabbitmq/rabbitmq-server",
+    "ra": "rabbitmq/ra",
     "valkey": "valkey-io/valkey",
     "redis": "redis/redis",
     "kafka": "apache/kafka",

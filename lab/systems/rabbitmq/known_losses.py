@@ -4,6 +4,7 @@ from typing import Final
 
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import BY_DESIGN, KnownLoss, Versions
+from lab.systems.rabbitmq.early_commit import EARLY_COMMIT
 from lab.systems.rabbitmq.modes import MIRRORED
 from lab.systems.rabbitmq.reported_defects import REPORTED_DEFECTS
 
@@ -51,5 +52,6 @@ KNOWN_LOSSES: Final = (
         mode=MIRRORED,
         source="RabbitMQ's manual, classic queue mirroring",
     ),
+    EARLY_COMMIT,
     *REPORTED_DEFECTS,
 )

@@ -1,0 +1,138 @@
+"""The defect by which the leader of a quorum queue commits without a majority, and its evidence in the nodes' logs."""
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from checkers.facts.fault_effects import HARMS_STORE, TAKES_STORE, Effect
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import LOST, UNREACHABLE, LossTrace
+from checkers.remedy import Remedy
+from lab.systems.interface.known_losses import Category, KnownLoss, Promise, Versions
+from lab.systems.interface.reproductions import Control, ControlKind
+from lab.systems.rabbitmq.modes import QUORUM
+
+_ROLE_CHANGE: Final = re.compile(
+    r"(?P<process><[\d.]+>) (?P<queue>queue '.*'): (?P<change>candidate -> leader|leader -> follower) "
+    r"in term: (?P<term>\d+) .*last applied (?P<applied>\d+)"
+)
+_MAY_SHORTEN_LOG: Final = frozenset({*TAKES_STORE, *HARMS_STORE, Effect.ENDS_PROCESS, Effect.LOSES_UNSYNCED})
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Leadership:
+    """The time from the election of a queue's leader until it stepped down."""
+
+    node: str
+    process: str  # Erlang's id of the queue's process
+    queue: str  # as the log names it
+    term: int
+    begin: int
+    end: int
+    applied: int  # the index of the last entry that it has committed
+    last_line: LogEntry
+
+
+def _committed_without_majority(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines which show that this defect has lost the messages, or keeps the old leader out; else None."""
+    if trace.outcome not in (LOST, UNREACHABLE) or trace.is_topic_gone:
+        return None
+    for leadership in _leaderships(trace):
+        if trace.outcome == LOST:
+            is_affected = leadership.begin <= trace.first_sent and trace.last_ack <= leadership.end
+        else:
+            is_affected = _cannot_rejoin(trace, leadership)
+        if is_affected and (lines := _lines_of_early_commit(trace, leadership)):
+            return lines
+    return None
+
+
+def _leaderships(trace: LossTrace) -> Iterator[_Leadership]:
+    for node in trace.logs:
+        elections: dict[str, tuple[int, int]] = {}
+        for time, match, entry in trace.logged(node, _ROLE_CHANGE):
+            process = match["process"]
+            if match["change"].startswith("candidate"):
+                elections[process] = (time, int(match["term"]))
+            elif process in elections:
+                begin, term = elections.pop(process)
+                yield _Leadership(
+                    node=node,
+                    process=process,
+                    queue=match["queue"],
+                    term=term,
+                    begin=begin,
+                    end=time,
+                    applied=int(match["applied"]),
+                    last_line=entry,
+                )
+
+
+def _lines_of_early_commit(trace: LossTrace, leadership: _Leadership) -> list[LogEntry]:
+    """Return a line for each step: a follower had to overwrite its log, a successor without the committed entries got
+    a vote, and the leader stepped down believing that a follower had them. Empty if one is missing, or if a fault may
+    have taken the entries from a follower."""
+    mismatch = next(_follower_lines(trace, leadership, "term mismatch"), None)
+    overestimate = _line_with_match_index(trace, leadership)
+    if mismatch is None or overestimate is None:
+        return []
+    mismatch_at, _, mismatch_line = mismatch
+    vote_pattern = rf"granting vote .* \{{(?P<index>\d+),{leadership.term}\}} for term"
+    for voted_at, vote, vote_line in _follower_lines(trace, leadership, vote_pattern):
+        faults = [fault for fault in trace.faults if leadership.begin <= fault.begin <= voted_at]
+        are_logs_intact = all(fault.effects.isdisjoint(_MAY_SHORTEN_LOG) for fault in faults)
+        if mismatch_at < voted_at and int(vote["index"]) < leadership.applied and are_logs_intact:
+            return [mismatch_line, vote_line, leadership.last_line, overestimate]
+    return []
+
+
+def _follower_lines(
+    trace: LossTrace, leadership: _Leadership, beginning: str
+) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
+    """Yield the lines about the queue that the other nodes logged during a leadership and that begin with a pattern."""
+    pattern = re.compile(f"{re.escape(leadership.queue)}: {beginning}")
+    for node in sorted(trace.logs.keys() - {leadership.node}):
+        for time, match, entry in trace.logged(node, pattern):
+            if leadership.begin <= time <= leadership.end:
+                yield time, match, entry
+
+
+def _line_with_match_index(trace: LossTrace, leadership: _Leadership) -> LogEntry | None:
+    """Return the line of the leader's crash report in which a follower is said to have all committed entries.
+
+    The process crashes when its successor asks it to drop them. Only this line tells the defect from a leader that
+    does not wait for its followers at all.
+    """
+    pattern = re.compile(rf"{re.escape(leadership.process)} .*\bmatch_index => (\d+)")
+    for time, match, entry in trace.logged(leadership.node, pattern):
+        if time >= leadership.end and int(match[1]) >= leadership.applied:
+            return entry
+    return None
+
+
+def _cannot_rejoin(trace: LossTrace, leadership: _Leadership) -> bool:
+    """Return whether the former leader, after the last fault, still refused to replace its last committed entry."""
+    refusal = f"{leadership.queue}: term mismatch - follower had entry at {leadership.applied} "
+    lines = trace.logged(leadership.node, re.compile(re.escape(refusal)))
+    return any(time > trace.last_ack for time, _, _ in lines)
+
+
+EARLY_COMMIT: Final = KnownLoss(
+    "confirmed messages of a quorum queue, when its leader is cut off soon after a former leader has rejoined",
+    "rabbitmq-early-commit",
+    seen_in=("4.2.5",),
+    affects=Versions(last="4.3.2"),
+    remedies=(Remedy(version="4.3.3"),),
+    mode=QUORUM,
+    reports=("ra #637",),
+    mechanism="A follower that overwrites uncommitted entries still reports the former end of its log as written. "
+    "The leader then commits up to that index without a majority, and cannot rejoin until it gets a snapshot.",
+    breaks=Promise.COPIED,
+    evidence=_committed_without_majority,
+    least_replicas=3,
+    is_only_named=True,
+    control=Control(ControlKind.NONE, reason="The release notes of 4.3.3 name the fix; the lab has not run it."),
+    found_by_search=True,
+    category=Category.REDISCOVERED,
+)
