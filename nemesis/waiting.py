@@ -50,14 +50,14 @@ async def resolve_moments(word: str, world: World, after_s: float = 0.0) -> tupl
     election comes, and UnsupportedError if the system has none.
     """
     parts = [part.strip().rpartition("/") for part in word.split("+")]
-    group_by_event = {name: group for group, _, name in parts if name in MOMENT_WORDS}
-    if not group_by_event:
+    awaited = dict.fromkeys((group, name) for group, _, name in parts if name in MOMENT_WORDS)
+    if not awaited:
         return word, {}
-    waits = [moment_of(world, Moment(event), group) for event, group in group_by_event.items()]
+    waits = [moment_of(world, Moment(event), group) for group, event in awaited]
     elections = await asyncio.gather(*waits)
     await asyncio.sleep(after_s)
-    node_by_event = {event: election.node for event, election in zip(group_by_event, elections, strict=True)}
-    resolved_parts = [node_by_event.get(name, f"{group}{slash}{name}") for group, slash, name in parts]
+    nodes = {part: election.node for part, election in zip(awaited, elections, strict=True)}
+    resolved_parts = [nodes.get((group, name), f"{group}{slash}{name}") for group, slash, name in parts]
     return "+".join(resolved_parts), election_evidence(*elections)
 
 

@@ -9,6 +9,7 @@ from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Verified
 from nemesis.log_pattern import LogPattern
 from nemesis.targets import names_clients
+from nemesis.waiting import resolve_moments
 from nemesis.world import Election, Moment, NodeState, Sighting
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import run
@@ -254,3 +255,13 @@ def test_what_cannot_be_meant_is_refused(spec: str, words: str) -> None:
     """With the option and a right way."""
     with pytest.raises(CatalogueError, match=words):
         parse(spec)
+
+
+def test_a_target_waits_for_the_election_of_each_group_that_it_names():
+    class EachGroupElects:
+        async def next(self, moment, group):
+            return Election(f"{group}-1", group, 2)
+
+    world = dataclasses.replace(FakeWorld().world, elections=EachGroupElects())
+    target, _ = asyncio.run(resolve_moments("broker-a/elected+broker-b/elected", world))
+    assert target == "broker-a-1+broker-b-1"
