@@ -67,7 +67,7 @@ def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
     for number, group in enumerate(history.groups if history.meta.traits.routes else ()):
         is_rejected = (logs.value >= 0) & unsubscribed_values(history, group)[logs.value]
         wanted_so_far = np.cumsum(logs.settled & ~is_rejected)
-        wanted_between = wanted_so_far[logs.entry_row[later] - 1] - wanted_so_far[logs.entry_row[earlier]]
+        wanted_between: Int = wanted_so_far[logs.entry_row[later] - 1] - wanted_so_far[logs.entry_row[earlier]]
         marked |= (groups == number) & (wanted_between == 0)
     return marked
 

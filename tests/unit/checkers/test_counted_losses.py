@@ -16,8 +16,9 @@ def result_of(story):
 
 
 def never_ready(story):
+    """A node is down in the end, so the final read proves no loss, not even that of an overwritten message."""
     for event in story.events:
-        if event.f == "drain-step" and event.value["rule"] == "D4":
+        if event.f == "drain-step" and event.value["rule"] in ("D3", "D4"):
             event.value["ok"] = False
     return story
 
