@@ -8,6 +8,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import TERMS_DIFFER, LossTrace
 from checkers.node_logs.unusual import RESOLUTION_NS
 from lab.systems.interface.known_losses import UNREPORTED, KnownLoss, Versions
+from lab.systems.interface.reproductions import Frequency
 
 _BECAME_MASTER: Final = re.compile(
     r"Change ha to master success, newMasterEpoch:(?P<epoch>\d+), startOffset:(?P<start>\d+)"
@@ -111,6 +112,7 @@ ROLE_CHANGE_DEFECTS: Final = (
         loses_messages=False,
         evidence=stale_master_address,
         found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
     KnownLoss(
         "With controllers, a master that restarts without a new election moves the beginning of its epoch. Its slaves "
@@ -127,5 +129,6 @@ ROLE_CHANGE_DEFECTS: Final = (
         evidence=moved_epoch,
         damages=True,
         found_by_search=True,
+        frequency=Frequency(1, 1),
     ),
 )
