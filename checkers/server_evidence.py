@@ -13,7 +13,7 @@ from checkers.explanation.crash_reports import crash_findings, crash_report
 from checkers.explanation.damage_traces import damage_traces, damaged_sends
 from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
-from checkers.explanation.loss_traces import loss_traces, trace_of_crash
+from checkers.explanation.loss_traces import loss_traces, trace_of_crash, trace_of_unindexed_copies
 from checkers.explanation.message_causes import causes_of_lost, totals
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.explanation.term_traces import term_traces
@@ -51,6 +51,8 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         traces += redelivery_traces(facts, verdict, read_logs)
         traces += term_traces(facts, read_logs)
         matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *damage_traces(facts))]
+        if recognize:
+            matches += [(trace, recognize(trace)) for trace in _traces_beside_shifts(matches)]
         defects = [defect for _, matched in matches for defect in matched]
         lines = _quoted_lines(facts, folder, traces, defects)
         causes = _with_defects_as_causes(verdict.causes, facts, matches)
@@ -75,6 +77,14 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         causes=causes,
         crashes=tuple(trace.crash for trace in of_crashes if trace.crash is not None),
     )
+
+
+def _traces_beside_shifts(matches: _Matches) -> Iterator[LossTrace]:
+    """Yield the traces of wrong indexes that need a cause of their own. A defect that shifts positions explains wrong
+    entries for later messages, but not that another replica lacks entries for the lost ones."""
+    for trace, defects in matches:
+        if any(defect.shifts_positions for defect in defects) and (unindexed := trace_of_unindexed_copies(trace)):
+            yield unindexed
 
 
 def _crash_traces(

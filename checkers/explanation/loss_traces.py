@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 import numpy as np
@@ -19,6 +19,7 @@ from checkers.facts.crashes import recorded_crashes, recorded_repairs
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
+from checkers.facts.lost_names import lost_names
 from checkers.facts.subscriptions import are_between_filters
 from checkers.history.columns import Int
 from checkers.node_logs.reading import LogEntry
@@ -71,6 +72,14 @@ def loss_traces(facts: Facts, verdict: Verdict, read_logs: Callable[[str], Seque
     for group in _groups_never_recovered(verdict)[: TRACES_MAX - len(traces)]:
         traces += filter(None, [_trace_of_outage(facts, group, read_logs)])
     return traces
+
+
+def trace_of_unindexed_copies(loss: LossTrace) -> LossTrace | None:
+    """Return a trace of the remaining copies of lost messages if a replica has not indexed some; otherwise None."""
+    for copies in loss.copies.values():
+        if not all(copy.is_indexed for copy in copies):
+            return replace(loss, outcome=NOT_INDEXED, cause=INDEX_MISMATCH, messages=0)  # the loss counts them
+    return None
 
 
 def trace_of_crash(facts: Facts, outcome: CrashOutcome, report: CrashReport, log: Sequence[LogEntry]) -> LossTrace:
@@ -139,7 +148,7 @@ def members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Window
 
 
 def traced_fault(fault: Window) -> TracedFault:
-    return TracedFault(fault.effects, fault.targets, fault.inject_begin, fault.heal_end)
+    return TracedFault(fault.effects, fault.targets, fault.inject_begin, fault.heal_end, lost_names(fault.evidence))
 
 
 def _crashes(facts: Facts, nodes: Sequence[str]) -> tuple[TracedCrash, ...]:

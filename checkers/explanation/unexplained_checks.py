@@ -36,6 +36,19 @@ _FINDINGS_OF_OUTCOME: Final[Mapping[str, tuple[str, ...]]] = {
     traces.REDELIVERED: (EXCEEDED,),
     traces.NOT_INDEXED: ("index-mismatch",),
 }
+_OF_POSITIONS: Final[Mapping[str, tuple[str, ...]]] = {
+    CheckCode.LOG_FOLLOWS_TIME: ("order",),
+    CheckCode.READ_AS_WRITTEN: (
+        "inconsistent-offsets",
+        "nonmonotonic-poll",
+        "int-nonmonotonic-poll",
+        "poll-skip",
+        "int-poll-skip",
+    ),
+    CheckCode.REPLICAS_AGREE: ("index-mismatch",),
+    CheckCode.NO_DIRTY_READS: ("dirty-read",),
+}
+"""The findings in a queue whose messages have moved to other positions."""
 _OUTAGES: Final = frozenset({traces.UNREACHABLE, traces.STALLED})
 
 
@@ -52,9 +65,23 @@ def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tupl
             unexplained_outcomes.add(outcome)
     if set(damaged_sends(facts)) - _damaged_rows(recognized):
         unexplained_outcomes.add(traces.DAMAGED)
-    consequences = _Consequences(facts, recognized, unexplained_outcomes)
+    consequences = _Consequences(facts, recognized, unexplained_outcomes, _shifted_groups(facts, matches))
     failed = (record for record in verdict.records if record.valid is Validity.INVALID)
     return tuple(record.name for record in failed if not consequences.include(record))
+
+
+def _shifted_groups(facts: Facts, matches: Matches) -> dict[str, int]:
+    """Return the groups whose queues a known defect has shifted, each with the earliest time at which it can have:
+    that of the first fault after the lost messages began to be sent."""
+    shifted: dict[str, int] = {}
+    for trace, defects in matches:
+        later_faults = [fault.begin for fault in trace.faults if fault.begin >= trace.first_sent]
+        if not later_faults or not any(defect.shifts_positions for defect in defects):
+            continue
+        since = min(later_faults)
+        for group in map(facts.group_of, np.unique(facts.send_queue[list(trace.rows)]).tolist()):
+            shifted[group] = min(since, shifted.get(group, since))
+    return shifted
 
 
 def _damaged_rows(recognized: Sequence[LossTrace]) -> set[int]:
@@ -66,9 +93,19 @@ class _Consequences:
     """The findings that follow from the ``recognized`` traces. Of each of the ``unexplained_outcomes``, the run also
     has a trace without a defect."""
 
-    def __init__(self, facts: Facts, recognized: Sequence[LossTrace], unexplained_outcomes: set[str]) -> None:
+    def __init__(
+        self,
+        facts: Facts,
+        recognized: Sequence[LossTrace],
+        unexplained_outcomes: set[str],
+        shifted_since: Mapping[str, int],
+    ) -> None:
         """Collect the findings, messages, nodes and groups that the traces of known defects account for."""
         outcomes = {trace.outcome for trace in recognized}
+        self._shifted_since = shifted_since
+        queues = range(len(facts.history.queues))
+        self._group_of_queue = {facts.queue_name(queue): facts.group_of(queue) for queue in queues}
+        self._event_times = facts.history.events.time
         self._lost = LostMessages(facts)
         self._damaged = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
         self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
@@ -96,12 +133,24 @@ class _Consequences:
             return True
         if violation.values and self._damaged.issuperset(violation.values):
             return True
+        if self._follows_from_shift(check, violation):
+            return True
         if violation.type in TERM_FINDINGS and violation.scope in self._groups_with_other_terms:
             return True
         if check == CheckCode.PROCESSES_HEALTHY:
             return violation.scope in self._crashed
         group, _, _ = violation.scope.partition("/")
         return check in _OF_REPLICAS and group in self._groups
+
+    def _follows_from_shift(self, check: str, violation: Anomaly) -> bool:
+        """Return whether a violation is about positions in a queue that a known defect had shifted by then."""
+        group_of_replica, _, _ = violation.scope.partition("/")
+        since = self._shifted_since.get(self._group_of_queue.get(violation.scope, group_of_replica))
+        if since is None or violation.type not in _OF_POSITIONS.get(check, ()):
+            return False
+        if check == CheckCode.NO_DIRTY_READS:  # it compares a read with the final log
+            return True
+        return any(self._event_times[index] >= since for index in violation.ops)
 
 
 def _groups_that_differ_only_there(facts: Facts, recognized: Sequence[LossTrace]) -> set[str]:

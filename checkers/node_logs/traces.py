@@ -57,6 +57,8 @@ class TracedFault:
     targets: tuple[str, ...]
     begin: int
     end: int
+    lost_names: Mapping[str, Sequence[str]] = field(default_factory=dict, hash=False)
+    """By node, the paths in its store that a power cut has removed because their folder was not synced."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,6 +156,7 @@ class Recognized:
     sentences: tuple[str, ...]
     lines: Sequence[LogEntry] = ()
     loses_messages: bool = True  # False if it only hides them, and they stay on the disk
+    shifts_positions: bool = False  # True if the other messages of the group get new positions in their queues
 
 
 Recognizer = Callable[[LossTrace], Sequence[Recognized]]

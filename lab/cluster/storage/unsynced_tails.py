@@ -15,6 +15,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from checkers.facts.lost_names import UNSYNCED_FOLDER
 from lab.cluster.failing.unsynced_changes import UnsyncedChanges
 from lab.cluster.privileges.permissions import open_below
 from lab.cluster.storage.crash_states import (
@@ -127,7 +128,7 @@ class _CutStore:
             return
         self._result.arises = Arises.BY_POSIX
         self._result.because = f"it loses {removed[0]}, whose folder was not synced after it got that name"
-        files = dict.fromkeys(map(str, removed), "nothing: its folder was not synced")
+        files = dict.fromkeys(map(str, removed), UNSYNCED_FOLDER)
         gone = set(removed)
         for path, kept in self._result.files.items():
             if gone.isdisjoint(Path(path).parents):

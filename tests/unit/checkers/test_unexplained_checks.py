@@ -10,7 +10,7 @@ from checkers.check_names import CheckCode
 from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
-from checkers.node_logs.traces import LOST, LossTrace, Recognized
+from checkers.node_logs.traces import LOST, LossTrace, Recognized, TracedFault
 from checkers.verdict import Anomaly, Record, Severity, Validity
 from tests.unit.checkers.partitioned import failover
 
@@ -28,3 +28,27 @@ def test_one_replica_that_lacks_a_further_message_is_another_failure(further_gap
     trace = LossTrace(outcome=LOST, cause="", first_sent=0, last_ack=0, messages=len(lost), rows=lost)
     verdict = SimpleNamespace(causes=(), records=(record,))
     assert unexplained_checks(facts, verdict, [(trace, [Recognized("gap", ())])]) == unexplained
+
+
+@pytest.mark.parametrize(
+    ("shifts", "changes", "is_explained"),
+    [
+        (True, {}, True),
+        (False, {}, False),
+        (True, {"ops": (0,)}, False),  # before the fault
+        (True, {"scope": "lab/other-group/0"}, False),
+        (True, {"type": "duplicate"}, False),
+    ],
+)
+def test_a_defect_that_shifts_positions_explains_later_wrong_offsets_in_its_group(shifts, changes, is_explained):
+    facts = gather(failover().end().history())
+    lost = facts.lost.lost.tolist()
+    times = facts.history.events.time
+    queue = facts.queue_name(int(facts.send_queue[lost[0]]))
+    backwards = Anomaly("nonmonotonic-poll", Severity.VIOLATION, "", queue, ops=(len(times) - 1,))
+    record = Record(CheckCode.READ_AS_WRITTEN, "", Validity.INVALID, anomalies=(replace(backwards, **changes),))
+    cut = TracedFault(frozenset(), (), times[0] + 1, times[-1])
+    trace = LossTrace(outcome=LOST, cause="", first_sent=0, last_ack=0, rows=lost, faults=(cut,))
+    matches = [(trace, [Recognized("hole", (), shifts_positions=shifts)])]
+    unexplained = unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)
+    assert unexplained == (() if is_explained else ("read-as-written",))

@@ -12,6 +12,7 @@ from lab.systems.rocketmq.apache.progress_defect import PROGRESS_DEFECTS
 from lab.systems.rocketmq.apache.reported_defects import REPORTED_DEFECTS
 from lab.systems.rocketmq.apache.role_change_defects import ROLE_CHANGE_DEFECTS
 from lab.systems.rocketmq.apache.unsynced_files import UNSYNCED_FILE_DEFECTS
+from lab.systems.rocketmq.apache.unsynced_folder import UNSYNCED_LOG_FOLDER
 
 _AFTER_FULL_DISK: Final = (
     "Give the store a volume of its own, and alert well below 90%; after a full disk, rebuild the consume queues and "
@@ -276,6 +277,7 @@ KNOWN_LOSSES: Final = (
     ),
     *PROGRESS_DEFECTS,
     *UNSYNCED_FILE_DEFECTS,
+    UNSYNCED_LOG_FOLDER,
     *DEFECTS_WITHOUT_LOSS,
     *ROLE_CHANGE_DEFECTS,
     *REPORTED_DEFECTS,

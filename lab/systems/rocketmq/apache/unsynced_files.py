@@ -10,7 +10,7 @@ from checkers.check_names import CheckCode
 from checkers.facts.fault_effects import Effect
 from checkers.facts.restarts import FAILED_START
 from checkers.node_logs.reading import LogEntry
-from checkers.node_logs.traces import LossTrace, TracedFault
+from checkers.node_logs.traces import NOT_INDEXED, LossTrace, TracedFault
 from checkers.node_logs.unusual import RESOLUTION_NS
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, KnownLoss, Promise, Versions
@@ -23,6 +23,7 @@ _QUEUE_FILE_LOADED: Final = re.compile(rf"load {_QUEUE_FILE} OK")
 _QUEUE_RECOVERED: Final = re.compile(
     rf"recover (?:current consume queue over|last consume queue file over, last mapped file) {_QUEUE_FILE}"
 )
+_QUEUE_END: Final = re.compile(rf"recover current consume queue over {_QUEUE_FILE} (?P<end>\d+)")
 _LOG_RECOVERED: Final = re.compile(r"recover physics file end, \S*/commitlog/(?P<file>\d{20}) pos=(?P<position>\d+)")
 _RECOVERY_BEGINS: Final = re.compile(r"recover from this mapped file \S*/commitlog/(?P<file>\d{20})")
 _MISPLACED_ENTRY: Final = re.compile(r"logic queue order maybe wrong, .* Diff: [1-9]")  # entries before it are missing
@@ -98,6 +99,34 @@ def unsynced_queue_file(trace: LossTrace) -> Sequence[LogEntry] | None:
             if _has_skipped_older_files(trace, node, after_kill, after_power_cut):
                 return after_kill.line, after_power_cut.line
     return None
+
+
+def checkpoint_after_kill(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines of two recoveries, or None unless a power cut took queue entries that the start after a kill had
+    read, and the next recovery skipped the log file of a message from before the kill that its queue lacks."""
+    for node, copies in trace.copies.items():
+        if trace.outcome != NOT_INDEXED and node not in trace.acknowledgers:
+            continue  # a slave's queues do not explain what its master has lost
+        for after_kill, after_power_cut in pairwise(_recoveries(trace, node)):
+            beginnings = _lines_of_start(trace, node, _RECOVERY_BEGINS, after_power_cut)
+            if after_kill.is_after_power_cut or not after_power_cut.is_after_power_cut or not beginnings:
+                continue
+            match, beginning = beginnings[-1]
+            skipped_end = min(int(match["file"]), after_kill.log_end)
+            has_gap = any(not copy.is_indexed and copy.log_offset < skipped_end for copy in copies)
+            if has_gap and _has_shorter_queue(trace, node, after_kill, after_power_cut):
+                return after_kill.line, beginning
+    return None
+
+
+def _has_shorter_queue(trace: LossTrace, node: str, first: _Recovery, second: _Recovery) -> bool:
+    """Return whether the second recovery found fewer entries in some queue than the first."""
+    later_ends = _queue_ends(trace, node, second)
+    return any(later_ends.get(queue, end) < end for queue, end in _queue_ends(trace, node, first).items())
+
+
+def _queue_ends(trace: LossTrace, node: str, recovery: _Recovery) -> dict[str, int]:
+    return {match["queue"]: int(match["end"]) for match, _ in _lines_of_start(trace, node, _QUEUE_END, recovery)}
 
 
 def _recoveries(trace: LossTrace, node: str) -> Iterator[_Recovery]:
@@ -183,6 +212,22 @@ UNSYNCED_FILE_DEFECTS: Final = (
             reason="The second setting brings about the syncs for which the faults wait.",
         ),
         frequency=Frequency(3, 3),
+        found_by_search=True,
+    ),
+    KnownLoss(
+        "A kill soon after the commit log has begun a new file, and a power cut soon after the next start, leave "
+        "messages out of the consume queues, even with `SYNC_FLUSH` and queue files of the default size. All this must "
+        "happen before Linux writes the queues by itself, usually within 30 s.",
+        "rocketmq/checkpoint-after-kill",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
+        source=f"{UNREPORTED}; #10073 is related",
+        mechanism="A start takes the queues for synced and advances the checkpoint, so the next recovery skips the "
+        "older log file.",
+        breaks=Promise.SYNCED,
+        evidence=checkpoint_after_kill,
+        is_only_named=True,
+        same_as="unsynced-queue-file",
         found_by_search=True,
     ),
     KnownLoss(
