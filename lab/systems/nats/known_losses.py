@@ -141,7 +141,7 @@ KNOWN_LOSSES: Final = (
         breaks=Promise.COPIED,
         evidence=_gap_while_catching_up,
         control=_ON_2_12_1,
-        frequency=Frequency(3, 3),
+        frequency=Frequency(3, 4),
     ),
     KnownLoss(
         "A single server that is killed during a stream's update starts without that stream.",

@@ -167,7 +167,7 @@ KNOWN_LOSSES: Final = (
             reason="The remedy keeps the messages in the slave's log, but leaves the group without a master, so that "
             "its run is unknown.",
         ),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "After a power cut, controllers may appoint a slave that had not synced, even with `SYNC_FLUSH`.",

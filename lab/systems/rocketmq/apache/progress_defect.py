@@ -135,6 +135,6 @@ PROGRESS_DEFECTS: Final = (
         is_only_named=True,
         evidence=retries_not_copied,
         control=Control(ControlKind.NONE, reason="No release has a fix, and no plan carries out the procedure."),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
 )

@@ -242,7 +242,7 @@ UNSYNCED_FILE_DEFECTS: Final = (
         breaks=Promise.SYNCED,
         evidence=early_checkpoint,
         control=Control(ControlKind.RELEASE, "--version 5.5.1 --set timerWheelEnable=false"),
-        frequency=Frequency(1, 1),
+        frequency=Frequency(2, 2),
     ),
     _DAMAGED_CONFIG,
     replace(
