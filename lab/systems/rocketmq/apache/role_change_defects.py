@@ -129,6 +129,6 @@ ROLE_CHANGE_DEFECTS: Final = (
         evidence=moved_epoch,
         damages=True,
         found_by_search=True,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
 )
