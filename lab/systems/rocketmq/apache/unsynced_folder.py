@@ -10,8 +10,9 @@ from checkers.explanation.loss_explanations import UNKNOWN
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, LossTrace, StoredCopy, TracedFault
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise
-from lab.systems.interface.reproductions import Control, ControlKind
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
+_CAUSES: Final = (UNKNOWN, "came-back-empty")
 _LOG_FOLDER: Final = "commitlog"
 _LOG_FILE: Final = re.compile(rf"{_LOG_FOLDER}/(?P<file>\d{{20}})")
 _FILE_LOADED: Final = re.compile(rf"load \S*/{_LOG_FILE.pattern} OK")
@@ -36,7 +37,7 @@ class _LostFiles:
 def unsynced_log_folder(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Return lines of the starts after power cuts, or None unless each lost message was in a file of the commit log
     that its master lost because the folder was not synced."""
-    if trace.outcome != LOST or trace.cause != UNKNOWN or len(trace.acknowledgers) != 1:
+    if trace.outcome != LOST or trace.cause not in _CAUSES or len(trace.acknowledgers) != 1:
         return None
     (master,) = trace.acknowledgers
     if master in trace.copies:
@@ -97,6 +98,7 @@ UNSYNCED_LOG_FOLDER: Final = KnownLoss(
         run="rocketmq/journaled-log-folder",
         reason="Its power cut leaves a state that ext4 and XFS allow.",
     ),
+    frequency=Frequency(1, 1),
     found_by_search=True,
     category=Category.PITFALL,
 )
