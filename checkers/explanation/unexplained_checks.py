@@ -76,7 +76,7 @@ def _shifted_groups(facts: Facts, matches: Matches) -> dict[str, int]:
     shifted: dict[str, int] = {}
     for trace, defects in matches:
         later_faults = [fault.begin for fault in trace.faults if fault.begin >= trace.first_sent]
-        if not later_faults or not any(defect.shifts_positions for defect in defects):
+        if trace.outcome != traces.LOST or not later_faults or not any(defect.shifts_positions for defect in defects):
             continue
         since = min(later_faults)
         for group in map(facts.group_of, np.unique(facts.send_queue[list(trace.rows)]).tolist()):

@@ -227,7 +227,9 @@ UNSYNCED_FILE_DEFECTS: Final = (
         breaks=Promise.SYNCED,
         evidence=checkpoint_after_kill,
         is_only_named=True,
+        shifts_positions=True,
         same_as="unsynced-queue-file",
+        frequency=Frequency(1, 1),
         found_by_search=True,
     ),
     KnownLoss(
