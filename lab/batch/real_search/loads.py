@@ -130,9 +130,9 @@ class LoadMaker:
         plan = plain.checked.plan
         loads = []
         left_out = {}
-        for name in dict.fromkeys((*WORKLOADS, *product_of(plan).own_workloads(plan))):
-            if name == plan.load.workload:
-                continue
+        names = dict.fromkeys((*WORKLOADS, *product_of(plan).own_workloads(plan)))
+        names.pop(plan.load.workload, None)
+        for name in names:
             try:
                 loads.append(self._load(self._with_workload(plain, name)))
             except (PlanError, SetupError) as refusal:

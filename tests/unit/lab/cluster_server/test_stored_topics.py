@@ -58,6 +58,7 @@ class Cluster:
         self.topology = SimpleNamespace(
             roles={"broker": BROKERS, "controller": ("controller-1",)},
             brokers=BROKERS,
+            nodes=(*BROKERS, "controller-1"),
             spares=(),
             group_of=lambda node: "p" if node in BROKERS else None,
         )
