@@ -112,7 +112,7 @@ ROLE_CHANGE_DEFECTS: Final = (
         loses_messages=False,
         evidence=stale_master_address,
         found_by_search=True,
-        frequency=Frequency(1, 1),
+        frequency=Frequency(3, 3),
     ),
     KnownLoss(
         "With controllers, a master that restarts without a new election moves the beginning of its epoch. Its slaves "

@@ -29,6 +29,11 @@ def test_another_plan_for_a_defect_names_the_first_one():
         assert {defect.same_as for defect in defects} - {"", *(one.id for one in defects if not one.same_as)} == set()
 
 
+def test_each_defect_that_the_lab_has_found_has_three_counted_runs():
+    found = [defect for defect in DEFECTS if defect.is_found_by_lab and not defect.same_as]
+    assert [defect.id for defect in found if defect.frequency is None or defect.frequency.runs < 3] == []
+
+
 def test_the_tries_show_each_counted_defect_nine_times_in_ten():
     misses = {one.id: (1 - one.frequency.shown / one.frequency.runs) ** one.tries for one in DEFECTS if one.frequency}
     assert [name for name, chance in misses.items() if chance > 0.1] == []
