@@ -10,7 +10,7 @@ from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import LOST, UNREACHABLE, LossTrace
 from checkers.remedy import Remedy
 from lab.systems.interface.known_losses import Category, KnownLoss, Promise, Versions
-from lab.systems.interface.reproductions import Control, ControlKind
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 from lab.systems.rabbitmq.modes import QUORUM
 
 _ROLE_CHANGE: Final = re.compile(
@@ -40,7 +40,7 @@ def _committed_without_majority(trace: LossTrace) -> Sequence[LogEntry] | None:
         return None
     for leadership in _leaderships(trace):
         if trace.outcome == LOST:
-            is_affected = leadership.begin <= trace.first_sent and trace.last_ack <= leadership.end
+            is_affected = trace.last_ack <= leadership.end
         else:
             is_affected = _cannot_rejoin(trace, leadership)
         if is_affected and (lines := _lines_of_early_commit(trace, leadership)):
@@ -78,9 +78,11 @@ def _lines_of_early_commit(trace: LossTrace, leadership: _Leadership) -> list[Lo
     if mismatch is None or overestimate is None:
         return []
     mismatch_at, _, mismatch_line = mismatch
+    if trace.first_sent < mismatch_at:
+        return []
     vote_pattern = rf"granting vote .* \{{(?P<index>\d+),{leadership.term}\}} for term"
     for voted_at, vote, vote_line in _follower_lines(trace, leadership, vote_pattern):
-        faults = [fault for fault in trace.faults if leadership.begin <= fault.begin <= voted_at]
+        faults = [fault for fault in trace.faults if mismatch_at <= fault.begin <= voted_at]
         are_logs_intact = all(fault.effects.isdisjoint(_MAY_SHORTEN_LOG) for fault in faults)
         if mismatch_at < voted_at and int(vote["index"]) < leadership.applied and are_logs_intact:
             return [mismatch_line, vote_line, leadership.last_line, overestimate]
@@ -133,6 +135,7 @@ EARLY_COMMIT: Final = KnownLoss(
     least_replicas=3,
     is_only_named=True,
     control=Control(ControlKind.NONE, reason="The release notes of 4.3.3 name the fix; the lab has not run it."),
+    frequency=Frequency(1, 1),
     found_by_search=True,
     category=Category.REDISCOVERED,
 )

@@ -31,9 +31,9 @@ def edited(node, old, new):
     ("trace", "is_named"),
     [
         (SHOWN, True),
-        (replace(SHOWN, faults=(fault(POWER, "b", 5, 6),)), True),
+        (replace(SHOWN, faults=(fault(POWER, "b", 15, 16),)), True),
         (replace(SHOWN, faults=(fault(POWER, "b", 23, 24),)), False),  # the follower may not have synced
-        (replace(SHOWN, first_sent=10 * S), False),
+        (replace(SHOWN, first_sent=15 * S), False),
         (replace(SHOWN, last_ack=40 * S), False),
         (replace(SHOWN, outcome=NEVER_HANDLED), False),
         (replace(SHOWN, outcome=UNREACHABLE, last_ack=40 * S), True),
