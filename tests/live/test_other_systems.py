@@ -84,8 +84,8 @@ def test_a_search_finds_that_a_broker_does_not_sync_as_its_file_promises(tmp_pat
 def test_a_power_cut_that_reaches_only_a_pid_file_proves_nothing(tmp_path):
     outside = """(store / "pid").write_text("1")
     store = store.parent
-    lock, log ="""
-    judged = short_run(tmp_path, "power:all", "lock, log =", outside, shall_be_unknown=True)
+    lock ="""
+    judged = short_run(tmp_path, "power:all", "lock =", outside, shall_be_unknown=True)
     assert judged.code == 3, str(judged)
     assert "the messages are not in node.store" in " ".join(judged.verdict["why"]), str(judged)
 
