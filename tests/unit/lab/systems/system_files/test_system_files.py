@@ -114,7 +114,7 @@ def servers(tmp_path, monkeypatch):
         "redis/7.4.7/bin/redis-server",
         *(
             f"rabbitmq/{version}/lib/{program}"
-            for version in ("3.10.8", "3.12.13", "3.13.7", "4.2.5")
+            for version in ("3.10.5", "3.10.8", "3.12.13", "3.13.7", "4.2.5")
             for program in ("rabbitmq/sbin/rabbitmq-server", "erlang/bin/epmd")
         ),
         "../bin/java",
