@@ -7,6 +7,7 @@ from typing import Final
 
 import numpy as np
 
+from checkers.drain_rules import DrainRule
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.message_order import IN_FLIGHT_NS, first_of_later, passed_by_consumers, skipping_reads
@@ -37,9 +38,21 @@ class LossTimes:
 
 def surviving_sends(facts: Facts) -> Int:
     """Return the rows of the acknowledged sends whose messages are neither lost nor missing in their queue."""
-    survived = facts.promised & ~kept_only_elsewhere(facts)
+    survived = facts.promised & ~kept_only_elsewhere(facts) & ~_missing_on_leader(facts)
     survived[facts.lost.lost] = survived[facts.lost.vanished] = survived[facts.lost.undecided] = False
     return np.flatnonzero(survived)
+
+
+def _missing_on_leader(facts: Facts) -> Mask:
+    """Mark the sends that a complete final read lacks while the replicas differ. A copy on another replica keeps such a
+    message from counting as lost, but does not show that the leader's log went on with it."""
+    history = facts.history
+    if history.meta.claims.consuming_removes:
+        return np.zeros(len(history.sends), dtype=bool)
+    diverged = [queue for queue in facts.drain.doubts if facts.drain.broken_rules(queue) == {DrainRule.READY}]
+    is_missing: Mask = np.isin(facts.send_queue, diverged) & ~facts.logs.drained[history.sends.value]
+    is_missing[facts.lost.removed] = False
+    return is_missing
 
 
 def kept_only_elsewhere(facts: Facts) -> Mask:

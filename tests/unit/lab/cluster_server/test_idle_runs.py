@@ -42,7 +42,7 @@ def test_a_power_cut_in_idle_time_loses_the_unsynced_messages(tmp_path):
     broker = {"flushDiskType": "ASYNC_FLUSH", "flushIntervalCommitLog": 60_000}
     verdict = simulate({**SMALL, "broker": broker, "time_limit": "10s", "fault": faults}, tmp_path).verdict
     assert verdict.summary.lost
-    assert {cause.faults for cause in verdict.summary.causes} == {("f2",)}
+    assert {(cause.name, cause.faults) for cause in verdict.summary.causes} == {("power-lost", ("f2",))}
 
 
 def test_a_load_that_never_begins_is_not_valid(tmp_path):
