@@ -67,8 +67,8 @@ def check_latency(facts: Facts) -> Record:
     findings.details["queues ms"] = _by_queue(facts, sends.acknowledged, sends.took)
     findings.details["histogram ms"] = _histogram(sends.took[sends.acknowledged])
     _record_counts(facts, findings, sends, never_delivered=all_deliveries["censored"] if all_deliveries else 0)
-    in_vain = (sends.weaker | sends.unanswered) & sends.has_returned
-    all_sends = _row_with_unpromised(sends.took[sends.acknowledged], sends.took[in_vain])
+    unacknowledged = (sends.weaker | sends.unanswered) & sends.has_returned
+    all_sends = _row_with_unacknowledged(sends.took[sends.acknowledged], sends.took[unacknowledged])
     bounds = facts.history.meta.bounds
     _check_bounds(facts, findings, "send", bounds.send_ms, all_sends)
     _check_bounds(facts, findings, "delivery", bounds.delivery_ms, all_deliveries)
@@ -81,8 +81,10 @@ def _timed_sends(facts: Facts) -> _TimedSends:
     sends = history.sends
     due = history.intended_times()
     returned_at = history.events.time[sends.returned]
-    of_load = (sends.sentinel == 0) & (history.events.time[sends.invoked] <= facts.span.load_end)
-    of_load &= ~disturbed(history, facts.windows, sends.process, due, returned_at)
+    is_end_marker = sends.sentinel != 0
+    began_under_load = history.events.time[sends.invoked] <= facts.span.load_end
+    is_client_faulty = disturbed(history, facts.windows, sends.process, due, returned_at)
+    of_load = began_under_load & ~is_end_marker & ~is_client_faulty
     has_returned = sends.returned >= 0
     answer = send_answers(facts)
     return _TimedSends(
@@ -106,31 +108,31 @@ def _sends_by_phase(facts: Facts) -> list[tuple[str, Int]]:
 
 def _send_rows(sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
     """Return the quantiles of the acknowledged sends, overall and by phase, and then those of the other sends."""
-    table = [_row("send", "all", sends.took[sends.acknowledged])]
+    table = [_quantile_row("send", "all", sends.took[sends.acknowledged])]
     for name, of_phase in phases:
         acknowledged = of_phase[sends.acknowledged[of_phase]]
-        table.append(_row("send", name, sends.took[acknowledged]))
-    table.append(_row(_WEAKER_ANSWER, "all", sends.took[sends.weaker & sends.has_returned]))
-    table.append(_row(_NO_ANSWER, "all", sends.took[sends.unanswered & sends.has_returned]))
+        table.append(_quantile_row("send", name, sends.took[acknowledged]))
+    table.append(_quantile_row(_WEAKER_ANSWER, "all", sends.took[sends.weaker & sends.has_returned]))
+    table.append(_quantile_row(_NO_ANSWER, "all", sends.took[sends.unanswered & sends.has_returned]))
     return table
 
 
 def _delivery_rows(facts: Facts, sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
     """Return the quantiles of the time until the first delivery: overall, by phase, and counted from the
     acknowledgement. There are none if no delivery was expected."""
-    is_expected = sends.of_load & facts.promised & _is_read(facts)
+    is_expected = sends.of_load & facts.promised & _is_sent_to_read_queue(facts)
     if not is_expected.any():
         return []
-    delivered_at = _delivered(facts)[facts.history.sends.value]
+    delivered_at = _first_delivery_by_value(facts)[facts.history.sends.value]
     is_delivered = is_expected & (delivered_at < NEVER)
     is_missing = is_expected & ~is_delivered
     took = delivered_at - sends.due
-    table = [_row("delivery", "all", took[is_delivered], int(is_missing.sum()))]
+    table = [_quantile_row("delivery", "all", took[is_delivered], int(is_missing.sum()))]
     for name, of_phase in phases:
         delivered = of_phase[is_delivered[of_phase]]
-        table.append(_row("delivery", name, took[delivered], int(is_missing[of_phase].sum())))
+        table.append(_quantile_row("delivery", name, took[delivered], int(is_missing[of_phase].sum())))
     after_answer = np.maximum(took - sends.took, 0)
-    table.append(_row("from answer to delivery", "all", after_answer[is_delivered], int(is_missing.sum())))
+    table.append(_quantile_row("from answer to delivery", "all", after_answer[is_delivered], int(is_missing.sum())))
     return table
 
 
@@ -163,11 +165,13 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
     phase = np.where(when < first_fault, names.index("before"), names.index("steady")).astype(np.int64)
     fault_phases = []
     for fault, recovered in zip(facts.windows, _recovery_ends(facts), strict=True):
-        healed = fault.heal_end if fault.heal_seen or not fault.permanent else fault.inject_end
-        fault_phases.append((len(names), fault.disturbs_from, healed))
-        names.append(f"during {fault.id}")
-        phase[(when > healed) & (when <= recovered)] = len(names)
-        names.append(f"recovery {fault.id}")
+        during_number = len(names)
+        recovery_number = during_number + 1
+        names += [f"during {fault.id}", f"recovery {fault.id}"]
+        is_never_healed = fault.permanent and not fault.heal_seen
+        fault_end = fault.inject_end if is_never_healed else fault.heal_end
+        fault_phases.append((during_number, fault.disturbs_from, fault_end))
+        phase[(when > fault_end) & (when <= recovered)] = recovery_number
     for number, begin, end in fault_phases:  # assigned last, so that a fault overrides the recovery from another one
         phase[(when >= begin) & (when <= end)] = number
     return phase, names
@@ -187,18 +191,20 @@ def _recovery_ends(facts: Facts) -> list[int]:
     return ends
 
 
-def _delivered(facts: Facts) -> Int:
+def _first_delivery_by_value(facts: Facts) -> Int:
     """Return for each value when a successful read first returned it, or NEVER. The lab's final read does not count."""
     history = facts.history
     reads = facts.history.reads
     entries = facts.history.entries
-    first = np.full(len(history.values), NEVER, dtype=np.int64)
-    usable = (reads.kind != DRAIN)[entries.read] & (reads.type == OK)[entries.read] & (entries.value >= 0)
-    np.minimum.at(first, entries.value[usable], history.events.time[reads.returned[entries.read[usable]]])
-    return first
+    is_client_read = (reads.kind != DRAIN) & (reads.type == OK)
+    is_delivery = is_client_read[entries.read] & (entries.value >= 0)  # an entry is one message of a read
+    completions = reads.returned[entries.read[is_delivery]]
+    first_time_by_value = np.full(len(history.values), NEVER, dtype=np.int64)
+    np.minimum.at(first_time_by_value, entries.value[is_delivery], history.events.time[completions])
+    return first_time_by_value
 
 
-def _is_read(facts: Facts) -> Mask:
+def _is_sent_to_read_queue(facts: Facts) -> Mask:
     """Mark the sends to queues that somebody reads during the load; of others no delivery is expected."""
     reads = facts.history.reads
     read = np.zeros(len(facts.history.queues) + 1, dtype=bool)  # the extra element is for an unknown queue (-1)
@@ -207,7 +213,7 @@ def _is_read(facts: Facts) -> Mask:
     return marked & (facts.send_queue >= 0)
 
 
-def _row(quantity: str, phase: str, took: Int, censored: int = 0) -> dict[str, Any]:
+def _quantile_row(quantity: str, phase: str, took: Int, censored: int = 0) -> dict[str, Any]:
     """Return a table row with the quantiles of the durations `took`, in milliseconds.
 
     `censored` counts further operations that never finished. A quantile that falls among those is `[x, None]`, which
@@ -228,16 +234,19 @@ def _row(quantity: str, phase: str, took: Int, censored: int = 0) -> dict[str, A
     return row
 
 
-def _row_with_unpromised(promised: Int, in_vain: Int) -> dict[str, Any] | None:
-    """Return the quantiles of the time until an acknowledgement; None without sends. The durations `in_vain` are of
-    sends that never got one, so they are only lower bounds."""
-    if not len(promised) + len(in_vain):
+def _row_with_unacknowledged(acknowledged: Int, unacknowledged: Int) -> dict[str, Any] | None:
+    """Return the quantiles of the time until an acknowledgement, from the durations of sends; None without sends.
+
+    An `unacknowledged` send gives only a lower bound. So a quantile that falls among those is "above x", where x is at
+    least that quantile of all the durations together.
+    """
+    if not len(acknowledged) + len(unacknowledged):
         return None
-    row = _row("send", "all", promised, len(in_vain))
-    waited = _row("send", "all", np.concatenate([promised, in_vain]))
+    row = _quantile_row("send", "all", acknowledged, len(unacknowledged))
+    of_all_waits = _quantile_row("send", "all", np.concatenate([acknowledged, unacknowledged]))
     for name in QUANTILES:
         if isinstance(row[name], list):  # [x, None] means above x
-            row[name] = [max(row[name][0], waited[name]), None]
+            row[name] = [max(row[name][0], of_all_waits[name]), None]
     return row
 
 
@@ -246,12 +255,13 @@ def _metric(value: Any) -> Any:
     return (value[0], float("inf")) if isinstance(value, list) else value
 
 
-def _by_queue(facts: Facts, good: Mask, took: Int) -> list[dict[str, Any]]:
-    """Return a row for each queue, with the quantiles of the durations `took` of its `good` sends."""
+def _by_queue(facts: Facts, is_acknowledged: Mask, took: Int) -> list[dict[str, Any]]:
+    """Return a table row for each queue, with the quantiles of the durations of its acknowledged sends. Both arrays
+    have an element for each send."""
     rows = []
-    for queue in np.unique(facts.send_queue[good]).tolist():
+    for queue in np.unique(facts.send_queue[is_acknowledged]).tolist():
         if queue >= 0:
-            row = _row("send", "all", took[good & (facts.send_queue == queue)])
+            row = _quantile_row("send", "all", took[is_acknowledged & (facts.send_queue == queue)])
             rows.append({"queue": facts.history.queues[queue], **{key: row[key] for key in ("count", *QUANTILES)}})
     return rows
 

@@ -10,7 +10,7 @@ grow until they are full.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -94,21 +94,37 @@ def check_nodes_steady(facts: Facts) -> Record:
     is_undisturbed = without_faults & ~facts.idle.is_idle_at(facts.history.events.time)  # an idle node answers sooner
     delivered = deliveries(facts, is_undisturbed)
     all_times = [*response_times(facts, is_undisturbed), *replication_lags(facts, is_undisturbed), *delivered]
-    machine = CpuTimes(sampled, operation_ends, meta.clients)
+    cpu_times = CpuTimes(sampled, operation_ends, meta.clients)
 
     if len(operation_ends) >= OPERATIONS:
-        warm_from = int(operation_ends[int(WARM * len(operation_ends))])
-        trends = _report_resources(findings, severity, facts, nodes, operation_ends)
-        trends += _report_cpu_time(findings, severity, nodes, operation_ends, machine)
-        trends += _report_slowing(findings, severity, all_times, operation_ends, machine)
-        trends += _report_partly_slowing(
-            findings, severity, courses(facts, is_undisturbed, warm_from), all_times, operation_ends, machine
+        findings.details["growth"] = _report_trends(
+            findings, severity, facts, nodes, all_times, is_undisturbed, operation_ends, cpu_times
         )
-        findings.details["growth"] = trends
-    _compare_with_peers(facts, findings, severity, all_times, machine)
+    _compare_with_peers(facts, findings, severity, all_times, cpu_times)
     _report_unanswered(findings, severity, "unanswered", unanswered_requests(facts, without_faults, all_times))
     _report_unanswered(findings, severity, "held-back", held_back_messages(delivered, all_times))
     return findings.record()
+
+
+def _report_trends(
+    findings: Findings,
+    severity: Severity,
+    facts: Facts,
+    nodes: Sequence[NodeSamples],
+    all_times: Sequence[ResponseTimes],
+    is_undisturbed: Mask,
+    operation_ends: Int,
+    cpu_times: CpuTimes,
+) -> list[dict[str, Any]]:
+    """Report resources, CPU times and response times that grow with the number of operations after the warm-up.
+    Returns the table of trends."""
+    warm_up_end = int(operation_ends[int(WARM * len(operation_ends))])
+    rows = _report_resources(findings, severity, facts, nodes, operation_ends)
+    rows += _report_cpu_time(findings, severity, nodes, operation_ends, cpu_times)
+    rows += _report_slowing(findings, severity, all_times, operation_ends, cpu_times)
+    subsets_of_sends = courses(facts, is_undisturbed, warm_up_end)
+    rows += _report_partly_slowing(findings, severity, subsets_of_sends, all_times, operation_ends, cpu_times)
+    return rows
 
 
 def _why_only_notes(facts: Facts) -> str:
@@ -160,9 +176,10 @@ def operations(facts: Facts) -> Int:
     events = facts.history.events
     functions = facts.history.functions
     handling = functions.index("handle") if "handle" in functions else -1
-    inside = ~facts.idle.is_idle_at(events.time) & (events.time <= facts.span.load_end)
-    ended: Int = events.time[inside & (events.type == OK) & (events.process >= 0) & (events.f != handling)]
-    return ended
+    is_under_load = ~facts.idle.is_idle_at(events.time) & (events.time <= facts.span.load_end)
+    is_client_request = (events.process >= 0) & (events.f != handling)
+    end_times: Int = events.time[is_under_load & is_client_request & (events.type == OK)]
+    return end_times
 
 
 def _thousands_done(operation_ends: Int, time: Int) -> Float:
@@ -218,7 +235,7 @@ def _report_growth(
     if growing:
         text = _growth_text(samples.node, figure, fitted)
         _report(findings, severity, figure.finding, samples.node, text, excused=False, index=samples.index)
-    return _row(samples.node, figure, fitted, growing)
+    return _trend_row(samples.node, figure, fitted, growing)
 
 
 def _report_slowing(
@@ -227,11 +244,7 @@ def _report_slowing(
     """Report nodes whose answers take longer and longer, in the whole run or in its later half. Returns a row of the
     table of trends for each node and kind of request."""
     rows: dict[tuple[str, str], dict[str, Any]] = {}
-    series = [
-        (times, points) for times in all_times if (points := _quick_times_by_block(times, operation_ends)) is not None
-    ]
-    for fit in (trend, later_trend):
-        trends = [(times, fitted) for times, points in series if (fitted := fit(*points)) is not None]
+    for trends in _response_time_trends(all_times, operation_ends):
         for times, fitted in trends:
             limits = _slowdown_limits(times, trends)
             figure = Figure("latency-growth", f"time for {times.kind}", limits[0], "ms")
@@ -240,10 +253,21 @@ def _report_slowing(
             # The later half replaces the row of the whole run only if it alone shows growth.
             if key in rows and (rows[key]["growing"] or not growing):
                 continue
-            rows[key] = _row(times.node, figure, fitted, growing)
+            rows[key] = _trend_row(times.node, figure, fitted, growing)
             if growing:
                 _report_latency_growth(findings, severity, times, figure, fitted, operation_ends, machine)
     return list(rows.values())
+
+
+def _response_time_trends(
+    all_times: Iterable[ResponseTimes], operation_ends: Int
+) -> Iterator[list[tuple[ResponseTimes, Trend]]]:
+    """Yield two lists of response times with their fitted trends: over the whole run, and over its later half. Those
+    with too few answers are left out."""
+    series = [(times, _quick_times_by_block(times, operation_ends)) for times in all_times]
+    for fit in (trend, later_trend):
+        trends = [(times, fit(*points)) for times, points in series if points is not None]
+        yield [(times, fitted) for times, fitted in trends if fitted is not None]
 
 
 def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes, Trend]]) -> list[Limit]:
@@ -295,7 +319,7 @@ def _report_partly_slowing(
         fitted, growing = judged
         if growing:
             figure = Figure("latency-growth", f"time for {series.label}", limit, "ms")
-            rows.append(_row(series.node, figure, fitted, growing))
+            rows.append(_trend_row(series.node, figure, fitted, growing))
             _report_latency_growth(findings, severity, sends[series.node], figure, fitted, operation_ends, machine)
     return rows
 
@@ -315,7 +339,7 @@ def _report_latency_growth(
     _report(findings, severity, figure.finding, times.node, _growth_text(times.node, figure, fitted), excused)
 
 
-def _row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[str, Any]:
+def _trend_row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[str, Any]:
     """Return a row for the table of trends, in the unit of the figure."""
     return {
         "node": node,
@@ -352,17 +376,29 @@ def _report_slower(
         for times in sorted(same_kind, key=lambda times: times.node):
             median = float(np.median(times.took_ms))
             rows.append({"node": times.node, "what": kind, "median": round(median, 3), "answers": len(times.asked)})
-            peers, margin = _peers_and_margin(times, by_kind)
-            slow = _slow(times, peers, margin)
-            if slow is None or (times.node, kind) in found_slow:
-                continue
-            found_slow.add((times.node, kind))
-            node_ms, peers_ms, quantile_name = slow
-            text = f"{times.node}: {kind} took {node_ms:,.3g} ms, those of its peers {peers_ms:,.3g} ms"
-            text += f" ({node_ms / max(peers_ms, 1e-3):,.0f} times as long; {quantile_name})"
-            excused = _lacked_cpu(machine, times, peers, margin, node_ms - peers_ms)
-            _report(findings, severity, "slower", times.node, text, excused)
+            _report_if_slower(findings, severity, times, by_kind, machine, found_slow)
     return rows
+
+
+def _report_if_slower(
+    findings: Findings,
+    severity: Severity,
+    times: ResponseTimes,
+    by_kind: dict[str, list[ResponseTimes]],
+    cpu_times: CpuTimes,
+    reported: set[tuple[str, str]],
+) -> None:
+    """Report a node whose response `times` are much longer than its peers', once for each node and kind of request."""
+    peers, margin = _peers_and_margin(times, by_kind)
+    comparison = _much_slower_quantile(times, peers, margin)
+    if comparison is None or (times.node, times.kind) in reported:
+        return
+    reported.add((times.node, times.kind))
+    node_ms, peers_ms, quantile_name = comparison
+    text = f"{times.node}: {times.kind} took {node_ms:,.3g} ms, those of its peers {peers_ms:,.3g} ms"
+    text += f" ({node_ms / max(peers_ms, 1e-3):,.0f} times as long; {quantile_name})"
+    excused = _lacked_cpu(cpu_times, times, peers, margin, node_ms - peers_ms)
+    _report(findings, severity, "slower", times.node, text, excused)
 
 
 def _peers_and_margin(
@@ -375,7 +411,9 @@ def _peers_and_margin(
     """
     same_kind = by_kind[times.kind]
     leaders = by_kind.get(LEADING, [])
-    if times.kind == FOLLOWING and all(_slow(follower, leaders, BETWEEN_ROLES) for follower in same_kind):
+    if times.kind == FOLLOWING and all(
+        _much_slower_quantile(follower, leaders, BETWEEN_ROLES) for follower in same_kind
+    ):
         return leaders, BETWEEN_ROLES
     peers = [other for other in same_kind if other.node != times.node]
     if not peers and times.kind in OTHER_ROLE:
@@ -384,18 +422,21 @@ def _peers_and_margin(
 
 
 def _lacked_cpu(
-    machine: CpuTimes, times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float, excess_ms: float
+    cpu_times: CpuTimes, times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float, excess_ms: float
 ) -> bool:
     """Tell whether waiting for a CPU explains that a node took `excess_ms` longer than its peers. It does not if the
     node also used much more CPU time for the same work."""
     span = (int(times.asked[0]), int(times.answered[-1]))
-    usual_cost = float(np.median([machine.cost(peer.node, *span) for peer in peers]))
+    peers_cpu_cost = float(np.median([cpu_times.cost(peer.node, *span) for peer in peers]))
     has_same_role = margin == 1
-    costs_more_cpu = has_same_role and machine.cost(times.node, *span) >= DEARER * usual_cost
-    return excess_ms <= machine.explains(times.node, *span) * margin and not costs_more_cpu
+    costs_more_cpu = has_same_role and cpu_times.cost(times.node, *span) >= DEARER * peers_cpu_cost
+    explained_by_cpu_wait_ms = cpu_times.explains(times.node, *span) * margin
+    return excess_ms <= explained_by_cpu_wait_ms and not costs_more_cpu
 
 
-def _slow(times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float) -> tuple[float, float, str] | None:
+def _much_slower_quantile(
+    times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float
+) -> tuple[float, float, str] | None:
     """Return (the node's ms, its peers' ms, name of the quantile) for the first quantile of the response times at which
     a node is much slower than its peers; None if there is none.
 

@@ -53,16 +53,17 @@ def courses(facts: Facts, calm: Mask, since: int) -> Iterator[Course]:
     for node, answered in answered_sends(facts, calm):
         rows = answered[time[sends.invoked[answered]] >= since]
         rows = rows[np.argsort(time[sends.invoked[rows]], kind="stable")]
-        asked = time[sends.invoked[rows]]
-        took_ms: Float = (time[sends.returned[rows]] - asked) / 1e6
+        sent_at = time[sends.invoked[rows]]
+        took_ms: Float = (time[sends.returned[rows]] - sent_at) / 1e6
         for quantile, blocks in TAILS:
-            if len(rows) * (1 - quantile) >= blocks:
-                yield _slowest(node, asked, took_ms, quantile, blocks)
+            sends_above_quantile = len(rows) * (1 - quantile)
+            if sends_above_quantile >= blocks:
+                yield _slowest(node, sent_at, took_ms, quantile, blocks)
         for queue, extra_ms, usual_ms in _extra_times_by_key(sends.queue[rows], took_ms):
-            yield _subset_series(node, f"to {history.queues[queue]}", asked, extra_ms, usual_ms)
+            yield _subset_series(node, f"to {history.queues[queue]}", sent_at, extra_ms, usual_ms)
         clients = sends.process[rows] % max(history.meta.threads, 1)
         for client, extra_ms, usual_ms in _extra_times_by_key(clients, took_ms):
-            yield _subset_series(node, f"of client {client}", asked, extra_ms, usual_ms)
+            yield _subset_series(node, f"of client {client}", sent_at, extra_ms, usual_ms)
 
 
 def _subset_series(node: str, subset: str, asked: Int, extra_ms: Float, usual_ms: float) -> Course:
@@ -96,22 +97,23 @@ def _slowest(node: str, asked: Int, took_ms: Float, quantile: float, block_count
     )
 
 
-def _extra_times_by_key(key: Int, took: Float) -> Iterator[tuple[int, Float, float]]:
-    """Divide the sends into consecutive blocks, and compare those of each `key` with all, at the quantile `QUICK`.
+def _extra_times_by_key(key_of_send: Int, took_ms: Float) -> Iterator[tuple[int, Float, float]]:
+    """Compare the durations of the sends with one key, such as a queue or a client, with those of all sends over time.
 
-    Yields the key, how much longer its sends took in each block, and the usual time of all sends.
+    The sends are divided into consecutive blocks, each represented by its quantile `QUICK`. Yields (key, extra ms of
+    its sends in each block, typical ms of all sends); nothing for a single key or too few sends.
     """
-    keys, key_number = np.unique(key, return_inverse=True)
-    blocks = min(BLOCKS, len(took) // (BLOCK * len(keys))) if len(keys) > 1 else 0
-    if blocks < POINTS:
+    keys, key_number = np.unique(key_of_send, return_inverse=True)
+    block_count = min(BLOCKS, len(took_ms) // (BLOCK * len(keys))) if len(keys) > 1 else 0
+    if block_count < POINTS:
         return
-    parts = np.array_split(took, blocks)
-    usual = np.array([np.quantile(part, QUICK) for part in parts])
-    block_number = np.repeat(np.arange(blocks), [len(part) for part in parts])
+    parts = np.array_split(took_ms, block_count)
+    overall_ms_by_block = np.array([np.quantile(part, QUICK) for part in parts])
+    block_number = np.repeat(np.arange(block_count), [len(part) for part in parts])
     cell = block_number * len(keys) + key_number
-    quick = _quick_by_cell(took, cell, blocks * len(keys)).reshape(blocks, len(keys))
+    ms_by_block_and_key = _quick_by_cell(took_ms, cell, block_count * len(keys)).reshape(block_count, len(keys))
     for number, name in enumerate(keys.tolist()):
-        yield name, quick[:, number] - usual, float(np.median(usual))
+        yield name, ms_by_block_and_key[:, number] - overall_ms_by_block, float(np.median(overall_ms_by_block))
 
 
 def _quick_by_cell(took: Float, cell: Int, cell_count: int) -> Float:

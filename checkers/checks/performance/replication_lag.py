@@ -41,7 +41,7 @@ def replication_lags(facts: Facts, calm: Mask) -> list[ResponseTimes]:
         if len(group.leaders) != 1:
             continue
         (leader,) = group.leaders
-        leader_times, leader_ends = _grown(group.ends[leader])
+        leader_times, leader_ends = _growth_points(group.ends[leader])
         for node, reports in group.ends.items():
             if node != leader and len(leader_ends) >= 2:
                 lags.append(_replica_lag(node, reports, leader_times, leader_ends))
@@ -56,12 +56,17 @@ def _reported_logs(facts: Facts, is_undisturbed: Mask) -> list[_GroupLogs]:
         status: Mapping[str, Any] = event.value if isinstance(event.value, Mapping) else {}
         node = str(status.get("node"))
         role = str(status.get("role", "")).lower()
-        end = as_integer(status.get("end", status.get("max")))
-        asked = as_integer(status.get("t_asked"))
-        if end is None or asked is None or not is_undisturbed[event.index] or event.time > facts.span.load_end:
+        log_end = as_integer(status.get("end", status.get("max")))
+        requested_at = as_integer(status.get("t_asked"))
+        if (
+            log_end is None
+            or requested_at is None
+            or not is_undisturbed[event.index]
+            or event.time > facts.span.load_end
+        ):
             continue
         group = groups.setdefault(str(status.get("group")), _GroupLogs())
-        group.ends.setdefault(node, []).append(((asked + event.time) // 2, end))
+        group.ends.setdefault(node, []).append(((requested_at + event.time) // 2, log_end))
         if role == "leader" or role.endswith("master"):
             group.leaders.add(node)
     return list(groups.values())
@@ -78,8 +83,8 @@ def _replica_lag(node: str, reports: list[tuple[int, int]], leader_times: Int, l
     return ResponseTimes(node, KIND, written_at, seen_at, hosts, least_ms=LEAST_MS, clear_ms=LEAST_MS, shares=SHARES)
 
 
-def _grown(seen: list[tuple[int, int]]) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]:
+def _growth_points(reports: list[tuple[int, int]]) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]:
     """From pairs (time, end of a log), return the times and the ends of the first and of each new maximum."""
-    when, end = np.array(sorted(seen), dtype=np.int64).T
-    longer = np.concatenate([[True], end[1:] > np.maximum.accumulate(end)[:-1]])
-    return when[longer], end[longer]
+    times, log_ends = np.array(sorted(reports), dtype=np.int64).T
+    is_new_maximum = np.concatenate([[True], log_ends[1:] > np.maximum.accumulate(log_ends)[:-1]])
+    return times[is_new_maximum], log_ends[is_new_maximum]

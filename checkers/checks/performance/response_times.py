@@ -110,7 +110,7 @@ def _send_and_poll_times(facts: Facts, is_undisturbed: Mask) -> Iterator[Respons
         for node, rows in by_node:
             asked = history.events.time[table.invoked[rows]]
             answered = history.events.time[table.returned[rows]]
-            yield _ordered(node, kind, asked, answered, client_hosts(history, table.process[rows]))
+            yield _sorted_response_times(node, kind, asked, answered, client_hosts(history, table.process[rows]))
 
 
 def _status_and_route_times(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTimes]:
@@ -121,7 +121,7 @@ def _status_and_route_times(facts: Facts, is_undisturbed: Mask) -> Iterator[Resp
             spans.setdefault((node, kind), []).append((observation.asked, observation.time))
     for (node, kind), pairs in spans.items():
         asked, answered = np.array(pairs, dtype=np.int64).T
-        yield _ordered(node, kind, asked, answered, host=np.full(len(pairs), LAB))
+        yield _sorted_response_times(node, kind, asked, answered, host=np.full(len(pairs), LAB))
 
 
 def answered_sends(facts: Facts, calm: Mask) -> Iterator[tuple[str, Int]]:
@@ -159,10 +159,12 @@ def _offset_requests(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTim
             returned = returned[is_measured]
             host = client_hosts(history, events.process[invoked])
             if len(invoked):
-                yield _ordered(node, f"{name} requests", events.time[invoked], events.time[returned], host)
+                yield _sorted_response_times(
+                    node, f"{name} requests", events.time[invoked], events.time[returned], host
+                )
 
 
-def _ordered(node: str, kind: str, asked: Int, answered: Int, host: Int) -> ResponseTimes:
+def _sorted_response_times(node: str, kind: str, asked: Int, answered: Int, host: Int) -> ResponseTimes:
     """Return the response times of these requests, sorted by when they were asked."""
     order = np.argsort(asked, kind="stable")
     return ResponseTimes(node, kind, asked[order], answered[order], host[order])
@@ -186,8 +188,8 @@ def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTi
     `calm` marks the events outside of faults, and only those count."""
     requests = [
         *_unanswered_sends(facts, calm, all_times),
-        *_other_operations(facts, calm, all_times),
-        *_unanswered_questions(facts, calm, all_times),
+        *_unanswered_other_operations(facts, calm, all_times),
+        *_unanswered_status_and_route_requests(facts, calm, all_times),
     ]
     return sorted(requests, key=lambda request: (request.asked, request.index))
 
@@ -198,22 +200,22 @@ def _unanswered_sends(
     """Yield the sends that timed out or were answered late, while a node of their group served others."""
     history = facts.history
     sends = history.sends
-    asked_at = history.events.time[sends.invoked]
+    sent_at = history.events.time[sends.invoked]
     ended_at = history.events.time[sends.returned]
     timed_out = _timed_out_sends(facts)
-    is_late = (sends.type == OK) & (ended_at - asked_at >= WAIT_NS)
+    is_late = (sends.type == OK) & (ended_at - sent_at >= WAIT_NS)
     ended_under_load = (sends.sentinel == 0) & (sends.returned >= 0) & (ended_at <= facts.span.load_end)
-    rows = np.flatnonzero((timed_out | is_late) & ended_under_load & is_undisturbed[sends.invoked])
-    by_group = _send_times_by_group(facts, all_times)
-    hosts = client_hosts(history, sends.process)
-    for row in rows.tolist():
-        span = (int(asked_at[row]), int(ended_at[row]))
+    slow_sends = np.flatnonzero((timed_out | is_late) & ended_under_load & is_undisturbed[sends.invoked])
+    node_times_by_group = _send_times_by_group(facts, all_times)
+    host_of_send = client_hosts(history, sends.process)
+    for row in slow_sends.tolist():
+        wait = (int(sent_at[row]), int(ended_at[row]))
         group = facts.group_of(int(facts.send_queue[row]))
-        for times in by_group.get(group, ()):
-            if served_meanwhile(times, int(hosts[row]), *span):
+        for node_times in node_times_by_group.get(group, ()):
+            if served_meanwhile(node_times, int(host_of_send[row]), *wait):
                 text = _stored_text(facts, int(sends.value[row]))
                 yield UnansweredRequest(
-                    times.node, SENT, int(sends.invoked[row]), *span, text, answered=not timed_out[row]
+                    node_times.node, SENT, int(sends.invoked[row]), *wait, text, answered=not timed_out[row]
                 )
                 break
 
@@ -236,30 +238,30 @@ def _send_times_by_group(facts: Facts, all_times: Sequence[ResponseTimes]) -> di
 
 
 def _stored_text(facts: Facts, value: int) -> str:
+    """Return a clause that tells whether a message was stored: the final read or an earlier one has returned it."""
     is_stored = facts.logs.drained[value] or facts.logs.seen[value]
     return "and the message was stored" if is_stored else "and the message was not stored"
 
 
-def _other_operations(
+def _unanswered_other_operations(
     facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
 ) -> Iterator[UnansweredRequest]:
     """Yield the operations other than sends that got no answer or a late one, while other requests were served."""
     events = facts.history.events
-    brokers = _together([times for times in all_times if times.kind in (SENT, READ)])
+    broker_times = _merged_by_node([times for times in all_times if times.kind in (SENT, READ)])
     for function, completions in _unanswered_by_function(facts):
-        hosts = client_hosts(facts.history, events.process)
-        same_kind = _successful_operations(facts, function, hosts)
-        asked_nodes = _asked_nodes(facts, same_kind.kind, all_times)
+        host_by_event = client_hosts(facts.history, events.process)
+        successes = _successful_operations(facts, function, host_by_event)
+        node_by_event = _asked_nodes(facts, successes.kind, all_times)
         for completion in completions.tolist():
             invocation = int(events.partner[completion])
             begin = int(events.time[invocation])
             end = int(events.time[completion])
-            if is_undisturbed[invocation] and _were_others_served(
-                same_kind, brokers, int(hosts[completion]), begin, end
-            ):
-                node = asked_nodes.get(completion, same_kind.node)
+            host = int(host_by_event[completion])
+            if is_undisturbed[invocation] and _were_others_served(successes, broker_times, host, begin, end):
+                node = node_by_event.get(completion, successes.node)
                 answered = bool(events.type[completion] == OK)
-                yield UnansweredRequest(node, same_kind.kind, invocation, begin, end, answered=answered)
+                yield UnansweredRequest(node, successes.kind, invocation, begin, end, answered=answered)
 
 
 def _unanswered_by_function(facts: Facts) -> Iterator[tuple[int, Int]]:
@@ -325,7 +327,7 @@ def _nodes_of_unanswered_polls(facts: Facts, all_times: Iterable[ResponseTimes])
     return node_by_event
 
 
-def _together(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
+def _merged_by_node(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
     """Return for each node its response times for all kinds of questions together."""
     by_node: dict[str, list[ResponseTimes]] = {}
     for times in all_times:
@@ -335,29 +337,22 @@ def _together(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
         asked = np.concatenate([times.asked for times in of_node])
         answered = np.concatenate([times.answered for times in of_node])
         hosts = np.concatenate([times.host for times in of_node])
-        result.append(_ordered(node, "anything", asked, answered, hosts))
+        result.append(_sorted_response_times(node, "anything", asked, answered, hosts))
     return result
 
 
-def _unanswered_questions(
+def _unanswered_status_and_route_requests(
     facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
 ) -> Iterator[UnansweredRequest]:
-    """Yield the unanswered questions of the lab for state and routes.
-
-    These questions are rare. So it is enough that within the whole wait the node answered one other question, and that
-    the lab received one other answer.
-    """
+    """Yield the requests for a status or a route that timed out although both sides were working: during the wait the
+    node answered some other request, and the lab received some other answer."""
     by_node: dict[str, list[ResponseTimes]] = {}
     for other in all_times:
         by_node.setdefault(other.node, []).append(other)
     by_lab = [other for other in all_times if len(other.host) and other.host[0] == LAB]
     for observation, node, kind in _observations(facts):
-        if (
-            observation.answered
-            or not is_undisturbed[observation.index]
-            or observation.time > facts.span.load_end
-            or observation.time - observation.asked < WAIT_NS
-        ):
+        timed_out = not observation.answered and observation.time - observation.asked >= WAIT_NS
+        if not timed_out or not is_undisturbed[observation.index] or observation.time > facts.span.load_end:
             continue
         wait = (observation.asked, observation.time)
         served = any(_any_served_within(other.asked, other.answered, *wait) for other in by_node.get(node, ()))
