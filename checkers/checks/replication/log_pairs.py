@@ -157,10 +157,15 @@ def _report_mismatches(facts: Facts, pair: _LogPair, findings: Findings) -> None
         text = f"{pair.name} hold different records at {offset}, both of epoch {term_text(int(left.epoch[row]))}"
         pair.report(findings, "matching-violation", Severity.VIOLATION, text, offset)
     findings.more("matching-violation", Severity.VIOLATION, len(different) - KEPT_PER_TYPE)
+    _report_match_after_difference(pair, offsets[same_term & same_content], findings)
+
+
+def _report_match_after_difference(pair: _LogPair, equal_offsets: Int, findings: Findings) -> None:
+    """Report two logs that have an equal record after a differing one, which Raft's log matching rules out."""
     if pair.first_difference is None:
         return
     differs_at = min(pair.first_difference)
-    equal_later = offsets[same_term & same_content & (offsets > differs_at)]
+    equal_later = equal_offsets[equal_offsets > differs_at]
     if len(equal_later):
         equal_at = int(equal_later[0])
         text = f"{pair.name} hold the same record at {equal_at}, but differ before it at {differs_at}"
@@ -206,8 +211,8 @@ def _report_different_tails(facts: Facts, pair: _LogPair, offset: int, findings:
 
 
 def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> None:
-    """Report a log that is only a prefix of the other. It is a note if it lacks only records after the drain's last
-    sentinel, since those may still be on their way."""
+    """Report a log that is only a prefix of the other. It is a note if it lacks only records after the last end marker
+    that the lab sent for its final read, since those may still be on their way."""
     if len(pair.left_rows) > len(pair.right_rows):
         longer = pair.left
         shorter = pair.right
@@ -217,10 +222,12 @@ def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> No
         shorter = pair.left
         first_missing = pair.right_rows[pair.agreed]
     offset = int(longer.offset[first_missing])
-    sentinel = _last_sentinel(facts, longer)
-    if sentinel < 0 or shorter.problem is not None or not had_become_equal(facts, pair.left.group):
+    end_marker_offset = _last_sentinel(facts, longer)
+    has_end_marker = end_marker_offset >= 0
+    is_conclusive = has_end_marker and shorter.problem is None and had_become_equal(facts, pair.left.group)
+    if not is_conclusive:
         severity = Severity.UNDECIDED
-    elif offset > sentinel:
+    elif offset > end_marker_offset:
         severity = Severity.NOTE
     else:
         severity = Severity.VIOLATION

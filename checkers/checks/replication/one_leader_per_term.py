@@ -54,8 +54,7 @@ def check_leaders(facts: Facts) -> Record:
     _report_stale_acknowledgements(facts, acks, findings)
     _report_impossible_acknowledgements(facts, acks, findings)
     _measure_overlaps(facts, terms, findings)
-    findings.details["terms"] = [_term_row(term) for group in sorted(terms) for term in terms[group]]
-    findings.counts["terms"] = sum(len(of_group) for of_group in terms.values())
+    _record_terms(terms, findings)
     statuses = facts.observed.statuses or facts.observed.appointed
     findings.counts["status answers"] = sum(status.answered for status in statuses)
     findings.counts["election log lines"] = len(facts.observed.ballots)
@@ -69,12 +68,17 @@ def _judge_reported_terms(facts: Facts, findings: Findings) -> Record:
     evidence = confirmed_leaders(facts)
     judged = without_forgotten_terms(facts, evidence)
     _report_two_leaders(judged, findings)
-    terms = timeline(evidence)
-    findings.details["terms"] = [_term_row(term) for group in sorted(terms) for term in terms[group]]
-    findings.counts["terms"] = sum(len(of_group) for of_group in terms.values())
+    _record_terms(timeline(evidence), findings)
     if not judged:
         findings.judged_nothing = "no leader reported a term twice before a fault that may lose terms"
     return findings.record()
+
+
+def _record_terms(terms_by_group: Mapping[str, list[Term]], findings: Findings) -> None:
+    """Store the table of all terms, and their number."""
+    rows = [_term_row(term) for group in sorted(terms_by_group) for term in terms_by_group[group]]
+    findings.details["terms"] = rows
+    findings.counts["terms"] = len(rows)
 
 
 def _term_row(term: Term) -> dict[str, Any]:
@@ -206,7 +210,7 @@ def _report_double_votes(facts: Facts, findings: Findings) -> None:
 
 def _may_have_lost_store_between(facts: Facts, one: _Vote, other: _Vote) -> bool:
     """Tell whether a node lost its store between two of its votes, or at all if their times are not known."""
-    store_losses = _lost_store(facts, one.voter.node)
+    store_losses = _store_loss_times(facts, one.voter.node)
     if one.time is None or other.time is None:
         return bool(store_losses)
     earlier, later = sorted((one.time, other.time))
@@ -218,20 +222,17 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
 
     Such a node may vote again, whether or not a candidate asks it to before the term is over.
     """
-    given: dict[tuple[str, str, int], list[tuple[int, str, int]]] = {}  # (time of the evidence, candidate, event)
-    for vote in _votes(facts):
-        if vote.candidate and vote.time is not None:
-            given.setdefault(vote.voter, []).append((vote.time, vote.candidate, vote.event))
-    reported: set[tuple[str, str, int]] = set()
+    earliest_votes = _earliest_votes(facts)
+    reported: set[_Voter] = set()
     for status in facts.observed.statuses:
-        voter = (status.group, status.node, status.term if status.term is not None else -1)
+        voter = _Voter(status.group, status.node, status.term if status.term is not None else -1)
         denies_voting = status.vote == ""  # None means that the status does not tell
-        if not denies_voting or voter in reported or voter not in given:
+        if not denies_voting or voter in reported or voter not in earliest_votes:
             continue
-        voted_at, candidate, vote_event = min(given[voter])
-        if voted_at >= status.asked or any(
-            voted_at <= lost_at <= status.time for lost_at in _lost_store(facts, status.node)
-        ):
+        voted_at, candidate, vote_event = earliest_votes[voter]
+        may_predate_vote = status.asked <= voted_at
+        lost_store = any(voted_at <= lost_at <= status.time for lost_at in _store_loss_times(facts, status.node))
+        if may_predate_vote or lost_store:
             continue
         reported.add(voter)
         text = (
@@ -243,7 +244,16 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
         findings.found(Anomaly("forgotten-vote", Severity.VIOLATION, text, status.group, ops=ops, core=ops))
 
 
-def _lost_store(facts: Facts, node: str) -> list[int]:
+def _earliest_votes(facts: Facts) -> dict[_Voter, tuple[int, str, int]]:
+    """Return (time, candidate, event) of the earliest evidence of each node's vote in each term."""
+    by_voter: dict[_Voter, list[tuple[int, str, int]]] = {}
+    for vote in _votes(facts):
+        if vote.candidate and vote.time is not None:
+            by_voter.setdefault(vote.voter, []).append((vote.time, vote.candidate, vote.event))
+    return {voter: min(votes) for voter, votes in by_voter.items()}
+
+
+def _store_loss_times(facts: Facts, node: str) -> list[int]:
     """Return the sorted times by which faults had destroyed a node's store, and with it its term and its vote."""
     return sorted(w.inject_end for w in facts.windows if w.has(*TAKES_STORE) and node in w.targets)
 
@@ -269,17 +279,22 @@ def _seen_terms(facts: Facts, acks: Acks) -> Iterator[tuple[str, _SeenTerms]]:
     for node in sorted({*by_node, *acks.nodes}):
         rows = np.array(by_node.get(node, []), dtype=np.int64).reshape(-1, len(_SeenTerms._fields))
         if node in acks.nodes:
-            of_node = np.flatnonzero((acks.node == acks.nodes.index(node)) & (acks.term >= 0))
-            events = facts.history.sends.returned[acks.row[of_node]]
-            ack_rows = np.column_stack([acks.begin[of_node], acks.end[of_node], acks.term[of_node], events])
-            rows = np.concatenate([rows, ack_rows])
+            rows = np.concatenate([rows, _terms_of_acknowledgements(facts, acks, node)])
         yield node, _SeenTerms(*rows.T)
+
+
+def _terms_of_acknowledgements(facts: Facts, acks: Acks, node: str) -> Int:
+    """Return a matrix with a row (begin, end, term, event) for each send that a node acknowledged in a known term."""
+    of_node = np.flatnonzero((acks.node == acks.nodes.index(node)) & (acks.term >= 0))
+    send_rows = acks.row[of_node]
+    events = facts.history.sends.returned[send_rows]
+    return np.column_stack([acks.begin[of_node], acks.end[of_node], acks.term[of_node], events])
 
 
 def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Report nodes that were in a lower term than before, unless they lost their store in between."""
     for node, seen in _seen_terms(facts, acks):
-        store_losses = np.array(_lost_store(facts, node), dtype=np.int64)
+        store_losses = np.array(_store_loss_times(facts, node), dtype=np.int64)
         losses_before = np.searchsorted(store_losses, seen.begin, side="right")
         for loss_count in range(len(store_losses) + 1):
             with_same_store = _SeenTerms(*(column[losses_before == loss_count] for column in seen))
@@ -308,7 +323,7 @@ def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
         if ballot.time is None:
             logs.setdefault(ballot.node, []).append((ballot.term, ballot.index))
     for node, lines in sorted(logs.items()):
-        if _lost_store(facts, node):
+        if _store_loss_times(facts, node):
             continue
         for (earlier, earlier_event), (later, later_event) in pairwise(lines):
             if later < earlier:
@@ -317,7 +332,7 @@ def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
                 findings.found(Anomaly("term-regression", Severity.VIOLATION, text, node, ops=ops, core=ops))
 
 
-def _promises(facts: Facts, acks: Acks) -> Mask:
+def _promises_replication(facts: Facts, acks: Acks) -> Mask:
     """Mark the acknowledgements that promise replication. In a Raft group every one does, whatever level was
     recorded."""
     levels = list(facts.history.acks)
@@ -328,14 +343,18 @@ def _promises(facts: Facts, acks: Acks) -> Mask:
 
 
 def _report_stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
-    """Report sends that an earlier term acknowledged although they began after a later term had acknowledged a send."""
-    promised = _promises(facts, acks)
+    """Report sends that a deposed leader acknowledged: they began after a later term had acknowledged another send.
+
+    That is a violation if the answer promised replication, and otherwise a note. The longest time from the newer
+    acknowledgement to such a send becomes a metric.
+    """
+    promises_copies = _promises_replication(facts, acks)
     longest_ns = 0
     for group in range(len(acks.groups)):
         stale, newer = _stale_acknowledgements(acks, group)
         for kind, severity, pairs in (
-            ("stale-ack", Severity.VIOLATION, np.flatnonzero(promised[stale])),
-            ("stale-ack-weak", Severity.NOTE, np.flatnonzero(~promised[stale])),
+            ("stale-ack", Severity.VIOLATION, np.flatnonzero(promises_copies[stale])),
+            ("stale-ack-weak", Severity.NOTE, np.flatnonzero(~promises_copies[stale])),
         ):
             for pair in pairs[:KEPT_PER_TYPE].tolist():
                 findings.found(_stale_anomaly(facts, acks, kind, severity, int(stale[pair]), int(newer[pair])))
@@ -373,32 +392,44 @@ def _stale_anomaly(facts: Facts, acks: Acks, kind: str, severity: Severity, stal
 
 def _report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Report promises of m copies that were given while fewer than m - 1 other replicas could be reached."""
-    promised = _promises(facts, acks)
+    promised = _promises_replication(facts, acks)
     for number, node in enumerate(acks.nodes):
         rows = np.flatnonzero((acks.node == number) & promised)
         group = facts.history.meta.group_of_node(node)
-        if not len(rows) or group is None:
-            continue
-        copies = _promised_copies(facts, group)
-        reachable_peers = np.zeros(len(rows), dtype=np.int64)
-        for peer in _possible_peers(facts, group, node):
-            reachable_peers += ~_inside(surely_unreachable(facts, node, peer), acks.begin[rows], acks.end[rows])
-        was_down = _inside(surely_down(facts, node), acks.begin[rows], acks.end[rows])
-        impossible = np.flatnonzero((reachable_peers < copies - 1) & ~was_down)
-        kind = "impossible-ack"
-        severity = Severity.VIOLATION
-        if facts.history.meta.elects(group) == "in-sync":  # the in-sync set may have shrunk while the send waited
-            kind = "impossible-ack-weak"
-            severity = Severity.NOTE
-        for index in impossible[:KEPT_PER_TYPE].tolist():
-            send = int(acks.row[rows[index]])
-            text = (
-                f"{send_text(facts.history, send)}: that promises {copies} copies, but {node} could reach "
-                f"{int(reachable_peers[index])} other replica(s) all that time"
-            )
-            fault, ops = _fault_and_events(facts, send, int(acks.begin[rows[index]]))
-            findings.found(Anomaly(kind, severity, text, group, ops=ops, core=ops, fault=fault))
-        findings.more(kind, severity, len(impossible) - KEPT_PER_TYPE)
+        if len(rows) and group is not None:
+            _report_isolated_leader(facts, acks, rows, group, node, findings)
+
+
+def _report_isolated_leader(facts: Facts, acks: Acks, rows: Int, group: str, node: str, findings: Findings) -> None:
+    """Report those of a node's acknowledgements (`rows` of `acks`) for whose copies it could reach too few replicas."""
+    copies = _promised_copies(facts, group)
+    sent_at = acks.begin[rows]
+    answered_at = acks.end[rows]
+    reachable_peers = _count_reachable_peers(facts, group, node, sent_at, answered_at)
+    was_down = _lies_within_spans(surely_down(facts, node), sent_at, answered_at)
+    impossible = np.flatnonzero((reachable_peers < copies - 1) & ~was_down)
+
+    in_sync_set_may_shrink = facts.history.meta.elects(group) == "in-sync"
+    kind = "impossible-ack-weak" if in_sync_set_may_shrink else "impossible-ack"
+    severity = Severity.NOTE if in_sync_set_may_shrink else Severity.VIOLATION
+    for index in impossible[:KEPT_PER_TYPE].tolist():
+        send = int(acks.row[rows[index]])
+        text = (
+            f"{send_text(facts.history, send)}: that promises {copies} copies, but {node} could reach "
+            f"{int(reachable_peers[index])} other replica(s) all that time"
+        )
+        fault, ops = _fault_and_events(facts, send, int(sent_at[index]))
+        findings.found(Anomaly(kind, severity, text, group, ops=ops, core=ops, fault=fault))
+    findings.more(kind, severity, len(impossible) - KEPT_PER_TYPE)
+
+
+def _count_reachable_peers(facts: Facts, group: str, node: str, begins: Int, ends: Int) -> Int:
+    """Count for each time interval the other replicas that a node may have reached at some instant in it."""
+    counts = np.zeros(len(begins), dtype=np.int64)
+    for peer in _possible_peers(facts, group, node):
+        was_cut_off = _lies_within_spans(surely_unreachable(facts, node, peer), begins, ends)
+        counts += ~was_cut_off
+    return counts
 
 
 def _fault_and_events(facts: Facts, send: int, sent_ns: int) -> tuple[str | None, tuple[int, ...]]:
@@ -432,7 +463,7 @@ def _promised_copies(facts: Facts, group: str) -> int:
     return copies
 
 
-def _inside(spans: Sequence[tuple[int, int]], begin: Int, end: Int) -> Mask:
+def _lies_within_spans(spans: Sequence[tuple[int, int]], begin: Int, end: Int) -> Mask:
     """Mark the intervals that lie wholly inside one of the (disjoint, sorted) spans."""
     if not spans:
         return np.zeros(len(begin), dtype=bool)
@@ -446,10 +477,7 @@ def _inside(spans: Sequence[tuple[int, int]], begin: Int, end: Int) -> Mask:
 def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
     """Record for each change of leader how many seconds the old and the new one both called themselves leader, as an
     interval [proven, possible]. The largest values become a metric."""
-    answers: dict[str, list[Status]] = {}
-    for status in facts.observed.statuses or facts.observed.appointed:
-        if status.answered and status.term is not None:
-            answers.setdefault(status.node, []).append(status)
+    answers = _statuses_with_term_by_node(facts)
     rows: list[dict[str, Any]] = []
     worst = (0.0, 0.0)
     for group in sorted(terms):
@@ -472,15 +500,27 @@ def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: F
         findings.metrics["overlap s"] = worst
 
 
+def _statuses_with_term_by_node(facts: Facts) -> dict[str, list[Status]]:
+    """Return each node's status answers that name a term."""
+    by_node: dict[str, list[Status]] = {}
+    for status in facts.observed.statuses or facts.observed.appointed:
+        if status.answered and status.term is not None:
+            by_node.setdefault(status.node, []).append(status)
+    return by_node
+
+
 def _overlap_s(facts: Facts, answers: Mapping[str, list[Status]], old: Term, new: Term) -> tuple[float, float] | None:
     """Return for how many seconds the leaders of two terms both called themselves leader, at least and at most. None
     if the same node led both, or if their times are not known."""
     if old.leaders == new.leaders or old.last is None or new.first is None or new.begun is None:
         return None
-    proven = max(0, old.last - new.first)
-    ended = _surely_deposed_at(facts, answers.get(old.leaders[0], []), old, old.last)
-    begun = _surely_not_leading_at(answers.get(new.leaders[0], []), new, new.first)
-    return round(proven / 1e9, 3), inf if ended is None else round(max(proven, ended - begun) / 1e9, 3)
+    proven_ns = max(0, old.last - new.first)
+    old_ended_by = _surely_deposed_at(facts, answers.get(old.leaders[0], []), old, old.last)
+    new_began_after = _surely_not_leading_at(answers.get(new.leaders[0], []), new, new.first)
+    if old_ended_by is None:
+        return round(proven_ns / 1e9, 3), inf
+    possible_ns = max(proven_ns, old_ended_by - new_began_after)
+    return round(proven_ns / 1e9, 3), round(possible_ns / 1e9, 3)
 
 
 def _surely_deposed_at(facts: Facts, answers: Sequence[Status], term: Term, after: int) -> int | None:

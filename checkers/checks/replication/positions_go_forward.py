@@ -27,7 +27,7 @@ from checkers.verdict import Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.POSITIONS_GO_FORWARD
 TITLE: Final = "positions only go forward"
 
-_FORWARD: Final = (("term", "term-decrease"), ("commit", "commit-decrease"), ("begin", "begin-decrease"))
+_MONOTONIC_FIELDS: Final = (("term", "term-decrease"), ("commit", "commit-decrease"), ("begin", "begin-decrease"))
 """Fields that never go back within an incarnation, each with the name of the finding if one does."""
 
 
@@ -65,16 +65,16 @@ def _report_missing_evidence(
             if missing := sum(getattr(status, name) is None for status in of_group):
                 findings.doubt(f"{group}: {missing} of {len(of_group)} status answers do not tell {name}")
         serving = [status for status in leaders if status.group == group]
-        shown = {queue for status in serving for queue in status.queues}
-        if of_group and not shown:
+        reported_queues = {queue for status in serving for queue in status.queues}
+        if of_group and not reported_queues:
             findings.doubt(f"{group}: no serving leader told how far its queues reach, so a rollback could go unseen")
-        elif hidden := sorted(_promised_queues(facts, group) - shown):
+        elif hidden := sorted(_queues_with_acknowledgements(facts, group) - reported_queues):
             findings.doubt(
                 f"{group}: no serving leader told how far {names_text(hidden)} reach, so a rollback could go unseen"
             )
 
 
-def _promised_queues(facts: Facts, group: str) -> set[str]:
+def _queues_with_acknowledgements(facts: Facts, group: str) -> set[str]:
     """Return the names of a broker group's queues in which a send was acknowledged with an offset."""
     sends = facts.history.sends
     used = np.unique(sends.queue[facts.promised & (sends.queue >= 0) & (sends.offset >= 0)])
@@ -131,7 +131,7 @@ class _Maximum:
     status: Status
 
 
-def _preceded(statuses: Sequence[Status]) -> Iterator[tuple[Status, list[Status]]]:
+def _with_earlier_answers(statuses: Sequence[Status]) -> Iterator[tuple[Status, list[Status]]]:
     """Yield each status in the order of the requests, with the answers that arrived between the previous request and
     its own. A caller that accumulates those knows all statuses that are certainly older than the current one."""
     by_arrival = sorted(statuses, key=lambda answer: (answer.time, answer.index))
@@ -156,7 +156,7 @@ class _Maxima:
         """Raise the maxima to the positions in a status answer."""
         if status.end is not None:
             self.log_end = max(self.log_end, status.end)
-        for name, _ in _FORWARD:
+        for name, _ in _MONOTONIC_FIELDS:
             _keep_maximum(self.of_fields, name, getattr(status, name), status)
         for queue, (begin, end) in status.queues.items():
             _keep_maximum(self.of_queues, f"max {queue}", end, status)
@@ -172,13 +172,13 @@ def _keep_maximum(maxima: dict[str, _Maximum], name: str, value: int | None, sta
 def _judge_incarnation(statuses: Sequence[Status], findings: Findings) -> None:
     """Report positions that went back in the status answers that a node gave between two restarts."""
     maxima = _Maxima()
-    for status, arrived in _preceded(statuses):
+    for status, arrived in _with_earlier_answers(statuses):
         for earlier in arrived:
             maxima.add(earlier)
         if status.begin is not None and status.begin > maxima.log_end >= 0:
             # The node installed a snapshot that begins beyond all that it had: its queues begin anew with its log.
             maxima.of_queues.clear()
-        for name, kind in _FORWARD:
+        for name, kind in _MONOTONIC_FIELDS:
             highest = maxima.of_fields.get(name)
             value = getattr(status, name)
             if highest is not None and value is not None and value < highest.value:
@@ -205,7 +205,7 @@ def _report_decrease(findings: Findings, kind: str, subject: str, old: _Maximum,
     _report(findings, kind, text, status, old.status.index, offsets=(old.value, new))
 
 
-class _PromisedOffsets:
+class _AcknowledgedOffsets:
     """Up to which offset each queue had been promised at a certain time, in terms up to a certain one.
 
     If the term of a promise is not known, a later leader may have given it, of which a leader that is cut off has not
@@ -271,28 +271,47 @@ class _PromisedOffsets:
 def _report_rollbacks(facts: Facts, leaders: Sequence[Status], findings: Findings) -> None:
     """Report serving leaders whose queue ends before an acknowledged message, or before where an earlier term's leader
     had shown it to end. Each node, term and queue is reported once."""
-    promised_offsets = _PromisedOffsets(facts)
+    acknowledged = _AcknowledgedOffsets(facts)
+    earlier_ends = _ReportedQueueEnds()
     reported: set[tuple[str, int, str]] = set()
-    shown = _ShownEnds()
-    for status, arrived in _preceded(leaders):
+    for status, arrived in _with_earlier_answers(leaders):
         for earlier in arrived:
-            shown.add(earlier)
-        term = status.term or 0
-        for queue, (_, end) in sorted(status.queues.items()):
-            key = (status.node, term, queue)
+            earlier_ends.add(earlier)
+        for queue in sorted(status.queues):
+            key = (status.node, status.term or 0, queue)
             if key in reported:
                 continue
-            number = facts.history.queue_numbers.get(queue, -1)
-            send = promised_offsets.before(number, term, status.node, status.asked) if number >= 0 else -1
-            if send >= 0 and end <= int(facts.history.sends.offset[send]):
+            if _report_if_rolled_back(facts, findings, status, queue, acknowledged, earlier_ends):
                 reported.add(key)
-                _report_end_before_send(facts, findings, status, queue, send)
-            elif (top := shown.highest_before(status.group, queue, term)) is not None and end < top.value:
-                reported.add(key)
-                _report_end_before_shown(findings, status, queue, top)
 
 
-class _ShownEnds:
+def _report_if_rolled_back(
+    facts: Facts,
+    findings: Findings,
+    status: Status,
+    queue: str,
+    acknowledged: _AcknowledgedOffsets,
+    earlier_ends: _ReportedQueueEnds,
+) -> bool:
+    """Report a queue in a leader's status that lacks an acknowledged message, or is shorter than in an earlier term.
+    Returns whether it was reported."""
+    _, end = status.queues[queue]
+    term = status.term or 0
+    queue_number = facts.history.queue_numbers.get(queue, -1)
+    is_known_queue = queue_number >= 0
+    if is_known_queue:
+        highest_send = acknowledged.before(queue_number, term, status.node, time=status.asked)  # -1 if there is none
+        if highest_send >= 0 and end <= int(facts.history.sends.offset[highest_send]):
+            _report_end_before_send(facts, findings, status, queue, highest_send)
+            return True
+    earlier_end = earlier_ends.highest_before(status.group, queue, term)
+    if earlier_end is not None and end < earlier_end.value:
+        _report_shrunk_queue(findings, status, queue, earlier_end)
+        return True
+    return False
+
+
+class _ReportedQueueEnds:
     """The highest end that a leader has shown for each queue in each term."""
 
     def __init__(self) -> None:
@@ -321,12 +340,12 @@ def _report_end_before_send(facts: Facts, findings: Findings, status: Status, qu
     _report(findings, "queue-rollback", text, status, *sends.events_of(send), offsets=(end, int(sends.offset[send])))
 
 
-def _report_end_before_shown(findings: Findings, status: Status, queue: str, shown: _Maximum) -> None:
+def _report_shrunk_queue(findings: Findings, status: Status, queue: str, earlier_end: _Maximum) -> None:
     """Report a leader whose queue is shorter than an earlier leader had shown it."""
     _, end = status.queues[queue]
-    earlier = f"{shown.status.node} had shown it up to {shown.value} in term {shown.status.term}"
+    earlier = f"{earlier_end.status.node} had shown it up to {earlier_end.value} in term {earlier_end.status.term}"
     text = f"{_queue_end_text(status, queue, end)}; {earlier}"
-    _report(findings, "queue-rollback", text, status, shown.status.index, offsets=(end, shown.value))
+    _report(findings, "queue-rollback", text, status, earlier_end.status.index, offsets=(end, earlier_end.value))
 
 
 def _queue_end_text(status: Status, queue: str, end: int) -> str:

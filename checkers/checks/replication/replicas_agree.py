@@ -10,7 +10,7 @@ only list their messages are compared by `compare_messages`.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import combinations, pairwise
 from typing import Any, Final
 
@@ -35,7 +35,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import LOSES_DATA, TAKES_STORE
 from checkers.facts.fault_windows import Window
 from checkers.facts.observations import Status
-from checkers.facts.replica_dumps import Dump
+from checkers.facts.replica_dumps import Dump, Epoch
 from checkers.facts.text import names_text, value_text
 from checkers.history.columns import Int, Mask
 from checkers.history.meta import GroupMeta
@@ -114,15 +114,20 @@ def _was_read_whole(facts: Facts, group: str, findings: Findings) -> bool:
         detail = facts.drain.detail(DrainRule.REPLICAS_READ, scopes)
         findings.doubt(f"{group}: not all of its replicas could be read in the end (D7): {detail}")
     if facts.history.meta.abilities.commits_by_majority:
-        for dump in dumps:
-            if dump.commit is None:
-                findings.doubt(f"{group}: the dump of {dump.node} does not say how far it is committed")
-            if not dump.epochs and len(dump):
-                findings.doubt(f"{group}: the dump of {dump.node} has no table of terms")
+        _doubt_incomplete_raft_dumps(group, dumps, findings)
     broken = [dump for dump in dumps if dump.problem is not None]
     for dump in broken:
         findings.doubt(f"{group}: the dump of {dump.node} is not usable: {dump.problem}")
     return bool(dumps) and not missing and not broken
+
+
+def _doubt_incomplete_raft_dumps(group: str, dumps: Sequence[Dump], findings: Findings) -> None:
+    """Make the check undecided if the dump of a Raft log lacks its commit position or its table of terms."""
+    for dump in dumps:
+        if dump.commit is None:
+            findings.doubt(f"{group}: the dump of {dump.node} does not say how far it is committed")
+        if not dump.epochs and len(dump):
+            findings.doubt(f"{group}: the dump of {dump.node} has no table of terms")
 
 
 def _report_truncated(facts: Facts, before: Dump, after: Dump, findings: Findings) -> None:
@@ -180,7 +185,7 @@ def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
 def _furthest_commits(facts: Facts, dump: Dump) -> dict[int, Status]:
     """Return for each term the status with the highest commit position of a dump's group. Only statuses between the
     group's last loss of data and the dump count."""
-    group_windows = [window for window in facts.windows if window.touches(_nodes(facts, dump.group))]
+    group_windows = [window for window in facts.windows if window.touches(_target_names(facts, dump.group))]
     lost_disk = [window for window in group_windows if window.has(*LOSES_DATA)]
     since = max((window.inject_end for window in lost_disk), default=-1)
     furthest: dict[int, Status] = {}
@@ -200,28 +205,37 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
     """
     if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
         return
-    furthest = _furthest_commits(facts, dump)
-    pending_terms = deque(sorted(furthest))
-    top = None  # the status with the highest commit position in the terms before `epoch`
-    for epoch in sorted(dump.epochs, key=lambda entry: entry.number):
-        while pending_terms and pending_terms[0] < epoch.number:
-            status = furthest[pending_terms.popleft()]
-            if top is None or (status.commit or 0) > (top.commit or 0):
-                top = status
-        if top is None or top.commit is None or not dump.begin <= epoch.start < top.commit:
+    for epoch, status in _epochs_with_earlier_commit(facts, dump):
+        if status.commit is None or not dump.begin <= epoch.start < status.commit:
             continue
         text = (
-            f"{top.node} of {dump.group} had called {top.commit} committed in term {top.term}, and in the log of "
-            f"{dump.node} term {epoch.number} begins at {epoch.start}: what was committed above has been replaced"
+            f"{status.node} of {dump.group} had called {status.commit} committed in term {status.term}, "
+            f"and in the log of {dump.node} term {epoch.number} begins at {epoch.start}: "
+            "what was committed above has been replaced"
         )
-        ops = (top.index, dump.index)
-        offsets = (epoch.start, top.commit)
+        ops = (status.index, dump.index)
+        offsets = (epoch.start, status.commit)
         findings.found(
             Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, offsets=offsets, ops=ops, core=ops)
         )
 
 
-def _nodes(facts: Facts, group: str) -> tuple[str, ...]:
+def _epochs_with_earlier_commit(facts: Facts, dump: Dump) -> Iterator[tuple[Epoch, Status]]:
+    """Yield each epoch (term) of a log with the status that has the highest commit position of all earlier terms, if
+    there is one."""
+    status_by_term = _furthest_commits(facts, dump)
+    pending_terms = deque(sorted(status_by_term))
+    highest: Status | None = None
+    for epoch in sorted(dump.epochs, key=lambda entry: entry.number):
+        while pending_terms and pending_terms[0] < epoch.number:
+            status = status_by_term[pending_terms.popleft()]
+            if highest is None or (status.commit or 0) > (highest.commit or 0):
+                highest = status
+        if highest is not None:
+            yield epoch, highest
+
+
+def _target_names(facts: Facts, group: str) -> tuple[str, ...]:
     """Return the names by which a fault may target a group: its nodes, those that joined later, and its own name."""
     meta = facts.history.meta.groups.get(group)
     joined = [voter for change in facts.observed.memberships if change.group == group for voter in change.voters]
@@ -275,7 +289,8 @@ def _must_be_stored(facts: Facts, group: str, dumps: Sequence[Dump]) -> Mask:
     values = facts.history.sends.value
     is_sent_to_group = (facts.send_queue >= 0) & queues_of_group(facts, group)[facts.send_queue]
     last_dump_ns = max(dump.time for dump in dumps)
-    is_retained = (facts.retention.due[values] > last_dump_ns) & ~facts.retention.doubtful[values]
+    removable_from = facts.retention.due[values]
+    is_retained = (removable_from > last_dump_ns) & ~facts.retention.doubtful[values]
     marked: Mask = facts.promised & is_sent_to_group & is_retained
     return marked
 
@@ -290,22 +305,29 @@ def _report_stranded(facts: Facts, findings: Findings) -> None:
     """Report acknowledged messages that cannot be read any more, although the log of some replica still has them."""
     history = facts.history
     sends = history.sends
-    gone = np.concatenate([facts.lost.lost, facts.lost.vanished])
-    missing = np.zeros(len(history.values), dtype=bool)
-    missing[sends.value[gone]] = True
+    lost_sends = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    is_lost = np.zeros(len(history.values), dtype=bool)
+    is_lost[sends.value[lost_sends]] = True
     for group, dumps in facts.replicas.final.items():
         for dump in dumps:
-            rows = np.flatnonzero((dump.value >= 0) & missing[dump.value]) if len(missing) else np.zeros(0, np.int64)
+            rows = np.flatnonzero((dump.value >= 0) & is_lost[dump.value]) if len(is_lost) else np.zeros(0, np.int64)
             for row in rows[:KEPT_PER_TYPE].tolist():
-                place = f"log offset {int(dump.offset[row])}"
-                if not history.meta.abilities.dumps_logs:
-                    place = f"{history.meta.words.position} {int(dump.queue_offset[row])}"
-                text = (
-                    f"{value_text(history, int(dump.value[row]))} was acknowledged and cannot be read from the queue, "
-                    f"but {dump.node} of {group} still has it at {place}"
-                )
+                text = _stranded_text(facts, group, dump, row)
                 report_in_dumps(findings, "stranded", Severity.VIOLATION, text, group, (int(dump.offset[row]),), dump)
             findings.more("stranded", Severity.VIOLATION, len(rows) - KEPT_PER_TYPE)
+
+
+def _stranded_text(facts: Facts, group: str, dump: Dump, row: int) -> str:
+    """Return a sentence that says where a replica still has a message that no reader can get."""
+    meta = facts.history.meta
+    if meta.abilities.dumps_logs:
+        place = f"log offset {int(dump.offset[row])}"
+    else:
+        place = f"{meta.words.position} {int(dump.queue_offset[row])}"
+    return (
+        f"{value_text(facts.history, int(dump.value[row]))} was acknowledged and cannot be read from the queue, "
+        f"but {dump.node} of {group} still has it at {place}"
+    )
 
 
 CHECKER: Final = Checker(

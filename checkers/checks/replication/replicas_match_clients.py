@@ -37,30 +37,43 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
     if not _has_positions(facts):
         return _compare_unordered(facts, left, right, findings)
     left, right = _without_trimmed(facts, left, right), _without_trimmed(facts, right, left)
-    history = facts.history
     common = min(len(left), len(right))
     ops = (left.index, right.index)
     differing = np.flatnonzero(left.digest[:common] != right.digest[:common])
     agreed = int(differing[0]) if len(differing) else common
     severity = Severity.VIOLATION if had_become_equal(facts, left.group) else Severity.UNDECIDED
     if agreed < common:
-        held = [
-            f"{dump.node} has {value_text(history, int(dump.value[agreed]))} at {history.meta.words.position} "
-            f"{int(dump.queue_offset[agreed])}"
-            for dump in (left, right)
-        ]
-        text = f"after {agreed} equal messages of {left.group}, {' and '.join(held)}"
+        text = _first_difference_text(facts, left, right, agreed)
         findings.found(Anomaly("different-content", severity, text, left.group, ops=ops, core=ops))
     elif len(left) != len(right):
         shorter, longer = sorted((left, right), key=len)
         text = (
             f"{shorter.node} has only the first {common} of the {len(longer)} messages of {left.group} on {longer.node}"
         )
-        lacked = longer.value[common:]
-        must_catch_up = _waits_for_followers(facts, left.group) and not shorter.problem
-        severity = severity if must_catch_up and facts.logs.promised[lacked[lacked >= 0]].any() else Severity.NOTE
+        if not _must_have_caught_up(facts, left.group, shorter, lacked_values=longer.value[common:]):
+            severity = Severity.NOTE
         findings.found(Anomaly("unreconciled-tail", severity, text, left.group, ops=ops, core=ops))
     return _agreement_row(left, right, agreed)
+
+
+def _first_difference_text(facts: Facts, left: Dump, right: Dump, equal_count: int) -> str:
+    """Return a sentence about the first messages in which two replicas differ."""
+    history = facts.history
+    held = [
+        f"{dump.node} has {value_text(history, int(dump.value[equal_count]))} at {history.meta.words.position} "
+        f"{int(dump.queue_offset[equal_count])}"
+        for dump in (left, right)
+    ]
+    return f"after {equal_count} equal messages of {left.group}, {' and '.join(held)}"
+
+
+def _must_have_caught_up(facts: Facts, group: str, replica: Dump, lacked_values: Int) -> bool:
+    """Tell whether a replica with a usable dump lacks an acknowledged message, in a group that waits for followers."""
+    if not _waits_for_followers(facts, group) or replica.problem:
+        return False
+    known_values = lacked_values[lacked_values >= 0]
+    is_acknowledged = facts.logs.promised[known_values]
+    return bool(is_acknowledged.any())
 
 
 def _waits_for_followers(facts: Facts, group: str) -> bool:
@@ -78,9 +91,17 @@ def _agreement_row(left: Dump, right: Dump, agreed: int) -> dict[str, Any]:
 
 def _without_trimmed(facts: Facts, dump: Dump, other: Dump) -> Dump:
     """Return a dump without its first messages that a limit of the topic may have removed from the other replica."""
-    is_trimmed = (dump.queue_offset < other.queue_offset.min(initial=NEVER)) & (dump.value >= 0)
-    is_trimmed[is_trimmed] = facts.retention.due[dump.value[is_trimmed]] <= other.time
+    other_begin = other.queue_offset.min(initial=NEVER)
+    is_before_other = (dump.queue_offset < other_begin) & (dump.value >= 0)
+    removable_from = facts.retention.due[dump.value[is_before_other]]
+    is_trimmed = np.zeros(len(is_before_other), dtype=bool)
+    is_trimmed[is_before_other] = removable_from <= other.time
     first_kept = len(is_trimmed) if is_trimmed.all() else int(is_trimmed.argmin())
+    return _from_row_on(dump, first_kept)
+
+
+def _from_row_on(dump: Dump, first_kept: int) -> Dump:
+    """Return a copy of a dump in which every column begins at the row `first_kept`."""
     fields = {name: getattr(dump, name) for name in Dump.__slots__}
     kept_columns = {name: column[first_kept:] for name, column in fields.items() if isinstance(column, np.ndarray)}
     return replace(dump, **kept_columns)  # type: ignore[arg-type]
@@ -123,27 +144,45 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
     """Report records that carry another position than the one at which the final drain read their message."""
     if not _has_positions(facts):
         return
-    logs = facts.logs
-    read = _drained(facts)
-    # These three arrays have an element for each message.
-    read_position = np.full(len(facts.history.values), -1, dtype=np.int64)
-    read_position[logs.value[read]] = _queue_key(logs.queue[read], logs.offset[read])
-    is_duplicate = np.bincount(logs.value[read], minlength=len(read_position)) > 1  # other checks report those
-    is_rerouted = np.zeros(len(read_position), dtype=bool)
-    is_rerouted[facts.history.sends.value] = rerouted(facts.history)
+    read = _rows_of_final_read(facts)
+    positions = _ReadPositions(facts, read)
     client_queues = _client_queues(facts)
     for group, dumps in facts.replicas.final.items():
         severity = Severity.VIOLATION if had_become_equal(facts, group) else Severity.UNDECIDED
         for dump in dumps:
-            rows = _readable_records(facts, dump, client_queues)
-            values = dump.value[rows]
-            was_read_once = (read_position[values] >= 0) & ~is_duplicate[values]
-            is_other_attempt = is_rerouted[values] & (read_position[values] // _KEYS_PER_QUEUE != dump.queue[rows])
-            differs = read_position[values] != _queue_key(dump.queue[rows], dump.queue_offset[rows])
-            misplaced = rows[was_read_once & differs & ~is_other_attempt]
+            misplaced = positions.misplaced(dump, _readable_records(facts, dump, client_queues))
             for row in misplaced[:KEPT_PER_TYPE].tolist():
                 findings.found(_misplaced_anomaly(facts, dump, row, read, severity))
             findings.more("index-mismatch", severity, len(misplaced) - KEPT_PER_TYPE)
+
+
+class _ReadPositions:
+    """Where the final read found each message. All arrays are indexed by the message's value."""
+
+    def __init__(self, facts: Facts, log_rows: Int) -> None:
+        """Index by message the rows of `facts.logs` that the final read has found."""
+        logs = facts.logs
+        message_count = len(facts.history.values)
+        read_values = logs.value[log_rows]
+        self._position = np.full(message_count, -1, dtype=np.int64)  # -1: not read
+        self._position[read_values] = _queue_key(logs.queue[log_rows], logs.offset[log_rows])
+        self._is_duplicate = np.bincount(read_values, minlength=message_count) > 1
+        self._is_rerouted = np.zeros(message_count, dtype=bool)
+        self._is_rerouted[facts.history.sends.value] = rerouted(facts.history)
+
+    def misplaced(self, dump: Dump, rows: Int) -> Int:
+        """Return those `rows` of a dump whose message was read at another queue or offset than its record has.
+
+        Left out are duplicates, which other checks report, and records from a send's attempt at another queue.
+        """
+        values = dump.value[rows]
+        read_position = self._position[values]
+        read_queue = read_position // _KEYS_PER_QUEUE
+        stored_position = _queue_key(dump.queue[rows], dump.queue_offset[rows])
+        was_read_once = (read_position >= 0) & ~self._is_duplicate[values]
+        is_other_attempt = self._is_rerouted[values] & (read_queue != dump.queue[rows])
+        is_misplaced: Mask = was_read_once & (read_position != stored_position) & ~is_other_attempt
+        return rows[is_misplaced]
 
 
 def _readable_records(facts: Facts, dump: Dump, queues: Mask) -> Int:
@@ -157,13 +196,15 @@ def _readable_records(facts: Facts, dump: Dump, queues: Mask) -> Int:
 def report_unheld(facts: Facts, findings: Findings) -> None:
     """Report messages that the final drain read in a queue, although no replica's log has a record of them there."""
     logs = facts.logs
-    drained = _drained(facts)
-    drained = drained[logs.offset[drained] <= facts.drain.sentinel[logs.queue[drained]]]
+    read_rows = _rows_of_final_read(facts)
+    end_marker_offsets = facts.drain.sentinel[logs.queue[read_rows]]
+    read_rows = read_rows[logs.offset[read_rows] <= end_marker_offsets]
     for group, dumps in facts.replicas.final.items():
         if not _are_dumps_conclusive(facts, group, dumps):
             continue
-        of_group = drained[queues_of_group(facts, group)[logs.queue[drained]]]
-        unheld = _without_explained(facts, group, dumps, _without_record(facts, of_group, dumps))
+        is_in_group = queues_of_group(facts, group)[logs.queue[read_rows]]
+        in_no_dump = _without_record(facts, read_rows[is_in_group], dumps)
+        unheld = _without_explained(facts, group, dumps, in_no_dump)
         for row in unheld[:KEPT_PER_TYPE].tolist():
             findings.found(_unheld_anomaly(facts, group, dumps, row))
         findings.more("index-mismatch", Severity.VIOLATION, len(unheld) - KEPT_PER_TYPE)
@@ -293,7 +334,7 @@ def _final_read_events(facts: Facts, row: int) -> tuple[int, int]:
     return int(reads.invoked[read]), int(reads.returned[read])
 
 
-def _drained(facts: Facts) -> Int:
+def _rows_of_final_read(facts: Facts) -> Int:
     """Return the rows of `facts.logs` whose messages the final read found, in the queues where it is conclusive."""
     history = facts.history
     logs = facts.logs
@@ -301,11 +342,12 @@ def _drained(facts: Facts) -> Int:
     entries = history.entries
     if not len(entries):
         return np.zeros(0, dtype=np.int64)
-    is_conclusive = drain.decided[history.reads.queue[entries.read]]
+    queue_of_entry = history.reads.queue[entries.read]  # an entry is one message that a read has returned
+    is_conclusive = drain.decided[queue_of_entry]
     is_final_entry = drain.final[entries.read] & (logs.entry_row >= 0) & is_conclusive
-    shown = np.zeros(len(logs.queue), dtype=bool)
-    shown[logs.entry_row[is_final_entry]] = True
-    return np.flatnonzero(shown & (logs.value >= 0))
+    is_row_found = np.zeros(len(logs.queue), dtype=bool)
+    is_row_found[logs.entry_row[is_final_entry]] = True
+    return np.flatnonzero(is_row_found & (logs.value >= 0))
 
 
 def _client_queues(facts: Facts) -> Mask:

@@ -7,7 +7,7 @@ answers in a row say so, and its log has grown between them. Term 0 stands for a
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import pairwise
 
@@ -33,19 +33,26 @@ def confirmed_leaders(facts: Facts) -> list[Claim]:
         answers.setdefault((status.group, status.node), []).append(status)
     evidence: dict[tuple[str, int, str], Claim] = {}
     for (group, node), statuses in answers.items():
-        reports_log_end = any(status.end for status in statuses)
-        for earlier, later in pairwise(statuses):
-            if not (earlier.leads and later.leads and earlier.term and earlier.term == later.term):
-                continue
-            if reports_log_end and (later.end or 0) <= (earlier.end or 0):
-                continue
+        for term, earlier, later in _pairs_that_prove_leadership(statuses):
+            key = (group, term, node)
             first = (earlier.asked, earlier.time)
             last = (later.asked, later.time)
-            claim = Claim(group, earlier.term, node, STATUS, first, last, count=1, ops=(earlier.index, later.index))
-            if (known := evidence.get((group, earlier.term, node))) is not None:
-                claim = replace(known, last=last, count=known.count + 1)
-            evidence[group, earlier.term, node] = claim
+            if key in evidence:
+                evidence[key] = replace(evidence[key], last=last, count=evidence[key].count + 1)
+            else:
+                evidence[key] = Claim(group, term, node, STATUS, first, last, count=1, ops=(earlier.index, later.index))
     return sorted(evidence.values(), key=lambda claim: (claim.group, claim.term, claim.first))
+
+
+def _pairs_that_prove_leadership(statuses: Sequence[Status]) -> Iterator[tuple[int, Status, Status]]:
+    """Yield (term, earlier, later) for successive statuses of one node as the leader of the same term. If the node
+    reports the end of its log, that must have grown between them."""
+    reports_log_end = any(status.end for status in statuses)
+    for earlier, later in pairwise(statuses):
+        leads_same_term = earlier.leads and later.leads and earlier.term == later.term
+        has_log_grown = (later.end or 0) > (earlier.end or 0)
+        if earlier.term and leads_same_term and (has_log_grown or not reports_log_end):
+            yield earlier.term, earlier, later
 
 
 def without_forgotten_terms(facts: Facts, evidence: Sequence[Claim]) -> list[Claim]:

@@ -111,9 +111,12 @@ def _must_be_indexed(facts: Facts, dump: Dump) -> Mask:
 def _report_unindexed(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
     """Report records that the index of their queue does not point to.
 
-    An uncommitted record is undecided in a Raft group, which indexes only on commit, and before the replicas are equal.
+    That is a violation if the record is committed, or if the replicas of a group without Raft had become equal.
+    Otherwise the record may still be indexed later, and the finding is undecided.
     """
-    if unreported := int(np.count_nonzero((dump.indexed < 0) & (dump.queue >= 0))):
+    # `dump.indexed` is 1 for a record that the index points to, 0 for one that it misses, and negative if unknown.
+    unreported = int(np.count_nonzero((dump.indexed < 0) & (dump.queue >= 0)))
+    if unreported:
         findings.doubt(f"{replica}: {unreported} records do not tell whether their queue's index points to them")
     unindexed = np.flatnonzero((dump.indexed == 0) & must_be_indexed)
     committed = dump.commit if dump.commit is not None else -1

@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from checkers.checks.consumers.consumer_offsets_kept import check_consumer_offsets
-from checkers.checks.replication.one_leader_per_term import _inside, check_leaders
+from checkers.checks.replication.one_leader_per_term import _lies_within_spans, check_leaders
 from checkers.checks.service.progress_with_quorum import gaps
 from checkers.facts.facts import gather
 from checkers.facts.serving_conditions import merge_spans
@@ -53,7 +53,7 @@ def test_spans_merge_and_hold_what_lies_inside(seed: int) -> None:
     begin = np.array([rng.randrange(20) for _ in range(8)], dtype=np.int64)
     end = begin + np.array([rng.randrange(4) for _ in range(8)], dtype=np.int64)
     expected = [any(a <= low and high <= b for a, b in merged) for low, high in zip(begin, end, strict=True)]
-    assert _inside(merged, begin, end).tolist() == expected, seed
+    assert _lies_within_spans(merged, begin, end).tolist() == expected, seed
 
 
 @pytest.mark.parametrize("seed", ROUNDS)
