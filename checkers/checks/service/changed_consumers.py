@@ -32,15 +32,15 @@ def rebalance_text(facts: Facts, group: str, consumer_group: str, stall: Span) -
 
     No event shows a rebalance, so one is assumed for a grace period after partitions were added or members changed.
     """
-    grace = round(facts.history.meta.progress.grace_s * 1e9)
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     additions = [step for step in facts.windows if step.has(Effect.ADDS_PARTITIONS)]
-    spans = [(step.inject_begin, step.inject_end + grace) for step in additions]
-    step = "alter:partitions" if _spans_explain_stall(facts, spans, stall) else "deploy"
-    spans += [(change.time, change.time + grace) for change in member_changes(facts.history, consumer_group)]
-    spans += [(one.begin, one.end) for one in _vacancies_during(facts, group, consumer_group, stall)]
-    if not consumer_group or not _spans_explain_stall(facts, spans, stall):
+    after_additions = [(step.inject_begin, step.inject_end + grace_ns) for step in additions]
+    after_changes = [(change.time, change.time + grace_ns) for change in member_changes(facts.history, consumer_group)]
+    without_consumer = [(one.begin, one.end) for one in _vacancies_during(facts, group, consumer_group, stall)]
+    if not consumer_group or not _spans_explain_stall(facts, after_additions + after_changes + without_consumer, stall):
         return ""
-    return f"; but the consumers may have rebalanced after {step}: run again without that step"
+    cause = "alter:partitions" if _spans_explain_stall(facts, after_additions, stall) else "deploy"
+    return f"; but the consumers may have rebalanced after {cause}: run again without that step"
 
 
 def _vacancies_during(facts: Facts, group: str, consumer_group: str, stall: Span) -> list[Vacancy]:
@@ -53,6 +53,9 @@ def _vacancies_during(facts: Facts, group: str, consumer_group: str, stall: Span
 
 
 def _spans_explain_stall(facts: Facts, spans: list[Span], stall: Span) -> bool:
-    """Return whether no part of a stall outside these spans is long enough to count."""
-    window_ns = facts.history.meta.progress.window_s * 1e9
-    return bool(spans) and all(end - begin <= window_ns for begin, end in subtract_spans(merge_spans(spans), *stall))
+    """Tell whether the spans cover so much of a stall that each remaining part is within the allowed silence."""
+    if not spans:
+        return False
+    allowed_silence_ns = facts.history.meta.progress.window_s * 1e9
+    uncovered = subtract_spans(merge_spans(spans), *stall)
+    return all(end - begin <= allowed_silence_ns for begin, end in uncovered)

@@ -7,10 +7,10 @@ stall belongs to a fault only if it began with it.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -103,13 +103,16 @@ class Standstills:
         facts = self._facts
         begin = outage.certain[0]
         load_end = facts.span.load_end
-        newest_handled = int(scope.end[scope.due == scope.due.max()].max())
-        is_at_end = load_end - STANDSTILL_NS < begin and load_end < outage.possible[1]
-        if not is_at_end or newest_handled > begin or any(period.end >= begin for period in self._periods):
+        ready_at = scope.due  # for each message
+        handled_at = scope.end
+        is_in_last_second = load_end - STANDSTILL_NS < begin and load_end < outage.possible[1]
+        was_newest_handled = int(handled_at[ready_at == ready_at.max()].max()) <= begin
+        if not (is_in_last_second and was_newest_handled and all(fault.end < begin for fault in self._periods)):
             return None
-        is_waiting = np.isin(ready_times(facts.history), scope.due[scope.end > begin])
-        waiting = np.flatnonzero(facts.promised & is_waiting)
-        if not (evidence := _first_deliveries(facts, waiting, begin)):
+        is_waiting = np.isin(ready_times(facts.history), ready_at[handled_at > begin])
+        waiting_sends = np.flatnonzero(facts.promised & is_waiting)
+        evidence = _first_deliveries(facts, waiting_sends, until=begin)
+        if not evidence:
             return None
         return Excuse(
             kind=ExcuseKind.LAST_SECOND,
@@ -133,27 +136,38 @@ class Standstills:
 
     def began_with(self, outage: Outage, window: Window, period: FaultPeriod) -> bool:
         """Tell whether an outage began during a fault, or while the system may still have recovered from it."""
+        last_delivery, _ = outage.possible
+        stall_begin, _ = outage.certain
+        latest_onset = period.end + self._allowed_recovery_ns()
+        if last_delivery <= period.end:  # while the load is idle, no message can show the stall
+            latest_onset += self._facts.idle.idle_ns(period.end, stall_begin)
+        began_too_late = outage.noticed - WAIT_NS > latest_onset
+        if began_too_late or self.began_before(outage, window):
+            return False
+        began_during_fault = stall_begin <= period.end
+        return began_during_fault or self._may_be_late_effect(outage)
+
+    def _allowed_recovery_ns(self) -> int:
+        """Return how long after a fault the system may need to recover and to redeliver interrupted messages."""
         meta = self._facts.history.meta
         recovery_ns = max(meta.recovery_ns, round(meta.progress.grace_s * 1e9), HOLD_NS)
-        latest_onset = period.end + recovery_ns + round((meta.claims.redelivery_s or 0) * 1e9)
-        if outage.possible[0] <= period.end:  # no delivery since; the first message after idle time shows the stall
-            latest_onset += self._facts.idle.idle_ns(period.end, outage.certain[0])
-        if outage.noticed - WAIT_NS > latest_onset or self.began_before(outage, window):
-            return False
-        return outage.certain[0] <= period.end or self._may_be_late_effect(outage)
+        redelivery_ns = round((meta.claims.redelivery_s or 0) * 1e9)
+        return recovery_ns + redelivery_ns
 
     def _may_be_late_effect(self, outage: Outage) -> bool:
         """Tell whether an outage may be a late effect of a healed fault: it did not begin with another fault, and until
         the next fault the members were not merely busy with a backlog."""
         begin, end = outage.certain
-        for other, period in zip(self._facts.windows, self._periods, strict=True):
-            if begin <= period.end and period.begin < end and not other.has_only(Effect.PROMOTES, *TOLERATED):
-                if not self.began_before(outage, other):
-                    return False
-                end = period.begin
+        for fault, period in zip(self._facts.windows, self._periods, strict=True):
+            overlaps = begin <= period.end and period.begin < end
+            if not overlaps or fault.has_only(Effect.PROMOTES, *TOLERATED):  # such faults cause no outage
+                continue
+            if not self.began_before(outage, fault):
+                return False
+            end = period.begin  # judge only the part before that fault
         length_ns = end - begin
-        required_ns = max(min(WAIT_NS, length_ns), (1 - BUSY) * length_ns)
-        return self._not_busy_ns(begin, end) >= required_ns
+        least_free_ns = max(min(WAIT_NS, length_ns), (1 - BUSY) * length_ns)
+        return self._not_busy_ns(begin, end) >= least_free_ns
 
     def without_fault(self, scopes: Sequence[Scope]) -> Outage | None:
         """Return the longest stall of consumers in these scopes that neither a fault nor a busy member explains."""
@@ -178,15 +192,15 @@ class Standstills:
         return shortest_ns >= max(STANDSTILL_NS, _least_asking_ns(outage))
 
 
-def _first_deliveries(facts: Facts, rows: Int, until: int) -> list[int]:
-    """Return the indices of events which prove that each of the sends `rows` was delivered by the time `until`; empty
+def _first_deliveries(facts: Facts, send_rows: Int, until: int) -> list[int]:
+    """Return the indices of events which prove that each of these sends was delivered by the time `until`; empty
     if one was not.
 
     The proof is a recorded delivery, or a fault that may have interrupted the delivery before a consumer recorded it.
     """
     history = facts.history
-    values = history.sends.value[rows]
-    is_delivered = np.zeros(len(rows), dtype=bool)
+    values = history.sends.value[send_rows]
+    is_delivered = np.zeros(len(send_rows), dtype=bool)
     events: list[int] = []
     for group in [RECEIVERS] if history.lab("receive") else history.meta.consumer_groups:
         deliveries = deliveries_to(history, group)
@@ -194,9 +208,9 @@ def _first_deliveries(facts: Facts, rows: Int, until: int) -> list[int]:
         is_delivered |= np.isin(values, deliveries.value[is_earlier])
         events += deliveries.event[is_earlier].tolist()
     faults = [fault for fault in facts.windows if fault in facts.cluster_windows or hits_consumer(history, fault)]
-    for fault, is_caught in zip(faults, under_way(history, faults, facts.send_queue, rows), strict=True):
-        if is_caught.any() and not fault.is_command:
-            is_delivered |= is_caught
+    for fault, was_in_flight in zip(faults, under_way(history, faults, facts.send_queue, send_rows), strict=True):
+        if was_in_flight.any() and not fault.is_command:
+            is_delivered |= was_in_flight
             events += fault.ops
     return events if is_delivered.all() else []
 
@@ -216,10 +230,12 @@ def reads_show_outages(facts: Facts) -> bool:
     meta = facts.history.meta
     if history.lab("receive") or len(meta.consumer_groups) > 1:  # one group's reads would hide another's outage
         return False
-    is_absent = any(absent_hosts(history, window) or window.has(Effect.CHANGES_CONSUMERS) for window in facts.windows)
-    return not meta.consumer_groups or (
-        meta.abilities.consumers_read_in_order and meta.handling_ns is None and not is_absent
+    are_ever_stopped = any(
+        absent_hosts(history, fault) or fault.has(Effect.CHANGES_CONSUMERS) for fault in facts.windows
     )
+    if not meta.consumer_groups:
+        return True
+    return meta.abilities.consumers_read_in_order and meta.handling_ns is None and not are_ever_stopped
 
 
 def waiting_scopes(facts: Facts) -> list[Scope]:
@@ -228,35 +244,72 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
     Each consumer group has one scope for all its messages and one for each queue. gRPC consumers know no queues.
     """
     history = facts.history
-    sends = facts.history.sends
-    meta = facts.history.meta
     is_grpc = bool(history.lab("receive"))
-    if is_grpc:
-        progress = {RECEIVERS: deliveries_to(history, RECEIVERS)}
-    elif not (progress := {group: occurrences(history, group, HANDLE) for group in meta.consumer_groups}):
+    groups = [RECEIVERS] if is_grpc else list(dict.fromkeys(history.meta.consumer_groups))
+    if not groups:
         return []
-    ready = ready_times(facts.history)
-    owed = facts.promised & (sends.sentinel == 0) & (ready <= facts.span.load_end)
-    scopes = []
-    for group, served in progress.items():
-        queues = delivering_queues(history, facts.send_queue, group)
-        parts = {DELIVERY: owed} if is_grpc else _sends_by_scope(facts, queues, owed & subscribed_sends(history, group))
-        rejected = occurrences(history, group, HANDLE, FAIL)  # the wait for a retry is no stall
-        done = np.minimum(served.first_times(history), rejected.first_times(history))[sends.value]
-        exists = (done < NEVER) | facts.logs.drained[sends.value]
-        is_expired = ~exists & facts.retention.too_late[sends.value]
-        for name, rows in parts.items():
-            # A message that expired has waited until the group got a newer one in its place.
-            until = np.where(is_expired, _next_times(done[rows & exists], ready), done)
-            queue_name = name.partition(" ")[2]  # "delivery lab/broker-a/0"
-            if is_nearly_idle(meta, queue_name):  # a single message that is being handled is no stall
-                until = np.minimum(until, deliveries_to(history, group).first_times(history)[sends.value])
-            has_waited = rows & (exists | is_expired)
-            waits = message_waits(name, ready[has_waited], until[has_waited])
-            topics = {split_queue(facts.queue_name(queue))[0] for queue in _known_queues(queues[rows])}
-            scopes.append(replace(waits, members=member_threads(meta, group, topics)))
+    ready_at = ready_times(history)
+    scopes: list[Scope] = []
+    for group in groups:
+        scopes += _scopes_of_group(facts, group, ready_at, is_grpc=is_grpc)
     idle = idle_without_backlog(facts, [scope for scope in scopes if scope.name == DELIVERY])
     return [replace(scope, idle=idle) for scope in scopes]
+
+
+def _scopes_of_group(facts: Facts, group: str, ready_at: Int, *, is_grpc: bool) -> Iterator[Scope]:
+    """Yield how long acknowledged messages waited for one consumer group: all together, and then by queue. `ready_at`
+    has for each send the time from which its message could be delivered."""
+    history = facts.history
+    is_expected = facts.promised & (history.sends.sentinel == 0) & (ready_at <= facts.span.load_end)
+    queue_of_send = delivering_queues(history, facts.send_queue, group)
+    if is_grpc:
+        sends_by_scope = {DELIVERY: is_expected}
+    else:
+        sends_by_scope = _sends_by_scope(facts, queue_of_send, is_expected & subscribed_sends(history, group))
+    consumption = _consumption(facts, group, is_grpc=is_grpc)
+    for name, is_in_scope in sends_by_scope.items():
+        waits = _waits_in_scope(facts, group, name, is_in_scope, ready_at, consumption)
+        topics = {split_queue(facts.queue_name(queue))[0] for queue in _known_queues(queue_of_send[is_in_scope])}
+        yield replace(waits, members=member_threads(history.meta, group, topics))
+
+
+class _Consumption(NamedTuple):
+    """For each send: when a consumer group first took its message (or NEVER), whether this or the final read proves
+    that the message exists, and whether it has expired instead."""
+
+    taken_at: Int
+    exists: Mask
+    is_expired: Mask
+
+
+def _consumption(facts: Facts, group: str, *, is_grpc: bool) -> _Consumption:
+    """Find when a consumer group first took the message of each send, and which messages expired unread. A rejected
+    message counts as taken, since the wait for its retry is no stall."""
+    history = facts.history
+    sent_values = history.sends.value
+    accepted = deliveries_to(history, group) if is_grpc else occurrences(history, group, HANDLE)
+    rejected = occurrences(history, group, HANDLE, FAIL)
+    taken_at = np.minimum(accepted.first_times(history), rejected.first_times(history))[sent_values]
+    is_in_final_read = facts.logs.drained[sent_values]
+    exists = (taken_at < NEVER) | is_in_final_read
+    return _Consumption(taken_at, exists, is_expired=~exists & facts.retention.too_late[sent_values])
+
+
+def _waits_in_scope(
+    facts: Facts, group: str, name: str, is_in_scope: Mask, ready_at: Int, consumption: _Consumption
+) -> Scope:
+    """Return from when until when the messages of the marked sends waited for a consumer group. One that expired has
+    waited until the group took the next message. All arrays have an element for each send."""
+    history = facts.history
+    taken_at, exists, is_expired = consumption
+    next_taken_at = _next_times(taken_at[is_in_scope & exists], ready_at)
+    wait_end = np.where(is_expired, next_taken_at, taken_at)
+    _, _, queue_name = name.partition(" ")  # "delivery lab/broker-a/0"
+    if is_nearly_idle(history.meta, queue_name):  # a single message that is being handled is no stall
+        delivered_at = deliveries_to(history, group).first_times(history)[history.sends.value]
+        wait_end = np.minimum(wait_end, delivered_at)
+    has_waited = is_in_scope & (exists | is_expired)
+    return message_waits(name, ready_at[has_waited], wait_end[has_waited])
 
 
 def _next_times(times: Int, starts: Int) -> Int:
@@ -296,8 +349,9 @@ def message_waits(name: str, ready: Int, done: Int) -> Scope:
     `ready`. A message that was never served waits only if it became ready after the last delivery.
     """
     is_served = done < NEVER
-    order = np.flatnonzero(is_served | (ready > done[is_served].max(initial=-1)))
-    order = order[np.argsort(done[order], kind="stable")]
+    last_delivery = done[is_served].max(initial=-1)
+    counted = np.flatnonzero(is_served | (ready > last_delivery))
+    order = counted[np.argsort(done[counted], kind="stable")]
     ready = ready[order]
     done = done[order]
     oldest_waiting = np.minimum.accumulate(ready[::-1])[::-1]  # among this message and those served after it

@@ -63,20 +63,25 @@ def _is_broken_off(facts: Facts) -> Mask:
 def _has_new_message(facts: Facts, deliveries: Mask) -> Mask:
     """Mark the reads that were the first to return some message, among the entries that `deliveries` marks."""
     history = facts.history
-    message = facts.logs.entry_row[deliveries]
-    read = history.entries.read[deliveries]
-    returned_at = history.events.position[history.reads.returned[read]]
-    first_returned_at = np.full(len(facts.logs.queue), NEVER, dtype=np.int64)
-    np.minimum.at(first_returned_at, message, returned_at)
-    return mask_of(read[returned_at == first_returned_at[message]], len(history.reads))
+    message_of_delivery = facts.logs.entry_row[deliveries]
+    read_of_delivery = history.entries.read[deliveries]
+    returned_at = history.events.position[history.reads.returned[read_of_delivery]]
+    earliest_by_message = np.full(len(facts.logs.queue), NEVER, dtype=np.int64)
+    np.minimum.at(earliest_by_message, message_of_delivery, returned_at)
+    return mask_of(read_of_delivery[returned_at == earliest_by_message[message_of_delivery]], len(history.reads))
 
 
 def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
-    """Return the idle time in which no message waited for the readers. `deliveries` marks the entries that they got."""
+    """Return the planned pauses of the load, without the times in which a message still waited for its delivery.
+    `deliveries` marks the rows of `history.entries` (messages returned by reads) that the consumers got."""
     if not facts.idle.steps:
         return facts.idle
     history = facts.history
     sends = history.sends
-    done = first_delivery_times(history, deliveries & (history.entries.value >= 0))[sends.value]
-    owed = facts.promised & (sends.sentinel == 0) & ((done < NEVER) | facts.logs.drained[sends.value])
-    return idle_without_backlog(facts, [message_waits(DELIVERY, ready_times(facts.history)[owed], done[owed])])
+    first_delivery_by_value = first_delivery_times(history, deliveries & (history.entries.value >= 0))
+    delivered_at = first_delivery_by_value[sends.value]
+    is_acknowledged_load = facts.promised & (sends.sentinel == 0)
+    is_in_final_read = facts.logs.drained[sends.value]
+    has_waited = is_acknowledged_load & ((delivered_at < NEVER) | is_in_final_read)
+    waits = message_waits(DELIVERY, ready_times(history)[has_waited], delivered_at[has_waited])
+    return idle_without_backlog(facts, [waits])

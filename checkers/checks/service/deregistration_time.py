@@ -10,6 +10,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from itertools import product
 from operator import attrgetter
 from typing import Any
 
@@ -48,13 +49,12 @@ def deregistrations(facts: Facts) -> list[Deregistration]:
             answers.setdefault(route.ns, []).append(route)
     brokers = [node for group in facts.history.meta.groups.values() for node in group.nodes]
     result = []
-    for window in facts.windows:
-        for node in brokers:
-            for ns in sorted(answers):
-                if _hides(facts, window, node, ns) and not _may_be_down(facts, window, ns):
-                    row = _measure(window, node, ns, answers[ns])
-                    if row is not None:
-                        result.append(row)
+    for fault, broker, name_server in product(facts.windows, brokers, sorted(answers)):
+        is_separated = _separates_from_name_server(facts, fault, broker, name_server)
+        if is_separated and not _may_be_down(facts, fault, name_server):
+            row = _measure_listing_time(fault, broker, name_server, answers[name_server])
+            if row is not None:
+                result.append(row)
     return result
 
 
@@ -65,32 +65,34 @@ def longest_listing(rows: Iterable[Deregistration], fault: str) -> tuple[float, 
     return max(spans, key=lambda span: (span[1], span[0]), default=None)
 
 
-def _hides(facts: Facts, window: Window, node: str, ns: str) -> bool:
+def _separates_from_name_server(facts: Facts, fault: Window, node: str, name_server: str) -> bool:
     """Tell whether a proven fault ends the broker's process or loses its packets to the name server."""
-    if not window.injected.holds:
+    if not fault.injected.holds:
         return False
-    if is_process_fault(window):
-        return node in window.targets and not window.has(Effect.RESTARTS_PROCESS)
+    if is_process_fault(fault):
+        return node in fault.targets and not fault.has(Effect.RESTARTS_PROCESS)
     host = facts.history.meta.host_of
-    return bool(window.cut) and (host(node), host(ns)) in (window.cut or ())
+    return bool(fault.cut) and (host(node), host(name_server)) in (fault.cut or ())
 
 
-def _may_be_down(facts: Facts, window: Window, ns: str) -> bool:
+def _may_be_down(facts: Facts, fault: Window, name_server: str) -> bool:
     """Tell whether the name server itself may have been away during the fault, so that its answers prove nothing."""
     return any(
         is_process_fault(other)
-        and ns in other.targets
-        and other.inject_begin <= window.heal_end
-        and other.heal_end >= window.inject_begin
+        and name_server in other.targets
+        and other.inject_begin <= fault.heal_end
+        and other.heal_end >= fault.inject_begin
         for other in facts.windows
     )
 
 
-def _measure(window: Window, node: str, ns: str, answers: Sequence[Route]) -> Deregistration | None:
+def _measure_listing_time(
+    fault: Window, node: str, name_server: str, answers: Sequence[Route]
+) -> Deregistration | None:
     """Measure for how long after a fault a name server's answers still listed a broker. None if the broker was not
     listed before, or if nobody asked during the fault."""
-    before = _last_answer_before(window, answers)
-    during = _answers_during(window, answers)
+    before = _last_answer_before(fault, answers)
+    during = _answers_during(fault, answers)
     if before is None or not _has_broker(before, node) or not during:
         return None
     first_without = next((route for route in during if not _has_broker(route, node)), None)
@@ -99,9 +101,9 @@ def _measure(window: Window, node: str, ns: str, answers: Sequence[Route]) -> De
         most_s = None
     else:
         stale = [route for route in during if route.asked < first_without.asked]
-        most_s = (first_without.time - window.inject_begin) / 1e9
-    least_s = max(0.0, (stale[-1].asked - window.inject_end) / 1e9) if stale else 0.0
-    return Deregistration(window.id, node, ns, least_s, most_s)
+        most_s = (first_without.time - fault.inject_begin) / 1e9
+    least_s = max(0.0, (stale[-1].asked - fault.inject_end) / 1e9) if stale else 0.0
+    return Deregistration(fault.id, node, name_server, least_s, most_s)
 
 
 def _last_answer_before(fault: Window, answers: Sequence[Route]) -> Route | None:

@@ -23,12 +23,13 @@ def grace_excuses(facts: Facts, owed: Sequence[Obligation], silences: Sequence[S
     for obligation in owed:
         grace_begin = obligation.begin - round(grace_s * 1e9)
         for begin, end in clip_spans(silences, grace_begin, obligation.end):
-            owed_ns = loaded_ns(max(begin, obligation.begin), end) if end > obligation.begin else 0
-            if owed_ns <= window < loaded_ns(begin, end):
+            silence_ns = loaded_ns(begin, end)  # without pauses of the load
+            after_grace_ns = loaded_ns(max(begin, obligation.begin), end) if end > obligation.begin else 0
+            if after_grace_ns <= window < silence_ns:
                 yield Excuse(
                     kind=ExcuseKind.GRACE_PERIOD,
                     source=f"the grace period of {grace_s:g} s",
-                    harm=f"{loaded_ns(begin, end) / 1e9:.1f} s without an acknowledgement from {obligation.group}",
+                    harm=f"{silence_ns / 1e9:.1f} s without an acknowledgement from {obligation.group}",
                     evidence=_last_change(facts, grace_begin),
                     span_s=span_s(begin, end),
                 )

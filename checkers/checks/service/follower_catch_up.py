@@ -26,16 +26,17 @@ LAST_NS: Final = 20_000_000_000
 
 
 def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
-    """Describe how a group's followers were still catching up when the drain stopped waiting at `deadline`. Returns ""
-    if the group hung instead."""
+    """Describe how a group's followers were still catching up when the lab stopped waiting for them at `deadline`.
+
+    Returns "" if the last statuses do not show that: there was no stable leader that all name servers listed and that
+    had committed its whole log, or a follower made no progress.
+    """
     begin = max(deadline - LAST_NS, facts.drain.time(DrainRule.ALL_RUNNING, group_scopes(group)))
     voters = [node for node in facts.history.meta.groups[group].electors if node not in facts.drain.excluded]
     recent = [status for status in facts.observed.of_group(group) if begin <= status.asked and status.time <= deadline]
     statuses = [status for status in recent if status.node in voters]
-    answers_by_node: dict[str, list[Status]] = {node: [] for node in voters}
-    for status in statuses:
-        if status.answered:
-            answers_by_node[status.node].append(status)
+    answered = [status for status in statuses if status.answered]
+    answers_by_node = {node: [status for status in answered if status.node == node] for node in voters}
     leader = _only_leader(statuses, answers_by_node)
     if leader is None or not _is_named_everywhere(facts, group, begin, deadline, leader):
         return ""
@@ -97,25 +98,25 @@ def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum:
     More than `outside_quorum` nodes must confirm that, since a node that is cut off does not know of later commits.
     """
     highest = -1
-    since = span[0]
+    last_rise = span[0]
     longest = 0
-    last_asked: dict[str, int] = {}
+    unchanged_at_by_node: dict[str, int] = {}
     for status, position in positions:
         if position > highest:
             highest = position
-            since = max(status.time, span[0])
-            last_asked = {}
+            last_rise = max(status.time, span[0])
+            unchanged_at_by_node = {}
         elif status.time <= span[1]:
-            last_asked[status.node] = status.asked
-            if len(last_asked) > outside_quorum:
-                newest_first = sorted(last_asked.values(), reverse=True)
+            unchanged_at_by_node[status.node] = status.asked
+            if len(unchanged_at_by_node) > outside_quorum:
+                newest_first = sorted(unchanged_at_by_node.values(), reverse=True)
                 confirmed_until = newest_first[outside_quorum]
-                longest = max(longest, confirmed_until - since)
+                longest = max(longest, confirmed_until - last_rise)
     return longest
 
 
-def _progress_text(answers: Sequence[Status], leader: str, goal: int) -> str | None:
-    """Describe a follower's progress towards `goal`, the end of its leader's log. Returns "" if it has everything,
+def _progress_text(answers: Sequence[Status], leader: str, leader_end: int) -> str | None:
+    """Describe a follower's progress towards the end of its leader's log. Returns "" if it has everything,
     and None if it made no progress, fell back or follows another leader."""
     if any(status.role != "follower" or status.leader != leader for status in answers):
         return None
@@ -126,12 +127,12 @@ def _progress_text(answers: Sequence[Status], leader: str, goal: int) -> str | N
         return None
     end = ends[-1]
     commit = commits[-1]
-    if commit == end == goal:
+    if commit == end == leader_end:
         return ""
-    if commit <= end < goal and end > ends[0]:
-        return f"lacked {goal - end} bytes and had got {end - ends[0]} of them"
-    if commit < end == goal and commit > commits[0]:
-        return f"had committed {commit} of {goal} bytes and went on"
+    if commit <= end < leader_end and end > ends[0]:
+        return f"lacked {leader_end - end} bytes and had got {end - ends[0]} of them"
+    if commit < end == leader_end and commit > commits[0]:
+        return f"had committed {commit} of {leader_end} bytes and went on"
     return None
 
 

@@ -80,37 +80,41 @@ def _report_monitor_problems(facts: Facts, fault_notices: Sequence[Notice], find
 
 
 def _detection_problem(
-    notice: Notice, bound: float | None, pauses: Sequence[Span], load_begin: int
+    notice: Notice, allowed_s: float | None, pauses: Sequence[Span], load_begin: int
 ) -> tuple[str, Severity]:
     """Return what is wrong with how a fault was noticed, as text (empty if nothing is), and the severity. The
     monitoring watches from `load_begin` on."""
     if notice.after_s is None:
-        return _missing_alert_problem(notice, bound, pauses)
-    window = notice.window
-    fault = f"{window.title} ({window.id})"
+        return _missing_alert_problem(notice, allowed_s, pauses)
+    fault = notice.window
+    fault_name = f"{fault.title} ({fault.id})"
     least_s, most_s = notice.after_s
-    if bound is None or most_s <= bound:
-        if bound is not None and notice.doubt:
-            return f"{fault} may not have been noticed: {notice.doubt}", Severity.UNDECIDED
+    if allowed_s is None:
         return "", Severity.NOTE
-    text = f"{fault} was noticed after {least_s:.1f}–{most_s:.1f} s, allowed are {bound:g} s"
-    if least_s <= bound or window.inject_end < load_begin:
+    if most_s <= allowed_s:
+        if notice.doubt:
+            return f"{fault_name} may not have been noticed: {notice.doubt}", Severity.UNDECIDED
+        return "", Severity.NOTE
+    text = f"{fault_name} was noticed after {least_s:.1f}–{most_s:.1f} s, allowed are {allowed_s:g} s"
+    may_be_in_time = least_s <= allowed_s
+    began_before_monitoring = fault.inject_end < load_begin
+    if may_be_in_time or began_before_monitoring:
         return text, Severity.UNDECIDED
-    alert_time = window.inject_begin + round(most_s * 1e9)
-    return _exceeded(text, pause_excuse(pauses, window.inject_begin, alert_time, least_s - bound))
+    alert_time = fault.inject_begin + round(most_s * 1e9)
+    return _exceeded(text, pause_excuse(pauses, fault.inject_begin, alert_time, least_s - allowed_s))
 
 
 def _missing_alert_problem(notice: Notice, bound: float | None, pauses: Sequence[Span]) -> tuple[str, Severity]:
     """Return the text and severity for a fault without any alert. It is a violation only if the fault lasted for more
     than `bound` seconds, and `pauses` of the machine do not explain that."""
-    window = notice.window
-    lasted_s = (window.heal_begin - window.inject_end) / 1e9
-    text = f"nobody noticed {window.title} ({window.id}), which lasted {lasted_s:.1f} s"
+    fault = notice.window
+    lasted_s = (fault.heal_begin - fault.inject_end) / 1e9
+    text = f"nobody noticed {fault.title} ({fault.id}), which lasted {lasted_s:.1f} s"
     if notice.doubt:
         return f"{text}: {notice.doubt}", Severity.NOTE if bound is None else Severity.UNDECIDED
     if bound is None or lasted_s <= bound:
         return text, Severity.NOTE
-    excuse = pause_excuse(pauses, window.inject_end, window.heal_begin, lasted_s - bound)
+    excuse = pause_excuse(pauses, fault.inject_end, fault.heal_begin, lasted_s - bound)
     return _exceeded(f"{text}; {bound:g} s are allowed", excuse)
 
 

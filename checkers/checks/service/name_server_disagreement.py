@@ -40,14 +40,15 @@ def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
     result: list[SteadyAnswer] = []
     for route in routes:
         text = listing_text(route.groups.get(group))
-        before = result[-1] if result else None
-        if before is not None and before.text == text:
-            result[-1] = replace(before, last=max(before.last, route.asked))
-            continue
-        if before is not None:
-            result[-1] = replace(before, until=route.time)
-        since = 0 if before is None else before.last
-        result.append(SteadyAnswer(text, since, first=route.time, last=route.time, until=int(NEVER)))
+        possible_since = 0
+        if result:
+            previous = result[-1]
+            if previous.text == text:  # unchanged, so it held at least until this request
+                result[-1] = replace(previous, last=max(previous.last, route.asked))
+                continue
+            result[-1] = replace(previous, until=route.time)  # changed, at the latest when this answer arrived
+            possible_since = previous.last
+        result.append(SteadyAnswer(text, possible_since, first=route.time, last=route.time, until=int(NEVER)))
     return result
 
 

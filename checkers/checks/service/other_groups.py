@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace
 
 from checkers.checks.service.consumer_standstill import DELIVERY
@@ -28,28 +28,31 @@ def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list
         by_scope.setdefault(row.scope, []).append(row)
         by_fault.setdefault(row.window.id, []).append(row)
 
-    def is_caused_in_other_group(row: Recovery) -> bool:
-        """Tell whether the outage of a row is explained by another fault, which hit a group that this row's fault did
-        not."""
-        group = row.group
-        own_groups = groups_by_fault[row.window.id]
-        if group in own_groups:
-            return False
-        covering_rows = (other for other in by_scope[row.scope] if _covers_outage(other, row))
-        if group:
-            return any(group in groups_by_fault[covering.window.id] for covering in covering_rows)
-        return any(own_groups.isdisjoint(groups_by_fault[covering.window.id]) for covering in covering_rows)
-
     kept = []
     for row in measured:
-        if not is_caused_in_other_group(row):
+        is_cluster_wide = not row.group
+        if not _is_caused_in_other_group(row, by_scope[row.scope], groups_by_fault):
             kept.append(row)
-        elif not row.group:
+        elif is_cluster_wide:
             own_scopes = {f"{row.scope} {group}" for group in groups_by_fault[row.window.id]}
-            kept.append(
-                _limit_to_own_groups(row, [other for other in by_fault[row.window.id] if other.scope in own_scopes])
-            )
+            own_group_rows = [other for other in by_fault[row.window.id] if other.scope in own_scopes]
+            kept.append(_limit_to_own_groups(row, own_group_rows))
     return kept
+
+
+def _is_caused_in_other_group(
+    row: Recovery, same_scope: Sequence[Recovery], groups_by_fault: Mapping[str, Set[str]]
+) -> bool:
+    """Tell whether the outage measured for one fault (`row`) is explained by another fault, which hit a replica group
+    that this one did not. `same_scope` has the outages of all faults among the same operations."""
+    hit_by_own_fault = groups_by_fault[row.window.id]
+    if row.group in hit_by_own_fault:
+        return False
+    covering_faults = (other.window for other in same_scope if _covers_outage(other, row))
+    if row.group:
+        return any(row.group in groups_by_fault[fault.id] for fault in covering_faults)
+    # The row is about the whole cluster.
+    return any(hit_by_own_fault.isdisjoint(groups_by_fault[fault.id]) for fault in covering_faults)
 
 
 def _covers_outage(outer: Recovery, row: Recovery) -> bool:
@@ -66,12 +69,15 @@ def _limit_to_own_groups(whole: Recovery, own_group_rows: Sequence[Recovery]) ->
     `own_group_rows`, those of the groups that this fault hit. Consumers get no figure if they had stalled before the
     fault.
     """
-    begin = whole.window.inject_begin
+    injected_at = whole.window.inject_begin
     if whole.scope != DELIVERY:
         longest = max(own_group_rows, key=lambda row: row.upper, default=whole)
         return replace(longest, scope=whole.scope) if longest.upper < whole.upper else whole
-    if not whole.has_outage or whole.certain[0] >= begin:
+    stalled_before_fault = whole.has_outage and whole.certain[0] < injected_at
+    if not stalled_before_fault:
         return whole
-    nothing = (begin, begin)
-    rest = (begin, whole.possible[1])
-    return replace(whole, state=RecoveryState.NO_DATA, certain=nothing, possible=rest, gap=nothing, began_before=True)
+    empty_span = (injected_at, injected_at)
+    since_fault = (injected_at, whole.possible[1])
+    return replace(
+        whole, state=RecoveryState.NO_DATA, certain=empty_span, possible=since_fault, gap=empty_span, began_before=True
+    )

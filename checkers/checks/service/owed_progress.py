@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
@@ -61,11 +62,12 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
 def _voters_needed(meta: Meta, group: str, voter_count: int, election_quorum: int) -> int:
     """Return how many of a group's current voters must be up for a send to be acknowledged."""
     configured = meta.groups[group]
-    needed = configured.needed_replicas
-    added = max(0, voter_count - len(configured.electors))
-    has_grown_in_sync_set = meta.elects(group) == "in-sync" and added > 0
-    if needed is not None and (needed != configured.votes or has_grown_in_sync_set):
-        return min(needed + added, voter_count)  # more members need not tolerate more failures
+    declared_minimum = configured.needed_replicas
+    added_voters = max(0, voter_count - len(configured.electors))
+    has_grown_in_sync_set = meta.elects(group) == "in-sync" and added_voters > 0
+    differs_from_election_quorum = declared_minimum != configured.votes
+    if declared_minimum is not None and (differs_from_election_quorum or has_grown_in_sync_set):
+        return min(declared_minimum + added_voters, voter_count)  # more members need not tolerate more failures
     if not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
         return min(max(election_quorum, configured.copies), voter_count)
     return election_quorum
@@ -84,19 +86,34 @@ def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list
     if not absences:
         return _obligations_to_hosts(facts, group, clients, every_client=every_client)
     if every_client:
-        wait_ns = round((history.meta.claims.redelivery_s or 0) * 1e9)
-        waits = merge_spans((window.inject_begin, window.heal_end + wait_ns) for window in absences)
-        owed = _obligations_to_hosts(facts, group, clients, every_client=True)
-        spans = [span for obligation in owed for span in subtract_spans(waits, obligation.begin, obligation.end)]
+        spans = _delivery_spans_outside_absences(facts, group, absences)
     else:
-        senders = history.sends.process[history.sends.sentinel == 0]
-        hosts = [host for host in clients if runs_on(history, senders, [host]).any()] or clients
-        spans = merge_spans(
-            (obligation.begin, obligation.end)
-            for host in hosts
-            for obligation in _obligations_to_hosts(facts, group, (host,))
-        )
+        spans = _spans_owed_to_any_producer(facts, group)
     return [Obligation(group, *span) for span in spans]
+
+
+def _delivery_spans_outside_absences(facts: Facts, group: str, absences: list[Window]) -> list[tuple[int, int]]:
+    """Return the spans in which a group must deliver messages, without the faults that take clients away and the time
+    that a redelivery may need after each."""
+    meta = facts.history.meta
+    redelivery_ns = round((meta.claims.redelivery_s or 0) * 1e9)
+    excused = merge_spans((fault.inject_begin, fault.heal_end + redelivery_ns) for fault in absences)
+    spans: list[tuple[int, int]] = []
+    for obligation in _obligations_to_hosts(facts, group, tuple(meta.clients), every_client=True):
+        spans += subtract_spans(excused, obligation.begin, obligation.end)
+    return spans
+
+
+def _spans_owed_to_any_producer(facts: Facts, group: str) -> list[tuple[int, int]]:
+    """Return the merged spans in which a group must serve at least one of the client hosts that send the load."""
+    history = facts.history
+    clients = tuple(history.meta.clients)
+    producers = history.sends.process[history.sends.sentinel == 0]
+    producer_hosts = [host for host in clients if runs_on(history, producers, [host]).any()]
+    spans: list[tuple[int, int]] = []
+    for host in producer_hosts or clients:
+        spans += [(obligation.begin, obligation.end) for obligation in _obligations_to_hosts(facts, group, (host,))]
+    return merge_spans(spans)
 
 
 def send_obligations(facts: Facts, group: str) -> list[Obligation]:
@@ -122,21 +139,29 @@ def _obligations_to_hosts(
     """
     idle = facts.idle
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
-    starting = restarts(facts)
-    result: list[Obligation] = []
+    result = []
+    for since, until in _spans_able_to_serve(facts, group, clients, every_client=every_client):
+        if every_client:
+            grace_end = max(since, idle.first_load) + grace_ns
+        else:
+            grace_end = idle.after_load(since, grace_ns)
+        if grace_end < until:
+            result.append(Obligation(group, grace_end, until))
+    return result
+
+
+def _spans_able_to_serve(
+    facts: Facts, group: str, clients: tuple[str, ...], *, every_client: bool
+) -> Iterator[tuple[int, int]]:
+    """Yield the spans with unchanged members and faults in which a group has all that it needs to serve these client
+    hosts: enough reachable nodes that have finished starting, and a leader that works."""
+    node_restarts = restarts(facts)
     for begin, end in _membership_periods(facts, group, every_client=every_client):
         roles = replace(participants(facts, group, begin), clients=clients)
         for state in fault_states(facts, roles.names, begin, end):
             if must_serve(facts, state, roles, every_client=every_client):
-                serving_state = after_restarts(facts, state, roles, starting, every_client=every_client)
-                spans = _spans_with_healthy_leader(facts, group, serving_state, roles)
-                for since, until in spans:
-                    if every_client:
-                        owed_from = max(since, idle.first_load) + grace_ns
-                    else:
-                        owed_from = idle.after_load(since, grace_ns)
-                    result.append(Obligation(group, owed_from, until))
-    return [obligation for obligation in result if obligation.begin < obligation.end]
+                once_started = after_restarts(facts, state, roles, node_restarts, every_client=every_client)
+                yield from _spans_with_healthy_leader(facts, group, once_started, roles)
 
 
 def _membership_periods(facts: Facts, group: str, *, every_client: bool) -> list[tuple[int, int]]:

@@ -84,7 +84,7 @@ def check_progress(facts: Facts) -> Record:
         return findings.record()
     for doubt in _recording_doubts(facts):
         findings.doubt(doubt)
-    ready = _check_recovery(facts, findings)
+    has_recovered = _check_recovery(facts, findings)
     all_obligations: list[Obligation] = []
     all_stalls: list[Stall] = []
     for group in sorted(meta.groups):
@@ -93,21 +93,33 @@ def check_progress(facts: Facts) -> Record:
         group_obligations, stalls = _report_group_stalls(facts, group, findings)
         all_obligations += group_obligations
         all_stalls += stalls
-        if not group_obligations and not ready.get(group):
+        if not group_obligations and not has_recovered.get(group):
             findings.doubt(f"{group} never owed progress for as long as a window, and nothing shows that it recovered")
-    findings.details["obligations"] = [_obligation_row(obligation, all_stalls) for obligation in all_obligations]
-    findings.counts["obligations"] = len(all_obligations)
-    if endless := sum(not stall.has_ended for stall in all_stalls):
-        findings.counts[ENDLESS_STALLS] = endless
-    if not all_obligations and all(ready.values()):
+    _record_obligations(all_obligations, all_stalls, findings)
+    if not all_obligations and all(has_recovered.values()):
         findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
-    if excused := [text for group in sorted(meta.groups) if (text := _awaited_leader_text(facts, group))]:
-        findings.details["not owed"] = excused
-    findings.excuses += idle_excuses(facts)
+    _record_excused_outages(facts, findings)
     _report_shares(facts, all_obligations, all_stalls, findings)
     for doubt in _fault_doubts(facts):
         findings.doubt(doubt)
     return findings.record()
+
+
+def _record_obligations(all_obligations: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings) -> None:
+    """Store the spans in which groups had to serve with their stalls, and count the stalls that never ended."""
+    findings.details["obligations"] = [_obligation_row(obligation, stalls) for obligation in all_obligations]
+    findings.counts["obligations"] = len(all_obligations)
+    endless_count = sum(not stall.has_ended for stall in stalls)
+    if endless_count:
+        findings.counts[ENDLESS_STALLS] = endless_count
+
+
+def _record_excused_outages(facts: Facts, findings: Findings) -> None:
+    """Store when groups did not have to serve: restarted nodes waited for a stopped one, or the load was paused."""
+    texts = [_awaited_leader_text(facts, group) for group in sorted(facts.history.meta.groups)]
+    if any(texts):
+        findings.details["not owed"] = [text for text in texts if text]
+    findings.excuses += idle_excuses(facts)
 
 
 def _check_settings(meta: Meta, findings: Findings) -> bool:
@@ -144,15 +156,17 @@ def _awaited_leader_text(facts: Facts, group: str) -> str:
         return ""
     voters = meta.groups[group].electors
     ack_times, _ = _acknowledgement_and_send_times(facts, group)
-    starting = [(node, since, until) for node, since, until in restarts(facts) if node in voters]
+    startups = [(node, since, until) for node, since, until in restarts(facts) if node in voters]
     for fault in facts.cluster_windows:
         end = min(fault.heal_begin, last_send(facts))
-        restarted_at = {node: since for node, since, until in starting if fault.inject_begin <= since < end <= until}
+        restarted_at = {node: since for node, since, until in startups if fault.inject_begin <= since < end <= until}
         still_down = [node for node in fault.targets if node in voters and node not in restarted_at]
-        window_ns = round(meta.progress.window_s * 1e9)
+        allowed_silence_ns = round(meta.progress.window_s * 1e9)
         if not restarted_at or not still_down:
             continue
-        if silences := _gaps_under_load(facts.idle, ack_times, (max(restarted_at.values()), end), window_ns):
+        last_restart = max(restarted_at.values())
+        silences = _gaps_under_load(facts.idle, ack_times, (last_restart, end), allowed_silence_ns)
+        if silences:
             return (
                 f"For {facts.idle.seconds(silences[-1]):.0f} s {group} owed no progress: "
                 f"{' and '.join(sorted(restarted_at))} had restarted, and needed {' or '.join(still_down)} to catch up."
@@ -230,27 +244,43 @@ def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[
     """Report the stalls of a group's sends and deliveries. Returns the spans in which it had to serve, and the
     stalls."""
     ack_times, send_times = _acknowledgement_and_send_times(facts, group)
-    idle = facts.idle
-    send_interval_ns = float(np.median(np.diff(idle.load_times(send_times)))) if len(send_times) > 2 else 0.0
-    allowed_ns = max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * send_interval_ns))
-    all_owed = send_obligations(facts, group)
+    allowed_ns = _allowed_silence_ns(facts, send_times)
+    all_obligations = send_obligations(facts, group)
     silences = gaps(ack_times, facts.span.load_begin, facts.span.load_end, allowed_ns)
-    findings.excuses += grace_excuses(facts, all_owed, silences, allowed_ns)
-    group_obligations = [owed for owed in all_owed if idle.loaded_ns(owed.begin, owed.end) > allowed_ns]
+    findings.excuses += grace_excuses(facts, all_obligations, silences, allowed_ns)
+
+    long_enough = [span for span in all_obligations if facts.idle.loaded_ns(span.begin, span.end) > allowed_ns]
     stalls: list[Stall] = []
-    for obligation in group_obligations:
+    for obligation in long_enough:
         stalls += _send_stalls(facts, obligation, ack_times, send_times, allowed_ns)
-    if is_nearly_idle(facts.history.meta, group):  # no newer message is delivered while one waits for its redelivery
-        allowed_ns += round((facts.history.meta.claims.redelivery_s or 0) * 1e9)
-    if not facts.history.meta.traits.model:  # a workload with a model has no messages to deliver
+    stalls += _stalls_of_all_readers(facts, group, allowed_ns)
+    _report_longest_first(facts, [stall for stall in stalls if stall.what != "idle"], findings)
+    return long_enough, stalls
+
+
+def _allowed_silence_ns(facts: Facts, send_times: Int) -> int:
+    """Return for how long a group may acknowledge nothing: the configured window, or several of the usual intervals
+    between its sends if that is longer."""
+    send_interval_ns = float(np.median(np.diff(facts.idle.load_times(send_times)))) if len(send_times) > 2 else 0.0
+    return max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * send_interval_ns))
+
+
+def _stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int) -> Iterator[Stall]:
+    """Yield the stalls of a replica group's deliveries to each consumer group, and to the other readers."""
+    meta = facts.history.meta
+    if is_nearly_idle(meta, group):  # no newer message is delivered while one waits for its redelivery
+        allowed_ns += round((meta.claims.redelivery_s or 0) * 1e9)
+    workload_has_messages = not meta.traits.model
+    if workload_has_messages:
         for readers in readers_of(facts, _queues_of(facts, group)):
-            stalls += _delivery_stalls(facts, group, readers, allowed_ns + readers.usual_ns)
-    reported = [stall for stall in stalls if stall.what != "idle"]
-    reported.sort(key=lambda stall: stall.end - stall.begin, reverse=True)
-    pauses = machine_pauses(facts) if reported else ()
-    for stall in reported:
+            yield from _delivery_stalls(facts, group, readers, allowed_ns + readers.usual_ns)
+
+
+def _report_longest_first(facts: Facts, stalls: Sequence[Stall], findings: Findings) -> None:
+    """Report each stall, beginning with the longest."""
+    pauses = machine_pauses(facts) if stalls else ()
+    for stall in sorted(stalls, key=lambda stall: stall.end - stall.begin, reverse=True):
         _report_stall(facts, stall, pauses, findings)
-    return group_obligations, stalls
 
 
 def _send_stalls(facts: Facts, owed: Obligation, ack_times: Int, send_times: Int, allowed_ns: int) -> Iterator[Stall]:
@@ -277,17 +307,25 @@ def _send_stalls(facts: Facts, owed: Obligation, ack_times: Int, send_times: Int
 
 def _delivery_stalls(facts: Facts, group: str, readers: Readers, allowed_ns: int) -> Iterator[Stall]:
     """Yield the times longer than `allowed_ns` in which a group had to deliver, and waiting readers got nothing."""
+    delivery_times = readers.got
+    ready_at = readers.acked  # for each message
+    delivered_at = readers.first
+    for since, until in _spans_that_owe_deliveries(facts, group):
+        for gap_begin, gap_end in gaps(delivery_times, since, until, allowed_ns):
+            waiting_since, backlog = readers.waited(gap_begin, gap_end, allowed_ns)
+            if gap_end - waiting_since <= allowed_ns:
+                continue
+            oldest_undelivered = int(ready_at[delivered_at >= gap_end].min())
+            onset = max(_last_before(delivery_times, waiting_since), oldest_undelivered)
+            has_ended = readers.last_got >= gap_end
+            yield Stall(group, "delivery", waiting_since, gap_end, backlog, readers.consumer_group, has_ended, onset)
+
+
+def _spans_that_owe_deliveries(facts: Facts, group: str) -> Iterator[Span]:
+    """Yield the spans in which a group must deliver messages, without waits for redeliveries in pauses of the load."""
     excused = _idle_redelivery_spans(facts)
-    owed = obligations(facts, group, every_client=True)
-    for since, until in (span for one in owed for span in subtract_spans(excused, one.begin, one.end)):
-        for gap_begin, gap_end in gaps(readers.got, since, until, allowed_ns):
-            begin, count = readers.waited(gap_begin, gap_end, allowed_ns)
-            if gap_end - begin > allowed_ns:
-                is_undelivered = readers.first >= gap_end
-                oldest_waiting = int(readers.acked[is_undelivered].min())
-                onset = max(_last_before(readers.got, begin), oldest_waiting)
-                has_ended = readers.last_got >= gap_end
-                yield Stall(group, "delivery", begin, gap_end, count, readers.consumer_group, has_ended, onset)
+    for obligation in obligations(facts, group, every_client=True):
+        yield from subtract_spans(excused, obligation.begin, obligation.end)
 
 
 def _idle_redelivery_spans(facts: Facts) -> list[Span]:
@@ -336,8 +374,10 @@ def _acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]
     successes = np.flatnonzero(is_success & is_to_group & (sends.returned >= 0))
     begun = time[sends.invoked]
     is_client_down = disturbed(facts.history, facts.windows, sends.process, begun, begun) & ~is_success
-    send_times = np.sort(begun[(is_to_group | (facts.send_queue < 0)) & ~is_client_down])
-    return np.sort(time[sends.returned[successes]]), send_times
+    may_be_to_group = is_to_group | (facts.send_queue < 0)  # the queue may be unknown
+    ack_times = np.sort(time[sends.returned[successes]])
+    send_times = np.sort(begun[may_be_to_group & ~is_client_down])
+    return ack_times, send_times
 
 
 def _queues_of(facts: Facts, group: str) -> Mask:
@@ -402,7 +442,7 @@ def _never_ready(facts: Facts, group: str) -> Anomaly:
     recover by itself, may not have been healed, or was still catching up."""
     scopes = group_scopes(group)
     excuse = ""
-    if lost := _lost_for_good(facts, group):
+    if lost := _why_unrecoverable(facts, group):
         excuse = f"; {lost}"
     elif not _is_healed(facts, group):
         excuse = "; whether everything was healed is not proven"
@@ -434,18 +474,26 @@ def hangs(facts: Facts) -> list[Anomaly]:
 
 def _hang(facts: Facts, group: str) -> Anomaly | None:
     """Return a finding if a healed group never served again, or did so only after a restart."""
-    return _endless_silence(facts, group) or _cure_by_restart(facts, group)
+    return _endless_silence(facts, group) or _hang_ended_by_restart(facts, group)
 
 
-def _cure_by_restart(facts: Facts, group: str) -> Anomaly | None:
-    """Return a finding if a healed group was stuck for longer than its recovery may take, and the lab's restart of all
-    nodes has ended that. So the group had lacked nothing else."""
+def _hang_ended_by_restart(facts: Facts, group: str) -> Anomaly | None:
+    """Return a finding if a healed group served again only after the lab had restarted all its nodes.
+
+    None if the lab did not wait for the allowed recovery time, or if followers were still catching up. The finding is
+    undecided if a lack of CPU or a pause of the machine may explain it.
+    """
     restart = facts.restart
     meta = facts.history.meta
-    if restart is None or group not in restart.cured or not _is_healed(facts, group) or _lost_for_good(facts, group):
+    if (
+        restart is None
+        or group not in restart.cured
+        or not _is_healed(facts, group)
+        or _why_unrecoverable(facts, group)
+    ):
         return None
     hang = next(hang for hang in restart.hangs if hang.group == group)
-    if hang.waited_s <= _recovery_s(meta):
+    if hang.waited_s <= _allowed_recovery_s(meta):
         return None
     scopes = group_scopes(group)
     not_ready = facts.drain.detail(DrainRule.READY, scopes)
@@ -459,7 +507,7 @@ def _cure_by_restart(facts: Facts, group: str) -> Anomaly | None:
     return Anomaly(NEVER_RECOVERED, severity, text, group, ops=(hang.index,), core=(hang.index,))
 
 
-def _recovery_s(meta: Meta) -> float:
+def _allowed_recovery_s(meta: Meta) -> float:
     """Return how long a healed group may take until it has shown that it serves."""
     return max(meta.progress.grace_s, meta.claims.recovery_s) + meta.progress.window_s
 
@@ -474,7 +522,7 @@ def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
         return None
     end = max(step.time for step in markers)
     since = _silent_since(facts, group, end)
-    if facts.idle.loaded_ns(since, end) <= _recovery_s(facts.history.meta) * 1e9:
+    if facts.idle.loaded_ns(since, end) <= _allowed_recovery_s(facts.history.meta) * 1e9:
         return None
     text = (
         f"{group} never served again, although no fault was left: it acknowledged nothing from {seconds_text(since)} "
@@ -491,7 +539,7 @@ def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
 
 def _must_serve_again(facts: Facts, group: str) -> bool:
     """Tell whether a group had all that it needs to acknowledge sends in the drain."""
-    if not _is_healed(facts, group) or _lost_for_good(facts, group):
+    if not _is_healed(facts, group) or _why_unrecoverable(facts, group):
         return False
     if facts.history.meta.abilities.owes_progress:
         return True
@@ -513,7 +561,7 @@ def _silent_since(facts: Facts, group: str, end: int) -> int:
     return since
 
 
-def _lost_for_good(facts: Facts, group: str) -> str:
+def _why_unrecoverable(facts: Facts, group: str) -> str:
     """Return why a group need not recover by itself, whatever is healed, for example since too many of its voters lost
     their disks. Empty if it must."""
     meta = facts.history.meta

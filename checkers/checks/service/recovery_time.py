@@ -9,6 +9,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import chain
 from typing import Any, Final
 
@@ -125,27 +126,27 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
     """Return the sets of operations in which outages are measured: all sends, the sends to each group and to each
     queue, and the deliveries. `waiting` is the result of `waiting_scopes`, if the caller has it already."""
     queue_names = facts.history.queues
-    load, begin, end, answer = _load_sends(facts, send_answers(facts))
+    is_counted, begin, end, answer = _load_sends(facts, send_answers(facts))
     groups = sorted({split_queue(queue)[1] for queue in queue_names} - {""})
-    queues = [queue for queue in np.unique(facts.send_queue[load]).tolist() if queue >= 0]
+    queues = [queue for queue in np.unique(facts.send_queue[is_counted]).tolist() if queue >= 0]
     if _retries_at_any_queue(facts):
         queues = []
-    parts = chain(
-        ((group, sends_to(facts, group)) for group in groups),
-        ((queue_names[queue], facts.send_queue == queue) for queue in queues),
-    )
-    result = [_scope_of_sends(facts, ALL_SENDS, load, begin, end, answer)]
-    result += [_scope_of_sends(facts, f"send {name}", load & sends, begin, end, answer) for name, sends in parts]
-    result += [delivery_scope(facts)] if reads_show_outages(facts) else waiting or waiting_scopes(facts)
+    scope_of = partial(_scope_of_sends, facts, begin=begin, end=end, answer=answer)
+    result = [scope_of(ALL_SENDS, is_counted)]
+    result += [scope_of(f"send {group}", is_counted & sends_to(facts, group)) for group in groups]
+    result += [scope_of(f"send {queue_names[queue]}", is_counted & (facts.send_queue == queue)) for queue in queues]
+    if reads_show_outages(facts):
+        result.append(delivery_scope(facts))
+    else:
+        result += waiting or waiting_scopes(facts)
     return [scope for scope in result if len(scope)]
 
 
 def _retries_at_any_queue(facts: Facts) -> bool:
     """Tell whether no send of the load asked for a queue, so that producers do not depend on any single one."""
     sends = facts.history.sends
-    return facts.history.meta.abilities.has_name_servers and bool(
-        (sends.requested_queue[sends.sentinel == 0] < 0).all()
-    )
+    requested_queues = sends.requested_queue[sends.sentinel == 0]  # negative if the producer may choose
+    return facts.history.meta.abilities.has_name_servers and bool((requested_queues < 0).all())
 
 
 def recoveries(
@@ -159,32 +160,44 @@ def recoveries(
     all_outages = outages(scope, windows, load) if standstills is None else standstills.of(scope)
     injections = [*(fault.inject_begin for fault in disruptions(windows)), int(NEVER)]
     failures = [np.sort(scope.end[scope.failed & (scope.answer == kind)]) for kind in (REFUSED, WEAKER, UNANSWERED)]
-    last_begin = int(scope.begin.max(initial=-1))
+    last_operation = int(scope.begin.max(initial=-1))
+    _, load_end = load
     result = []
-    for window, period in zip(windows, fault_periods(windows, load[1]), strict=True):
+    for fault, period in zip(windows, fault_periods(windows, load_end), strict=True):
         next_fault = injections[bisect_right(injections, period.begin)]
         refused, weaker, unanswered = (_count_between(ends, period.begin, next_fault) for ends in failures)
-        row = _row_without_outage(scope, window, period, last_send, (refused, weaker, unanswered))
-        own_outages = outages_of(period, all_outages)
-        older_end = 0  # when the outages ended that had begun before this fault
-        if standstills is not None:
-            older = [outage for outage in own_outages if standstills.began_before(outage, window)]
-            older_end = max((outage.possible[1] for outage in older), default=0)
-            own_outages = [outage for outage in own_outages if standstills.began_with(outage, window, period)]
+        row = _row_without_outage(scope, fault, period, last_send, (refused, weaker, unanswered))
+        own_outages, older_outages_end = _split_by_cause(outages_of(period, all_outages), fault, period, standstills)
         if own_outages:
-            if older_end:
-                after_older = replace(period, begin=min(older_end, last_send))
+            if older_outages_end:
+                after_older = replace(period, begin=min(older_outages_end, last_send))
                 row = replace(row, gap=_longest_gap(scope, after_older, last_send))
-            row = _with_outages(row, own_outages, next_fault, load[1])
-        elif older_end:
-            no_gap = (period.begin, period.begin)
-            row = replace(
-                row, state=RecoveryState.NO_DATA, possible=(period.begin, older_end), gap=no_gap, began_before=True
-            )
-        elif last_begin < period.begin or scope.idle.fills(window.inject_end, window.inject_end + 2 * WAIT_NS):
+            row = _with_outages(row, own_outages, next_fault, load_end)
+        elif older_outages_end:
+            row = _hidden_by_older_outage(row, period.begin, older_outages_end)
+        elif last_operation < period.begin or scope.idle.fills(fault.inject_end, fault.inject_end + 2 * WAIT_NS):
+            # No operation could have shown an outage: the load had ended or was paused.
             row = replace(row, state=RecoveryState.NO_DATA, possible=(period.begin, int(NEVER)))
         result.append(replace(row, unobserved_s=_unobserved_s(row, period)))
     return result
+
+
+def _split_by_cause(
+    nearby: Sequence[Outage], fault: Window, period: FaultPeriod, standstills: Standstills | None
+) -> tuple[Sequence[Outage], int]:
+    """Return the outages that began with a fault, and the time by which those that began before it had ended (or 0).
+    For sends, which have no `standstills`, all outages count as the fault's own."""
+    if standstills is None:
+        return nearby, 0
+    older_ends = [outage.possible[1] for outage in nearby if standstills.began_before(outage, fault)]
+    own = [outage for outage in nearby if standstills.began_with(outage, fault, period)]
+    return own, max(older_ends, default=0)
+
+
+def _hidden_by_older_outage(row: Recovery, fault_begin: int, outage_end: int) -> Recovery:
+    """Mark a fault's recovery time as not measurable, because consumers had already stalled when it began."""
+    no_gap = (fault_begin, fault_begin)
+    return replace(row, state=RecoveryState.NO_DATA, possible=(fault_begin, outage_end), gap=no_gap, began_before=True)
 
 
 def _count_between(sorted_times: Int, after: int, until: int) -> int:
@@ -233,7 +246,8 @@ def _longest_gap(scope: Scope, period: FaultPeriod, last_send: int) -> Span:
 
 
 def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_end: int) -> Recovery:
-    """Return the row of a fault, filled in with the longest of the fault's `own` outages."""
+    """Return a fault's recovery time, filled in from its `own` outages. The longest proven span (`certain`) is the
+    lower bound, and the longest `possible` span the upper bound."""
     idle = row.idle
     longest = max(own, key=lambda outage: idle.seconds(outage.possible))
     down_from, back_at = longest.possible
@@ -265,9 +279,13 @@ def _recovery_state(outage: Outage, fault: Window, idle: IdleTime) -> str:
 
 
 def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recovery | None:
-    """Combine the rows of one fault into its recovery time: the longest outage of any queue, or of the whole scope."""
+    """Combine the rows of one fault into its recovery time: the longest outage of any queue, or of the whole scope.
+
+    The lower bound (`certain`) and the upper bound (`possible`) are maximised separately. The upper one is at least the
+    longest time without a success in the whole scope (`gap`).
+    """
     whole = [row for row in rows if row.scope == scope]
-    measured = _most_informative([*_queues_of(rows, scope), *whole])
+    measured = _most_informative([*_single_queue_rows(rows, scope), *whole])
     if not measured:
         return None
     worst = max(measured, key=lambda row: (row.upper, row.lower))
@@ -285,14 +303,14 @@ def _most_informative(rows: list[Recovery]) -> list[Recovery]:
     return with_outage or stalled_before or with_data or rows
 
 
-def _queues_of(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> list[Recovery]:
+def _single_queue_rows(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> list[Recovery]:
     """Return the rows that describe a single queue of a scope, such as `send lab/broker-a/0`."""
     return [row for row in rows if row.scope.startswith(f"{scope} ") and row.scope.count("/") >= 2]
 
 
 def _with_one_delivery_row(rows: list[Recovery]) -> list[Recovery]:
     """Return the rows of a fault, with the longest outage of its consumers in place of those of single queues."""
-    if not _queues_of(rows, DELIVERY) or (worst := service_recovery(rows, DELIVERY)) is None:
+    if not _single_queue_rows(rows, DELIVERY) or (worst := service_recovery(rows, DELIVERY)) is None:
         return rows
     return [*(row for row in rows if not row.scope.startswith(DELIVERY)), replace(worst, scope=DELIVERY)]
 
@@ -302,11 +320,11 @@ def check_recovery_time(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     if not facts.windows:
         findings.judged_nothing = "the run had no fault"
-    waiting = waiting_scopes(facts)
+    consumer_waits = waiting_scopes(facts)
     standstills = Standstills(facts)
-    all_scopes = scopes(facts, waiting)
-    if (standstill := standstills.without_fault(waiting)) is not None:
-        findings.details["standstill"] = _standstill_json(standstill, waiting[0].idle)
+    all_scopes = scopes(facts, consumer_waits)
+    if (standstill := standstills.without_fault(consumer_waits)) is not None:
+        findings.details["standstill"] = _standstill_json(standstill, consumer_waits[0].idle)
     measured = _measure_all(facts, all_scopes, standstills)
     findings.excuses += standstills.excuses
     if started := new_clients(facts.history):
@@ -318,9 +336,9 @@ def check_recovery_time(facts: Facts) -> Record:
     _measure_availability(facts, all_scopes, findings)
     if facts.history.meta.bounds.rto_s is not None:
         _report_groups_without_acknowledgement(facts, findings)
-    services = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
-    findings.details["service"] = _services_json(facts, all_scopes, services, of_sends)
-    _report_each_fault(facts, findings, by_fault, services)
+    producer_outages = {fault: service_recovery(rows) for fault, rows in by_fault.items()}
+    findings.details["service"] = _services_json(facts, all_scopes, producer_outages, of_sends)
+    _report_each_fault(facts, findings, by_fault, producer_outages)
     return replace(findings.record(), version=RECOVERY_VERSION)
 
 
@@ -332,46 +350,49 @@ def _standstill_json(stall: Outage, idle: IdleTime) -> dict[str, Any]:
     return {"from": begin, "to": end, "seconds": [least_s, most_s]}
 
 
-def _last_send_ns(facts: Facts, named: Mapping[str, Scope]) -> int:
+def _last_send_ns(facts: Facts, scope_by_name: Mapping[str, Scope]) -> int:
     """Return when the last send ended, or the end of the load if that is earlier."""
-    if ALL_SENDS not in named:
+    if ALL_SENDS not in scope_by_name:
         return facts.span.load_end
-    return min(facts.span.load_end, int(named[ALL_SENDS].end.max()))
+    return min(facts.span.load_end, int(scope_by_name[ALL_SENDS].end.max()))
 
 
 def _measure_all(facts: Facts, all_scopes: Sequence[Scope], standstills: Standstills) -> list[Recovery]:
     """Measure every fault in every scope, and then take out the pauses that a fault has not caused."""
-    named = {scope.name: scope for scope in all_scopes}
+    scope_by_name = {scope.name: scope for scope in all_scopes}
     load = (facts.span.load_begin, facts.span.load_end)
-    last_send = _last_send_ns(facts, named)
+    last_send = _last_send_ns(facts, scope_by_name)
     rows: list[Recovery] = []
     for scope in all_scopes:
         of_consumers = standstills.for_scope(scope) if scope.name.startswith(DELIVERY) else None
         rows += recoveries(scope, facts.windows, load, last_send, of_consumers)
     if _retries_at_any_queue(facts) or facts.history.meta.traits.routes is not None:
         rows = [_while_messages_waited(row, facts.span.load_end) for row in rows]
-    by_group = _sends_by_group(facts, named)
+    by_group = _sends_by_group(facts, scope_by_name)
     rows = limit_to_service_periods(rows, service_periods(facts, by_group), by_group, last_send)
     rows = drop_outages_of_other_groups(facts, rows)
     return without_pauses_of_idle_topics(facts.history.meta, rows)
 
 
 def _services_json(
-    facts: Facts, all_scopes: Sequence[Scope], services: Mapping[str, Recovery | None], of_sends: Sequence[Recovery]
+    facts: Facts,
+    all_scopes: Sequence[Scope],
+    outage_by_fault: Mapping[str, Recovery | None],
+    of_sends: Sequence[Recovery],
 ) -> dict[str, Any]:
     """Return for each fault's id the outage of the producers as JSON, with the part of the cluster that was down."""
-    named = {scope.name: scope for scope in all_scopes}
-    by_group = _sends_by_group(facts, named)
-    groups_down = _groups_down(facts, named, _last_send_ns(facts, named))
+    scope_by_name = {scope.name: scope for scope in all_scopes}
+    by_group = _sends_by_group(facts, scope_by_name)
+    groups_down = _groups_down(facts, scope_by_name, _last_send_ns(facts, scope_by_name))
     failing = [row for row in of_sends if row.has_outage and row.group]
     by_fault = {}
     for fault in facts.windows:
-        if (service := services.get(fault.id)) is None:
+        if (outage := outage_by_fault.get(fault.id)) is None:
             continue
-        row = service.to_json()
-        row["shared_with"] = _sharing_faults(service, services.values())
-        row |= _processor_wait(facts, service)
-        if downtime := classify_downtime(service, failing, named[ALL_SENDS], by_group):
+        row = outage.to_json()
+        row["shared_with"] = _sharing_faults(outage, outage_by_fault.values())
+        row |= _processor_wait(facts, outage)
+        if downtime := classify_downtime(outage, failing, scope_by_name[ALL_SENDS], by_group):
             row["down"] = _named_for_workload(_with_topic_count(facts, downtime), facts).to_json()
         if groups_down.get(fault.id):
             row["groups_down"] = msgspec.to_builtins(groups_down[fault.id])
@@ -380,20 +401,23 @@ def _services_json(
 
 
 def _report_each_fault(
-    facts: Facts, findings: Findings, by_fault: Mapping[str, list[Recovery]], services: Mapping[str, Recovery | None]
+    facts: Facts,
+    findings: Findings,
+    by_fault: Mapping[str, list[Recovery]],
+    producer_outages: Mapping[str, Recovery | None],
 ) -> None:
     """Record each fault's recovery times for producers, consumers and name servers, and check the plan's bounds."""
     bounds = facts.history.meta.bounds
     pauses = machine_pauses(facts) if (bounds.rto_s, bounds.consumer_rto_s) != (None, None) else ()
-    departures = deregistrations(facts)
-    findings.details["departures"] = [row.to_json() for row in departures]
+    stale_listings = deregistrations(facts)
+    findings.details["departures"] = [row.to_json() for row in stale_listings]
     for fault in facts.windows:
         rows = by_fault.get(fault.id, [])
-        if (service := services.get(fault.id)) is not None:
-            findings.metrics[f"RTO {fault.id} s"] = _metric(service)
+        if (producer := producer_outages.get(fault.id)) is not None:
+            findings.metrics[f"RTO {fault.id} s"] = _metric(producer)
             if spread := _spread_of_queues(rows):
                 findings.details.setdefault("queues", {})[fault.id] = spread
-            _check_bound(findings, service, bounds.rto_s, "service", pauses)
+            _check_bound(findings, producer, bounds.rto_s, "service", pauses)
         elif bounds.rto_s is not None:
             findings.doubt(f"{fault.kind} ({fault.id}): no sends to measure")
         consumer = next((row for row in rows if row.scope == DELIVERY), None)
@@ -402,7 +426,7 @@ def _report_each_fault(
             _check_bound(findings, consumer, bounds.consumer_rto_s, "consumers", pauses)
         elif bounds.consumer_rto_s is not None:
             findings.doubt(f"{fault.kind} ({fault.id}): no deliveries to measure")
-        if (listed := longest_listing(departures, fault.id)) is not None:
+        if (listed := longest_listing(stale_listings, fault.id)) is not None:
             findings.metrics[f"listed after {fault.id} s"] = (round(listed[0], 3), round(listed[1], 3))
 
 
@@ -428,7 +452,7 @@ def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
     Other rows are returned unchanged.
     """
     begin, end = row.possible
-    if not _queues_of([row], DELIVERY) or row.began_before or end > load_end:
+    if not _single_queue_rows([row], DELIVERY) or row.began_before or end > load_end:
         return row
     wait_begin, wait_end = row.certain if row.has_outage else (begin, begin)
     if wait_begin < begin or end < wait_end:  # the two spans are of different outages
@@ -443,17 +467,19 @@ def _sends_by_group(facts: Facts, named: Mapping[str, Scope]) -> dict[str, Scope
     return {group: named[name] for group, name in names.items() if name in named}
 
 
-def _groups_down(facts: Facts, named: Mapping[str, Scope], last_send: int) -> dict[str, list[GroupOutage]]:
+def _groups_down(facts: Facts, scope_by_name: Mapping[str, Scope], last_send: int) -> dict[str, list[GroupOutage]]:
     """Return by the id of each fault the groups of its targets that were down while others served."""
     meta = facts.history.meta
-    if not has_independent_groups(meta) or ALL_SENDS not in named:
+    if not has_independent_groups(meta) or ALL_SENDS not in scope_by_name:
         return {}
-    by_group = _sends_by_group(facts, named)
+    by_group = _sends_by_group(facts, scope_by_name)
     in_service = service_periods(facts, by_group)
     found = {}
     for fault, period in zip(facts.windows, fault_periods(facts.windows, facts.span.load_end), strict=True):
-        silent = group_outages(named[ALL_SENDS], by_group, in_service, fault, period, last_send)
-        found[fault.id] = [one for one in silent if fault.touches({one.group, *meta.groups[one.group].nodes})]
+        silent = group_outages(scope_by_name[ALL_SENDS], by_group, in_service, fault, period, last_send)
+        found[fault.id] = [
+            outage for outage in silent if fault.touches({outage.group, *meta.groups[outage.group].nodes})
+        ]
     return found
 
 
@@ -477,7 +503,7 @@ def _report_groups_without_acknowledgement(facts: Facts, findings: Findings) -> 
 
 def _spread_of_queues(rows: Sequence[Recovery]) -> dict[str, Any]:
     """Return the first, the median and the last queue to recover from one fault, as JSON; empty without queues."""
-    queues = sorted(_queues_of(rows), key=lambda row: (row.upper, row.lower, row.scope))
+    queues = sorted(_single_queue_rows(rows), key=lambda row: (row.upper, row.lower, row.scope))
     if not queues:
         return {}
     return {"first": queues[0].to_json(), "median": queues[len(queues) // 2].to_json(), "last": queues[-1].to_json()}
@@ -508,8 +534,8 @@ def _check_bound(findings: Findings, row: Recovery, bound: float | None, affecte
     undecided. Idle time never violates a bound, and does not show that it is kept."""
     if bound is None or row.upper + row.unobserved_s <= bound:
         return
-    window = row.window
-    text = f"{window.kind} ({window.id}): {affected} down for {outage_text(row.interval)}, allowed are {bound:g} s"
+    fault = row.window
+    text = f"{fault.kind} ({fault.id}): {affected} down for {outage_text(row.interval)}, allowed are {bound:g} s"
     if row.lower > bound:
         excuse = pause_excuse(pauses, *row.certain, row.lower - bound)
     elif row.began_before:
@@ -524,9 +550,9 @@ def _check_bound(findings: Findings, row: Recovery, bound: float | None, affecte
             Severity.UNDECIDED if excuse else Severity.VIOLATION,
             f"{text} ({excuse})" if excuse else text,
             scope=row.scope,
-            ops=window.ops,
-            core=window.ops,
-            fault=window.id,
+            ops=fault.ops,
+            core=fault.ops,
+            fault=fault.id,
         )
     )
 

@@ -33,8 +33,8 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 NAME: Final = CheckCode.ROUTES_LEAD_TO_LEADERS
 TITLE: Final = "routes lead to who serves"
 
-_ASKED: Final = attrgetter("asked")
-_NUMBER: Final = attrgetter("number")
+_REQUEST_TIME: Final = attrgetter("asked")
+_TERM_NUMBER: Final = attrgetter("number")
 
 
 def check_routes(facts: Facts) -> Record:
@@ -149,6 +149,15 @@ class _Judge:
         ]
         self._index_terms(group, served_terms)
         routes = self._without_contested(group, self._routes_about(group))
+        self._judge_each_answer(group, routes)
+        self._report_regressions(group, routes)
+        self._report_unregistered(group, served_terms, routes)
+        self._note_flapping(group, served_terms, routes)
+        self._measure_staleness(group, served_terms, routes)
+
+    def _judge_each_answer(self, group: str, routes: Sequence[Route]) -> None:
+        """Check each answer's brokers and queues. Check its leader too, if the name server had time to learn of the
+        current one and no fault was in the way."""
         latest_answers: dict[tuple[str, str, str], tuple[Route, Term]] = {}
         for route in routes:
             listing = route.groups.get(group)
@@ -163,10 +172,6 @@ class _Judge:
             self.judged += 1
             self._report_stale_route(group, due_term, route, listing)
             self._report_disagreement(group, due_term, route, listing, latest_answers)
-        self._report_regressions(group, routes)
-        self._report_unregistered(group, served_terms, routes)
-        self._note_flapping(group, served_terms, routes)
-        self._measure_staleness(group, served_terms, routes)
 
     def _routes_about(self, group: str) -> list[Route]:
         """Return the answers about a group's topics since the load began and the group had time to register."""
@@ -209,31 +214,35 @@ class _Judge:
         just_healed = [fault for fault in faults if fault.heal_begin <= route.time <= fault.heal_end + lag_ns]
         return any(leader is None or fault.touches({leader}) for fault in just_healed)
 
-    def _index_terms(self, group: str, known: Sequence[Term]) -> None:
+    def _index_terms(self, group: str, served_terms: Sequence[Term]) -> None:
         """Index a group's terms by leader and by time, so that judging an answer need not scan them all."""
         self._term_leader_pairs = {
             (term.number, leader) for term in self._terms.get(group, ()) for leader in term.leaders
         }
         self._newest_serving_term = BestBefore(
-            ((term.served, term) for term in known if term.served is not None), _NUMBER
+            ((term.served, term) for term in served_terms if term.served is not None), _TERM_NUMBER
         )
         self._terms_by_leader: dict[str, list[int]] = {}
-        for term in sorted(known, key=_NUMBER):
+        for term in sorted(served_terms, key=_TERM_NUMBER):
             self._terms_by_leader.setdefault(term.leaders[0], []).append(term.number)
         self._newest_term_by_leader: dict[str, BestBefore[int]] = {}
         for leader in self._terms_by_leader:
-            led = [term for term in known if term.leaders[0] == leader]
+            led = [term for term in served_terms if term.leaders[0] == leader]
             begins = [(term.begun, term.number) for term in led if term.begun is not None]
             self._newest_term_by_leader[leader] = BestBefore(begins, rank=int)
-        self._newest_term = BestBefore(((term.begun or 0, term.number) for term in known), rank=int)
+        self._newest_term = BestBefore(((term.begun or 0, term.number) for term in served_terms), rank=int)
 
     # --- what an answer should say
 
     def _due_term(self, route: Route) -> Term | None:
         """Return the newest term that a name server must know of; None if nothing shows that its leader still served
         when the question was asked."""
-        newest = self._newest_serving_term.before(route.asked - self._allowed_lag_ns(route))
-        return newest if newest is not None and newest.seen is not None and newest.seen >= route.asked else None
+        registered_by = route.asked - self._allowed_lag_ns(route)
+        newest = self._newest_serving_term.before(registered_by)
+        if newest is None:
+            return None
+        still_served = newest.seen is not None and newest.seen >= route.asked
+        return newest if still_served else None
 
     def _listed_term(self, listing: Listing) -> int | None:
         """Return the term that an answer gives for its leader; None if it gives none, or a term that another node
@@ -258,7 +267,7 @@ class _Judge:
             faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, ns, leader)]
             spans = [(fault.inject_begin, self._obstructs_until(fault, ns, leader)) for fault in faults]
             self._obstruction_ends[key] = BestBefore(spans, int)
-        last_end = self._obstruction_ends[key].before(end + 1)
+        last_end = self._obstruction_ends[key].before(end + 1)  # of the faults that had begun by `end`
         return last_end is not None and last_end >= begin
 
     def _may_obstruct(self, fault: Window, ns: str, leader: str) -> bool:
@@ -271,20 +280,22 @@ class _Judge:
             return (ns_host, leader_host) in fault.cut or (leader_host, ns_host) in fault.cut
         return not fault.has_only(Effect.PROMOTES) and fault.touches([ns, leader])
 
-    def _obstructs_until(self, window: Window, ns: str, leader: str) -> int:
+    def _obstructs_until(self, fault: Window, name_server: str, leader: str) -> int:
         """Return the last instant at which a fault may keep a leader from registering.
 
         A process may need long to start. A leader registers again only when it serves again, and nobody registers with
         a name server before it answers.
         """
-        end = last_effect(window)
-        if not (is_process_fault(window) and window.heal_seen):
+        end = last_effect(fault)
+        if not (is_process_fault(fault) and fault.heal_seen):
             return end
-        back = (self._answers_of(node).since(window.heal_begin) for node in (ns, leader) if node in window.targets)
-        return max((end, *(time for time in back if time is not None)))
+        restarted = [node for node in (name_server, leader) if node in fault.targets]
+        first_answers = [self._answers_of(node).since(fault.heal_begin) for node in restarted]
+        return max([end, *(time for time in first_answers if time is not None)])
 
     def _answers_of(self, node: str) -> FirstAnswers:
-        """Return the answers that show a node at work: routes of a name server, or a broker's word that it serves."""
+        """Return a cached index of the times at which a node proved to work: a name server answered with a route, or a
+        broker reported to be a serving leader."""
         if node not in self._first_answers:
             statuses = self._facts.observed.statuses or self._facts.observed.appointed
             serving = [status for status in statuses if status.leads and status.serving]
@@ -306,8 +317,8 @@ class _Judge:
                 text = f"{route.ns} had {missing} for {route.topic} on {group} {when} term {term_text(due.number)}"
                 self._report("missing-topic", text, group, route)
             return
-        named = self._meant_term(group, route)
-        if named is None or named < due.number:
+        listed_term = self._meant_term(group, route)
+        if listed_term is None or listed_term < due.number:
             as_of = "" if listing.term is None else f" in term {term_text(listing.term)}"
             text = f"{route.ns} named {listing.leader} as leader of {group}{as_of} {when} term {term_text(due.number)}"
             self._report("stale-route", text, group, route)
@@ -319,18 +330,11 @@ class _Judge:
         """Report an answer that differs from another name server's `latest` one, although both had time to learn of the
         term `due` and no newer term has begun. Then store the answer in `latest`."""
         for (ns, source, topic), (other, term) in latest.items():
-            if ns == route.ns or source != route.source or topic != route.topic or term.number != due.number:
-                continue
-            has_newer_term = (self._newest_term.before(route.time + 1) or 0) > due.number
-            if has_newer_term:
+            is_comparable = (source, topic, term.number) == (route.source, route.topic, due.number)
+            if ns == route.ns or not is_comparable or not self._is_current(due, route.time):
                 continue
             other_listing = other.groups.get(group)
-            if (due.seen or 0) < route.time or listing is None or other_listing is None:
-                continue
-            may_have_grown = bool(requested_queue_counts(self._facts.windows, topic, route.time))
-            if listing.leader != other_listing.leader or (
-                listing.queues != other_listing.queues and not may_have_grown
-            ):
+            if listing is not None and other_listing is not None and self._conflict(listing, other_listing, route):
                 text = (
                     f"{route.ns} told {listing_text(listing)} for {group} at {seconds_text(route.time)}, {ns} "
                     f"told {listing_text(other_listing)} "
@@ -340,41 +344,57 @@ class _Judge:
                 self._report("disagreement", text, group, other, route)
         latest[route.ns, route.source, route.topic] = (route, due)
 
+    def _is_current(self, term: Term, time: int) -> bool:
+        """Tell whether a term's leader was still seen at or after a time, by which no newer term had begun."""
+        newest_begun = self._newest_term.before(time + 1) or 0
+        return newest_begun <= term.number and (term.seen or 0) >= time
+
+    def _conflict(self, one: Listing, other: Listing, route: Route) -> bool:
+        """Tell whether two answers differ in their leader, or in a number of queues that no step has changed."""
+        may_have_grown = bool(requested_queue_counts(self._facts.windows, route.topic, route.time))
+        return one.leader != other.leader or (one.queues != other.queues and not may_have_grown)
+
     def _report_dead_brokers(self, group: str, route: Route, listing: Listing | None) -> None:
         """Report each broker that an answer lists although it has been dead for longer than its registration lasts."""
-        died_before = route.asked - self._allowed_dead_listing_ns(route)
-        for node in sorted(set(listing.brokers.values())) if listing is not None else ():
-            if node not in self._deaths:
-                self._index_deaths(node)
-            dead_until = self._dead_until[node].before(died_before)
-            if dead_until is None or route.time >= dead_until:
+        if listing is None:
+            return
+        for node in sorted(set(listing.brokers.values())):
+            fault = self._death_older_than_expiry(node, route)
+            # With the name server in both roles, `_is_exempt` looks for a fault of the name server itself.
+            if fault is None or self._is_exempt(route.ns, route.ns, route.asked - self._expiry_ns, route.time):
                 continue
-            # With the name server in both roles, this asks for a fault of the name server itself.
-            if self._is_exempt(route.ns, route.ns, route.asked - self._expiry_ns, route.time):
-                continue
-            window = next(w for w, until in self._deaths[node] if w.inject_end < died_before and route.time < until)
             text = (
                 f"{route.ns} still listed {node} for {group} at {seconds_text(route.time)}, dead since "
-                f"{seconds_text(window.inject_end)}"
+                f"{seconds_text(fault.inject_end)}"
             )
-            self._report("route-to-dead", text, group, route, fault=window.id)
+            self._report("route-to-dead", text, group, route, fault=fault.id)
+
+    def _death_older_than_expiry(self, node: str, route: Route) -> Window | None:
+        """Return the fault that, at the time of an answer, had kept a broker dead for longer than it may be listed."""
+        if node not in self._deaths:
+            self._index_deaths(node)
+        cutoff = route.asked - self._allowed_dead_listing_ns(route)
+        dead_until = self._dead_until[node].before(cutoff)  # the latest end of the deaths before the cutoff
+        if dead_until is None or route.time >= dead_until:
+            return None
+        return next(fault for fault, until in self._deaths[node] if fault.inject_end < cutoff and route.time < until)
 
     def _index_deaths(self, node: str) -> None:
         """Store the periods in which a node was certainly dead: from each proven fault that ended it until the first
         healing that may have started it again."""
-        windows = [
-            window
-            for window in self._facts.windows
-            if window.has(Effect.ENDS_PROCESS, Effect.REMOVES_MEMBER) and node in window.targets
+        fatal_faults = [
+            fault
+            for fault in self._facts.windows
+            if fault.has(Effect.ENDS_PROCESS, Effect.REMOVES_MEMBER) and node in fault.targets
         ]
-        starts = [window.heal_begin for window in windows if window.heal_seen]
+        starts = [fault.heal_begin for fault in fatal_faults if fault.heal_seen]
         self._deaths[node] = []
-        for window in windows:
-            if window.injected.holds:
-                later_starts = [start for start in starts if start >= window.inject_end]
-                dead_until = min([window.heal_begin, *later_starts])
-                self._deaths[node].append((window, dead_until))
-        self._dead_until[node] = BestBefore(((window.inject_end, until) for window, until in self._deaths[node]), int)
+        for fault in fatal_faults:
+            if fault.injected.holds:
+                later_starts = [start for start in starts if start >= fault.inject_end]
+                dead_until = min([fault.heal_begin, *later_starts])
+                self._deaths[node].append((fault, dead_until))
+        self._dead_until[node] = BestBefore(((fault.inject_end, until) for fault, until in self._deaths[node]), int)
 
     def _allowed_dead_listing_ns(self, route: Route) -> int:
         """Return how long after a broker's death an answer may still list it."""
@@ -436,33 +456,33 @@ class _Judge:
         led = self._terms_by_leader.get(listing.leader)
         return (led[0], led[-1]) if led else (None, None)
 
-    def _report_unregistered(self, group: str, known: Sequence[Term], routes: Sequence[Route]) -> None:
+    def _report_unregistered(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
         """Report leaders that served for longer than the bound and that no name server listed.
 
         Only the time before a newer term counts: a deposed leader that does not know it yet reports that it serves, and
         no name server may list it.
         """
-        for term in known:
+        for term in served_terms:
             if term.served is None or term.seen is None or not term.acks:
                 continue
             leader = term.leaders[0]
             until = min([term.seen, *self._begins_of_newer_terms(group, term)])
-            asked = self._answers_that_must_list(leader, routes, term.served + self._registration_ns, until)
-            is_listed = any(_listed_leader(route, group) == leader for route in asked)
-            if asked and not is_listed:
+            answers = self._answers_that_must_list(leader, routes, term.served + self._registration_ns, until)
+            is_listed = any(_listed_leader(route, group) == leader for route in answers)
+            if answers and not is_listed:
                 text = (
                     f"{leader} acknowledged {term.acks} sends in term {term_text(term.number)} of {group} "
-                    f"until {seconds_text(until)}, and none of {len(asked)} answers of name servers named it"
+                    f"until {seconds_text(until)}, and none of {len(answers)} answers of name servers named it"
                 )
-                self._report("unregistered-leader", text, group, asked[0])
+                self._report("unregistered-leader", text, group, answers[0])
 
     def _begins_of_newer_terms(self, group: str, term: Term) -> list[int]:
         return [other.begun for other in self._terms[group] if other.number > term.number and other.begun is not None]
 
     def _answers_that_must_list(self, leader: str, routes: Sequence[Route], since: int, until: int) -> list[Route]:
         """Return the answers to the lab between two times, from name servers that no fault kept from the leader."""
-        first = bisect_right(routes, since, key=_ASKED)
-        last = bisect_right(routes, until, key=_ASKED)
+        first = bisect_right(routes, since, key=_REQUEST_TIME)
+        last = bisect_right(routes, until, key=_REQUEST_TIME)
         to_lab = [route for route in routes[first:last] if route.source == SIDE_CHANNEL and route.time <= until]
         return [
             route
@@ -470,7 +490,7 @@ class _Judge:
             if not self._is_exempt(route.ns, leader, route.asked - self._registration_ns, route.time)
         ]
 
-    def _note_flapping(self, group: str, known: Sequence[Term], routes: Sequence[Route]) -> None:
+    def _note_flapping(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
         """Note name servers whose answers changed more often than the leader did."""
         leaders_by_server: dict[str, list[str | None]] = {}
         incarnations: dict[str, set[str]] = {}
@@ -481,19 +501,19 @@ class _Judge:
             incarnations.setdefault(route.ns, set()).add(route.incarnation)
         for ns, leaders in sorted(leaders_by_server.items()):
             changes = sum(a != b for a, b in pairwise(leaders))
-            elections = max(0, len(known) - 1)
+            elections = max(0, len(served_terms) - 1)
             restarts = len(incarnations[ns]) - 1
             allowed = 2 * (elections + restarts)  # each may change the answer to "no leader", and then to a leader
             if changes > allowed:
-                text = f"{ns} named another leader of {group} {changes} times, in {len(known)} terms"
+                text = f"{ns} named another leader of {group} {changes} times, in {len(served_terms)} terms"
                 self._findings.found(Anomaly("flapping", Severity.NOTE, text, group))
 
-    def _measure_staleness(self, group: str, known: Sequence[Term], routes: Sequence[Route]) -> None:
+    def _measure_staleness(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
         """Measure for how long each name server still named the last leader after a new one served."""
         by_asker: dict[tuple[str, str], list[Route]] = {}
         for route in routes:
             by_asker.setdefault((route.ns, route.source), []).append(route)
-        for old, term in pairwise(known):
+        for old, term in pairwise(served_terms):
             if term.served is None or old.leaders == term.leaders:
                 continue
             for (ns, source), answers in sorted(by_asker.items()):
@@ -513,17 +533,17 @@ class _Judge:
     ) -> tuple[float, float] | None:
         """Return the least and the most seconds from `since` until a name server's `answers` named the leader of this
         term or a later one; None if they never did."""
-        first = bisect_right(answers, since, key=_ASKED)
+        first = bisect_right(answers, since, key=_REQUEST_TIME)
         later = (answers[index] for index in range(first, len(answers)))
-        fresh = next((route for route in later if self._knows(group, term, route)), None)
+        fresh = next((route for route in later if self._names_term_or_newer(group, term, route)), None)
         if fresh is None:
             return None
-        stale = answers[first : bisect_left(answers, fresh.asked, key=_ASKED)]
+        stale = answers[first : bisect_left(answers, fresh.asked, key=_REQUEST_TIME)]
         least_s = max(0.0, (stale[-1].asked - since) / 1e9) if stale else 0.0
         most_s = max(least_s, (fresh.time - since) / 1e9)
         return least_s, most_s
 
-    def _knows(self, group: str, term: Term, route: Route) -> bool:
+    def _names_term_or_newer(self, group: str, term: Term, route: Route) -> bool:
         """Tell whether an answer names the leader of this term or of a later one."""
         named = self._meant_term(group, route)
         return named is not None and named >= term.number

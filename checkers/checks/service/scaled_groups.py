@@ -38,10 +38,13 @@ def limit_to_service_periods(
     kept = []
     for row in measured:
         begin, end = periods.get(row.group, (0, int(NEVER)))
+        was_removed = end < NEVER
+        sends_never_recovered = row.state == RecoveryState.NEVER_BACK and not row.scope.startswith(DELIVERY)
         if not row.has_outage and not row.began_before:
-            if begin <= row.possible[0] and row.possible[1] <= end:
+            is_within_period = begin <= row.possible[0] and row.possible[1] <= end
+            if is_within_period:
                 kept.append(row)
-        elif end < NEVER and row.state == RecoveryState.NEVER_BACK and not row.scope.startswith(DELIVERY):
+        elif was_removed and sends_never_recovered:
             kept.append(_ended_with_last_use(row, by_group[row.group], last_send))
         else:
             kept.append(row)

@@ -117,24 +117,22 @@ def machine_pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> 
 
 
 def overload_excuse(facts: Facts, stall: Stall) -> str:
-    """Return a text that excuses a stall because the load was too high before it; empty if it was not.
-
-    Too much load makes a group slow. But a group hangs if it commits no message for longer than it may take to elect a
-    leader and to sync.
-    """
-    settings = facts.history.meta.progress
-    roles = participants(facts, stall.group, stall.begin)
-    span = (stall.begin - round(settings.grace_s * 1e9), stall.end)
-    allowed_ns = (settings.grace_s + settings.window_s + SYNC_S) * 1e9
-    allowed_ns += facts.idle.idle_ns(max(span[0], facts.span.load_begin), span[1])
-    if (
-        stall.what == "send"
-        and longest_without_commit(facts, stall.group, roles.voters, roles.quorum, span) > allowed_ns
-    ):
+    """Return a text that excuses a stall because the load was too high before it; empty if it was not. Too much load
+    only makes a group slow, so it does not excuse one that stopped committing."""
+    if stall.what == "send" and _has_stopped_committing(facts, stall):
         return ""
     shortfall = shortfall_text(facts, stall.begin)
-    return (
-        f"; but before that, with nothing broken, the load was too much ({shortfall}): lower the rate"
-        if shortfall
-        else ""
-    )
+    if not shortfall:
+        return ""
+    return f"; but before that, with nothing broken, the load was too much ({shortfall}): lower the rate"
+
+
+def _has_stopped_committing(facts: Facts, stall: Stall) -> bool:
+    """Tell whether, in a stall and the grace period before it, a group committed no message for longer than it may
+    take to elect a leader and to sync."""
+    settings = facts.history.meta.progress
+    roles = participants(facts, stall.group, stall.begin)
+    begin = stall.begin - round(settings.grace_s * 1e9)
+    without_load_ns = facts.idle.idle_ns(max(begin, facts.span.load_begin), stall.end)
+    allowed_ns = (settings.grace_s + settings.window_s + SYNC_S) * 1e9 + without_load_ns
+    return longest_without_commit(facts, stall.group, roles.voters, roles.quorum, (begin, stall.end)) > allowed_ns

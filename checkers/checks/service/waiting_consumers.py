@@ -78,25 +78,29 @@ class Readers:
         `low` and `high` are the begin and the end of a time without any delivery. `window` is the longest acceptable
         wait.
         """
-        undelivered = self.first >= high
+        delivered_at = self.first  # for each message
+        ready_at = self.acked
+        requests = self.asked
+        undelivered = delivered_at >= high
         if not undelivered.any():
             return high, 0
-        count = int(np.count_nonzero(self.acked[undelivered] < high))
-        if self.asked is not None:
-            available_since = self._available_since(self.asked.queue, undelivered, low)
-            return _first_request_in_vain(self.asked, available_since, high, window), count
-        first_due = int(self.acked[undelivered].min())
-        begin = min(max(low, first_due), high)
+        backlog = int(np.count_nonzero(ready_at[undelivered] < high))
+        if requests is not None:
+            available_since = self._available_since(requests.queue, undelivered, low)
+            return _first_request_in_vain(requests, available_since, high, window), backlog
+        # Without recorded requests, the wait begins with the oldest undelivered message.
+        oldest_ready = int(ready_at[undelivered].min())
+        begin = min(max(low, oldest_ready), high)
         if self._have_all_members_waited(begin, high, window):
-            return begin, count
-        return high, count
+            return begin, backlog
+        return high, backlog
 
-    def _have_all_members_waited(self, begin: int, end: int, window: int) -> bool:
-        """Tell whether every member asked for longer than `window`, without a break or repeatedly in vain. All must
+    def _have_all_members_waited(self, begin: int, end: int, allowed_ns: int) -> bool:
+        """Tell whether every member asked for longer than `allowed_ns`, without a break or repeatedly in vain. All must
         have, since the waiting messages may be meant for any one of them."""
         asking_ns = min(self._members.asking_ns(begin, end))
         in_vain_ns = min(self._members.in_vain_ns(begin, end))
-        return asking_ns > window or (asking_ns >= STANDSTILL_NS and in_vain_ns > window)
+        return asking_ns > allowed_ns or (asking_ns >= STANDSTILL_NS and in_vain_ns > allowed_ns)
 
     def _available_since(self, queues: Int, undelivered: Mask, earliest: int) -> Int:
         """Return for each of `queues` since when, from `earliest` on, it held an undelivered message; else NEVER."""
@@ -106,16 +110,17 @@ class Readers:
         return since[queues]
 
 
-def _first_request_in_vain(requests: Questions, available_since: Int, until: int, window: int) -> int:
+def _first_request_in_vain(requests: Questions, available_since: Int, until: int, allowed_ns: int) -> int:
     """Return when a request first waited in vain for a message that was available; `until` if none did.
 
-    A request counts if it waited for longer than `window`, or if requests kept returning nothing for a while.
+    A request counts if it waited for longer than `allowed_ns`, or if requests kept returning nothing for a while.
     """
     waiting_since = np.maximum(requests.begin, available_since)
-    is_in_vain = (requests.end - waiting_since > window) & (available_since < until)
+    is_in_vain = (requests.end - waiting_since > allowed_ns) & (available_since < until)
     got_nothing = (requests.begin >= available_since) & (requests.end < until)
     begins = requests.begin[got_nothing]
-    if len(begins) and int(begins.max() - begins.min()) >= AGAIN * window:
+    kept_getting_nothing = len(begins) > 0 and int(begins.max() - begins.min()) >= AGAIN * allowed_ns
+    if kept_getting_nothing:
         is_in_vain |= got_nothing
     return int(waiting_since[is_in_vain].min(initial=until))
 
@@ -131,8 +136,9 @@ def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
         group_reads = reads_of(history, consumer_group)
         result.append(_readers(facts, of_group, group_reads, consumer_group))
         other_reads &= ~group_reads
-    may_be_held_up = bool(history.lab("transaction"))  # by any open transaction, for as long as its producer likes
-    if not may_be_held_up and (other_reads & reads_under_load(facts) & of_group[reads.queue]).any():
+    # An open transaction may block the other readers for as long as its producer likes, so they are not judged then.
+    has_transactions = bool(history.lab("transaction"))
+    if not has_transactions and (other_reads & reads_under_load(facts) & of_group[reads.queue]).any():
         result.append(_readers(facts, of_group, other_reads, consumer_group=""))
     return result
 
@@ -152,37 +158,45 @@ def _may_still_exist(facts: Facts) -> Mask:
     last_fault = max((window.heal_end for window in facts.cluster_windows), default=-1)
     may_exist = np.ones(len(sends), dtype=bool)
     may_exist[lost.lost] = may_exist[lost.vanished] = False
-    may_exist[lost.undecided] = facts.history.events.time[sends.invoked[lost.undecided]] > last_fault
+    possibly_lost = lost.undecided
+    sent_at = facts.history.events.time[sends.invoked[possibly_lost]]
+    may_exist[possibly_lost] = sent_at > last_fault
     return may_exist
 
 
-def _readers(facts: Facts, of_group: Mask, own_reads: Mask, consumer_group: str) -> Readers:
-    """Collect what the readers that made `own_reads` were owed from the queues `of_group`, and when they got it."""
+def _readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consumer_group: str) -> Readers:
+    """Collect which messages some readers should get from one broker group, when they asked, and when they got them.
+
+    `own_reads` marks their rows of `history.reads`, and `is_group_queue` is indexed by queue. An entry is one message
+    that a read has returned.
+    """
     history = facts.history
     reads = history.reads
     entries = history.entries
     under_load = own_reads & reads_under_load(facts)
-    is_delivery = own_reads[entries.read] & (entries.value >= 0) & of_group[_entry_queues(history, consumer_group)]
+    queue_of_entry = _entry_queues(history, consumer_group)
+    is_delivery = own_reads[entries.read] & (entries.value >= 0) & is_group_queue[queue_of_entry]
     first_under_load = first_delivery_times(history, is_delivery & under_load[entries.read])
     first_ever = first_delivery_times(history, is_delivery)
     was_delivered = first_ever < NEVER
 
-    requests = under_load & of_group[reads.queue]
+    requests = under_load & is_group_queue[reads.queue]
     # A read by offset is progress even if others have read its messages before.
     by_offset = requests & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
     progress_times = [first_under_load[first_under_load < NEVER], history.events.time[reads.returned[by_offset]]]
 
     queue_of_send = delivering_queues(history, facts.send_queue, consumer_group)
-    owed = _owed_sends(facts, of_group, consumer_group, queue_of_send, was_delivered[history.sends.value])
+    was_send_delivered = was_delivered[history.sends.value]
+    expected_sends = _owed_sends(facts, is_group_queue, consumer_group, queue_of_send, was_send_delivered)
     return Readers(
         history,
         consumer_group,
         got=distinct(np.concatenate(progress_times)),
         last_got=int(first_ever[was_delivered].max(initial=-1)),
-        queue=queue_of_send[owed],
-        acked=ready_times(history)[owed],
-        first=first_under_load[history.sends.value[owed]],
-        asked=_questions(facts, requests & (reads.kind != HANDLE)),
+        queue=queue_of_send[expected_sends],
+        acked=ready_times(history)[expected_sends],
+        first=first_under_load[history.sends.value[expected_sends]],
+        asked=_recorded_requests(facts, requests & (reads.kind != HANDLE)),
         usual_ns=_usual_read_ns(history, by_offset),
     )
 
@@ -205,14 +219,16 @@ def first_delivery_times(history: History, marked: Mask) -> Int:
     return times
 
 
-def _owed_sends(facts: Facts, of_group: Mask, consumer_group: str, queue_of_send: Int, was_delivered: Mask) -> Int:
-    """Return the acknowledged sends to the queues `of_group` for whose messages readers may have waited.
+def _owed_sends(
+    facts: Facts, is_group_queue: Mask, consumer_group: str, queue_of_send: Int, was_delivered: Mask
+) -> Int:
+    """Return the rows of the acknowledged sends to a broker group for whose messages readers may have waited.
 
     Lost messages are left out, and so are those that a consumer group has skipped: other checks report both.
     """
     history = facts.history
     was_stored = facts.promised & (_may_still_exist(facts) | was_delivered)
-    rows = np.flatnonzero(was_stored & of_group[queue_of_send] & (history.sends.sentinel == 0))
+    rows = np.flatnonzero(was_stored & is_group_queue[queue_of_send] & (history.sends.sentinel == 0))
     if consumer_group:
         rows = rows[subscribed_sends(history, consumer_group)[rows]]
         was_passed = passed_by_consumers(history, queue_of_send, rows, consumer_group) < NEVER
@@ -229,7 +245,7 @@ def _usual_read_ns(history: History, marked: Mask) -> int:
     return int(np.median(durations))
 
 
-def _questions(facts: Facts, polls: Mask) -> Questions | None:
+def _recorded_requests(facts: Facts, polls: Mask) -> Questions | None:
     """Return the queue, the begin and the end of the marked polls, and of all requests for a stored offset. None if
     there are no polls, or if consumers subscribe, since their requests are not recorded."""
     history = facts.history

@@ -41,7 +41,7 @@ HIDDEN_BY_COMMAND: Final = "hidden-by-command"
 SKIPPED_FAULT: Final = "skipped-fault"
 
 
-_WORDS: Final = {
+_WHY_UNPROVEN: Final = {
     Proof.FALSE: "the probes contradict it",
     Proof.MISSING: "its end was never reported",
     Proof.UNSUPPORTED: "it cannot be proven on this machine",
@@ -52,13 +52,13 @@ _NO_EVIDENCE_OF_DATA: Final = "may have reached no data: the run does not show t
 def check_fault_proof(facts: Facts) -> Record:
     """Check that every fault and every healing is proven to have had its effect."""
     findings = Findings(NAME, TITLE)
-    for window in facts.windows:
-        _judge_injection(facts, findings, window)
-        _report_contradiction(facts, findings, window)
-        _report_missed_data(facts, findings, window)
-        _report_no_effect(facts, findings, window)
-        _report_hidden_losses(facts, findings, window)
-        _judge_healing(facts, findings, window)
+    for fault in facts.windows:
+        _judge_injection(facts, findings, fault)
+        _report_contradiction(facts, findings, fault)
+        _report_missed_data(facts, findings, fault)
+        _report_no_effect(facts, findings, fault)
+        _report_hidden_losses(facts, findings, fault)
+        _judge_healing(facts, findings, fault)
     for step in facts.idle.steps:
         _judge_injection(facts, findings, step)
         _report_sends_while_idle(facts, findings, step)
@@ -68,14 +68,10 @@ def check_fault_proof(facts: Facts) -> Record:
     _report_nothing_at_risk(facts, findings)
     _report_unfinished_rolls(facts, findings)
     _report_young_stores(facts, findings)
-    proven = _proven_by_kind(facts)
-    for kind, wanted in sorted(wanted_faults(facts.history).items()):
-        if proven[kind] < wanted:
-            text = f"the plan asked for {wanted} × {kind}, proven are {proven[kind]}"
-            findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
+    _report_missing_faults(facts, findings)
     findings.counts["faults"] = len(facts.windows)
-    findings.counts["injections proven"] = sum(map(_has_tested, facts.windows))
-    findings.counts["heals proven"] = sum(1 for window in facts.windows if window.healed is Proof.TRUE)
+    findings.counts["injections proven"] = sum(map(_is_effective, facts.windows))
+    findings.counts["heals proven"] = sum(1 for fault in facts.windows if fault.healed is Proof.TRUE)
     if facts.history.meta.skip_missed:
         _report_skipped(facts, findings)
     elif not facts.windows:
@@ -85,9 +81,18 @@ def check_fault_proof(facts: Facts) -> Record:
     return findings.record()
 
 
-def _has_tested(window: Window) -> bool:
+def _report_missing_faults(facts: Facts, findings: Findings) -> None:
+    """Report each kind of fault of which fewer are proven than the plan has asked for."""
+    proven = _proven_by_kind(facts)
+    for kind, wanted in sorted(wanted_faults(facts.history).items()):
+        if proven[kind] < wanted:
+            text = f"the plan asked for {wanted} × {kind}, proven are {proven[kind]}"
+            findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
+
+
+def _is_effective(fault: Window) -> bool:
     """Tell whether a fault is proven to have been injected, had an effect, and has a known outcome."""
-    return window.injected.holds and not window.no_effect and not window.has_unknown_outcome
+    return fault.injected.holds and not fault.no_effect and not fault.has_unknown_outcome
 
 
 def _report_sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:
@@ -99,26 +104,30 @@ def _report_sends_while_idle(facts: Facts, findings: Findings, step: Window) -> 
         findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=step.id))
 
 
-def _report_no_effect(facts: Facts, findings: Findings, window: Window) -> None:
+def _report_no_effect(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a fault that turned out to have had no effect: as a note if the plan allows skipped faults, and otherwise
     as undecided."""
-    if window.no_effect:
-        text = f"{window.title} ({window.id}) at {seconds_text(window.inject_begin)} tested nothing: {window.no_effect}"
+    if fault.no_effect:
+        text = f"{fault.title} ({fault.id}) at {seconds_text(fault.inject_begin)} tested nothing: {fault.no_effect}"
         if facts.history.meta.skip_missed:
-            findings.found(Anomaly(SKIPPED_FAULT, Severity.NOTE, text, ops=window.ops, core=window.ops))
+            findings.found(Anomaly(SKIPPED_FAULT, Severity.NOTE, text, ops=fault.ops, core=fault.ops))
         else:
-            findings.found(_undecided_fault("no-effect", text, window))
+            findings.found(_undecided_fault("no-effect", text, fault))
 
 
-def _report_hidden_losses(facts: Facts, findings: Findings, window: Window) -> None:
+def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a fault whose losses would not show, since a command was allowed to remove the same messages."""
-    hidden = facts.retention.by_commands.hidden.get(window.id)
-    if hidden is not None and (count := int(np.count_nonzero(facts.logs.promised & hidden))):
+    is_removable = facts.retention.by_commands.hidden.get(fault.id)  # for each message
+    if is_removable is None:
+        return
+    is_acknowledged = facts.logs.promised
+    count = int(np.count_nonzero(is_acknowledged & is_removable))
+    if count:
         text = (
-            f"{window.title} at {seconds_text(window.inject_begin)} may have cost up to {count:,} of the messages that "
+            f"{fault.title} at {seconds_text(fault.inject_begin)} may have cost up to {count:,} of the messages that "
             "a command was allowed to remove"
         )
-        findings.found(_undecided_fault(HIDDEN_BY_COMMAND, text, window))
+        findings.found(_undecided_fault(HIDDEN_BY_COMMAND, text, fault))
 
 
 def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
@@ -126,18 +135,20 @@ def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
     risks = fault_risks(facts)
     if not lacks_risk([*risks.values()], facts.history.meta.gate_values().faults_with_risk):
         return
-    for window in facts.windows:
-        if (risk := risks.get(window.id)) and risk.gap and risk.hit is not Hit.CLIENTS:
-            findings.found(_undecided_fault(NOTHING_AT_RISK, f"{risk.name} tested no message ({risk.gap})", window))
+    for fault in facts.windows:
+        if (risk := risks.get(fault.id)) and risk.gap and risk.hit is not Hit.CLIENTS:
+            findings.found(_undecided_fault(NOTHING_AT_RISK, f"{risk.name} tested no message ({risk.gap})", fault))
 
 
 def _proven_by_kind(facts: Facts) -> Counter[str]:
     """Count the faults that are proven and hit something, both by kind (`partition:halves`) and by family
     (`partition`). A rolling restart counts once, if it was completed or allowed to be skipped."""
-    steps = (*facts.windows, *facts.idle.steps)
-    proven = (window for window in steps if window.injected.holds and window.has_hit and not window.roll)
-    whole_rolls = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_skipped(facts, roll))
-    return whole_rolls + Counter(word for window in proven for word in {window.kind, window.family})
+    counts = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_skipped(facts, roll))
+    for fault in (*facts.windows, *facts.idle.steps):
+        is_part_of_rolling_restart = bool(fault.roll)
+        if fault.injected.holds and fault.has_hit and not is_part_of_rolling_restart:
+            counts.update({fault.kind, fault.family})  # a set, since the two may be equal
+    return counts
 
 
 def _is_skipped(facts: Facts, roll: Roll) -> bool:
@@ -167,40 +178,40 @@ def _report_young_stores(facts: Facts, findings: Findings) -> None:
         findings.found(Anomaly(NOT_AGED, severity, f"the stores have not aged: {aged.lacking}"))
 
 
-def _undecided_fault(kind: str, text: str, window: Window) -> Anomaly:
+def _undecided_fault(kind: str, text: str, fault: Window) -> Anomaly:
     """Return an undecided finding that cites the events of a fault."""
-    return Anomaly(kind, Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id)
+    return Anomaly(kind, Severity.UNDECIDED, text, ops=fault.ops, core=fault.ops, fault=fault.id)
 
 
-def _judge_injection(facts: Facts, findings: Findings, window: Window) -> None:
+def _judge_injection(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a fault that is not proven, that hit nothing, or that hit something that the run does not name."""
-    if window.is_command and window.injected is Proof.FALSE:
-        text = f"{window.title} at {seconds_text(window.inject_begin)}{failure_text(window)}"
-        findings.found(_undecided_fault("unproven-injection", text, window))
-    elif not window.injected.holds:
-        _report_unproven(findings, window, "unproven-injection", "injection", window.injected, window.inject_begin)
-    elif not window.has_hit:
-        text = f"{window.title} ({window.id}) at {seconds_text(window.inject_begin)} hit nothing"
-        findings.found(_undecided_fault("no-target", text, window))
-    elif unknown_targets := _unknown_targets(facts, window):
-        text = f"{window.title} ({window.id}) hit {names_text(unknown_targets)}, which the run does not name"
-        findings.found(_undecided_fault("no-target", text, window))
+    if fault.is_command and fault.injected is Proof.FALSE:
+        text = f"{fault.title} at {seconds_text(fault.inject_begin)}{failure_text(fault)}"
+        findings.found(_undecided_fault("unproven-injection", text, fault))
+    elif not fault.injected.holds:
+        _report_unproven(findings, fault, "unproven-injection", "injection", fault.injected, fault.inject_begin)
+    elif not fault.has_hit:
+        text = f"{fault.title} ({fault.id}) at {seconds_text(fault.inject_begin)} hit nothing"
+        findings.found(_undecided_fault("no-target", text, fault))
+    elif unknown_targets := _unknown_targets(facts, fault):
+        text = f"{fault.title} ({fault.id}) hit {names_text(unknown_targets)}, which the run does not name"
+        findings.found(_undecided_fault("no-target", text, fault))
 
 
-def _judge_healing(facts: Facts, findings: Findings, window: Window) -> None:
+def _judge_healing(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a fault whose healing is not proven. One that acted only on nodes that are gone needs no healing."""
-    if window.healed.holds or (window.healed is Proof.MISSING and window.gone_with(facts.drain.excluded)):
+    if fault.healed.holds or (fault.healed is Proof.MISSING and fault.gone_with(facts.drain.excluded)):
         return
-    if window.healed is Proof.MISSING and not window.heal_seen:
-        text = f"{window.kind} ({window.id}) on {', '.join(window.targets) or 'all'} was never healed"
-        findings.found(_undecided_fault("unhealed", text, window))
+    if fault.healed is Proof.MISSING and not fault.heal_seen:
+        text = f"{fault.kind} ({fault.id}) on {', '.join(fault.targets) or 'all'} was never healed"
+        findings.found(_undecided_fault("unhealed", text, fault))
     else:
-        _report_unproven(findings, window, "unproven-heal", "healing", window.healed, window.heal_begin)
+        _report_unproven(findings, fault, "unproven-heal", "healing", fault.healed, fault.heal_begin)
 
 
 def has_effective_fault(facts: Facts) -> bool:
     """Tell whether any fault of a run is proven to have tested something."""
-    return any(map(_has_tested, facts.windows))
+    return any(map(_is_effective, facts.windows))
 
 
 def _report_skipped(facts: Facts, findings: Findings) -> None:
@@ -219,68 +230,79 @@ def _report_skipped(facts: Facts, findings: Findings) -> None:
         findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
 
 
-def _report_unproven(findings: Findings, window: Window, kind: str, operation: str, proof: Proof, at: int) -> None:
+def _report_unproven(findings: Findings, fault: Window, kind: str, operation: str, proof: Proof, at: int) -> None:
     """Add an undecided finding that a fault's `operation`, "injection" or "healing", is not proven."""
-    text = f"the {operation} of {window.kind} ({window.id}) at {seconds_text(at)} is not proven: {_WORDS[proof]}"
-    findings.found(Anomaly(kind, Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id))
+    text = f"the {operation} of {fault.kind} ({fault.id}) at {seconds_text(at)} is not proven: {_WHY_UNPROVEN[proof]}"
+    findings.found(Anomaly(kind, Severity.UNDECIDED, text, ops=fault.ops, core=fault.ops, fault=fault.id))
 
 
-def _report_contradiction(facts: Facts, findings: Findings, window: Window) -> None:
-    """Report a fault that counts as proven and had no effect. A node that was killed or paused answers nobody, and
-    no answer passes a network cut."""
-    if not window.injected.holds:
+def _report_contradiction(facts: Facts, findings: Findings, fault: Window) -> None:
+    """Report a fault that counts as proven although the history contradicts it, for example because a killed node went
+    on answering."""
+    if not fault.injected.holds:
         return
-    contradiction = _contradiction(facts, window)
+    contradiction = _contradiction(facts, fault)
     if contradiction is not None:
         description, events = contradiction
         text = (
-            f"{window.title} ({window.id}) counts as proven from {seconds_text(window.inject_end)} on, but "
-            f"{description}"
+            f"{fault.title} ({fault.id}) counts as proven from {seconds_text(fault.inject_end)} on, but {description}"
         )
-        ops = tuple(sorted({*window.ops, *events}))
-        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=window.id))
+        ops = tuple(sorted({*fault.ops, *events}))
+        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=fault.id))
 
 
 def _report_idle_consumers(facts: Facts, findings: Findings) -> None:
-    """Report the faults of consumers if none of them hit a host that had worked on a message."""
+    """Report the faults aimed at consumers as ineffective, unless one of them hit a host that had already handled or
+    acknowledged a message."""
     history = facts.history
-    events = facts.history.events
-    consumer_faults = [
-        window for window in facts.windows if "consumer" in window.asked and absent_hosts(history, window)
-    ]
-    if not consumer_faults or not history.lab(EVENT):
-        return
-    is_work = np.isin(events.f, [number for number, name in enumerate(history.functions) if name in ("handle", "ack")])
-    for window in consumer_faults:
-        if runs_on(history, events.process[is_work & (events.time <= window.inject_end)], window.targets).any():
-            return
-    for window in consumer_faults:
-        text = f"{window.title} ({window.id}) hit only consumers that had not yet got a message"
-        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=window.ops, core=window.ops, fault=window.id))
+    consumer_faults = [fault for fault in facts.windows if "consumer" in fault.asked and absent_hosts(history, fault)]
+    are_client_hosts_recorded = bool(history.lab(EVENT))
+    if consumer_faults and are_client_hosts_recorded and not _any_hit_working_consumer(facts, consumer_faults):
+        for fault in consumer_faults:
+            text = f"{fault.title} ({fault.id}) hit only consumers that had not yet got a message"
+            findings.found(_undecided_fault("no-effect", text, fault))
 
 
-def _report_missed_data(facts: Facts, findings: Findings, window: Window) -> None:
+def _any_hit_working_consumer(facts: Facts, faults: Sequence[Window]) -> bool:
+    """Tell whether any of the faults hit a host on which a client had handled or acknowledged a message by then."""
+    history = facts.history
+    events = history.events
+    consuming_functions = [number for number, name in enumerate(history.functions) if name in ("handle", "ack")]
+    is_consuming = np.isin(events.f, consuming_functions)
+    for fault in faults:
+        consumers_so_far = events.process[is_consuming & (events.time <= fault.inject_end)]
+        if runs_on(history, consumers_so_far, fault.targets).any():
+            return True
+    return False
+
+
+def _report_missed_data(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a disk fault as undecided unless the run shows that the broker keeps its data in `node.store`, the only
     folder that such a fault hits."""
-    if not window.injected.holds or not window.has(*LOSES_DATA, *HARMS_STORE):
+    if not fault.injected.holds or not fault.has(*LOSES_DATA, *HARMS_STORE):
         return
-    history = facts.history
-    only_stores = "and only that folder loses its power, fails or is destroyed"
-    if evidence := history.lab("stores-empty"):
-        text = f"reached no data: node.store is empty on every node at the end, {only_stores}"
-    elif not history.meta.abilities.stores_need_evidence:
-        return
-    elif evidence := history.lab("stores"):
-        if not (missing := _missing_data_text(history.meta, window.targets, evidence[-1].value)):
-            return
-        text = f"{missing}, {only_stores}"
-    elif any(history.meta.group_of_node(node) or history.meta.stores_data(node) for node in window.targets):
-        text = f"{_NO_EVIDENCE_OF_DATA}, {only_stores}"
-    else:
-        return
-    ops = (*window.ops, *(event.index for event in evidence[-1:]))
-    text = f"{window.title} ({window.id}) {text}"
-    findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=window.id))
+    reason, evidence = _why_data_was_missed(facts, fault.targets)
+    if reason:
+        text = f"{fault.title} ({fault.id}) {reason}, and only that folder loses its power, fails or is destroyed"
+        ops = (*fault.ops, *evidence)
+        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=fault.id))
+
+
+def _why_data_was_missed(facts: Facts, targets: Sequence[str]) -> tuple[str, tuple[int, ...]]:
+    """Return why a disk fault on these nodes may have reached no data, and the indices of the events that show it.
+    The reason is "" if there is no such doubt."""
+    meta = facts.history.meta
+    empty_reports = facts.history.lab("stores-empty")
+    if empty_reports:
+        return "reached no data: node.store is empty on every node at the end", (empty_reports[-1].index,)
+    if not meta.abilities.stores_need_evidence:
+        return "", ()
+    inspections = facts.history.lab("stores")
+    if inspections:
+        return _missing_data_text(meta, targets, inspections[-1].value), (inspections[-1].index,)
+    if any(meta.group_of_node(node) or meta.stores_data(node) for node in targets):
+        return _NO_EVIDENCE_OF_DATA, ()
+    return "", ()
 
 
 def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
@@ -294,8 +316,8 @@ def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
     has_data = any(_has_data(meta, node, stores, is_broker=bool(brokers)) for node in nodes)
     if has_data or not nodes:
         return ""
-    asked_roles = set(map(meta.role_of, as_strings(stores.get("asked"))))
-    if asked_roles.isdisjoint(map(meta.role_of, nodes)):
+    inspected_roles = set(map(meta.role_of, as_strings(stores.get("asked"))))
+    if inspected_roles.isdisjoint(map(meta.role_of, nodes)):
         return _NO_EVIDENCE_OF_DATA
     if not brokers:
         return f"reached no data: node.store of {names_text(nodes)} is empty at the end"
@@ -321,43 +343,46 @@ def _has_data(meta: Meta, node: str, stores: dict[str, Any], *, is_broker: bool)
     return meta.role_of(node) in map(meta.role_of, holders)
 
 
-def _contradiction(facts: Facts, window: Window) -> tuple[str, tuple[int, ...]] | None:
-    """Return a text about an answer that the fault rules out, and the events that show it; None if there is no such
-    answer."""
+def _contradiction(facts: Facts, fault: Window) -> tuple[str, tuple[int, ...]] | None:
+    """Look for activity that a fault should have made impossible, such as an answer from a killed node or across a
+    network cut. Returns a description of the first case and the indices of its events, or None."""
 
     def answered(name: str, asked: int, circumstances: str, *events: int) -> tuple[str, tuple[int, ...]]:
         return f"{name} answered a question that was asked at {seconds_text(asked)}, {circumstances}", events
 
-    if answers := answers_while_down(facts, window):
+    if answers := answers_while_down(facts, fault):
         answer = min(answers, key=lambda status: status.asked)
         return answered(answer.node, answer.asked, "without having been started again", answer.index)
-    if served := answers_to_clients(facts, window):
+    if served := answers_to_clients(facts, fault):
         invoked, returned, node = served[0]
         return answered(node, facts.history.time_of(invoked), "by a client", invoked, returned)
-    if across := answers_across_cut(facts, window):
+    if across := answers_across_cut(facts, fault):
         route = min(across, key=lambda answer: answer.asked)
         return answered(route.ns, route.asked, f"from {route.source}, from which it is cut off", route.index)
-    if (index := _event_of_stopped_client(facts, window)) is not None:
+    if (index := _event_of_stopped_client(facts, fault)) is not None:
         return f"a client that it hit was at work at {seconds_text(facts.history.time_of(index))}", (index,)
     return None
 
 
-def _event_of_stopped_client(facts: Facts, window: Window) -> int | None:
+def _event_of_stopped_client(facts: Facts, fault: Window) -> int | None:
     """Return the first invocation by a client that a fault had stopped, None if there is none."""
-    if window.has(Effect.CHANGES_CONSUMERS):
-        return work_of_absent_member(facts.history, window)
+    if fault.has(Effect.CHANGES_CONSUMERS):
+        return work_of_absent_member(facts.history, fault)
+    if not stops_clients(fault):
+        return None
     history = facts.history
-    events = facts.history.events
-    for host in absent_hosts(history, window) if stops_clients(window) else ():
+    events = history.events
+    for host in absent_hosts(history, fault):
         for begin, end in surely_down(facts, host):
-            inside = (events.time > max(begin, window.inject_end)) & (events.time < min(end, window.heal_begin))
-            rows = np.flatnonzero(inside & (events.type == INVOKE))
-            if len(rows := rows[runs_on(history, events.process[rows], [host])]):
-                return int(rows[0])
+            is_while_down = (events.time > max(begin, fault.inject_end)) & (events.time < min(end, fault.heal_begin))
+            invocations = np.flatnonzero(is_while_down & (events.type == INVOKE))
+            on_host = invocations[runs_on(history, events.process[invocations], [host])]
+            if len(on_host):
+                return int(on_host[0])
     return None
 
 
-def _unknown_targets(facts: Facts, window: Window) -> list[str]:
+def _unknown_targets(facts: Facts, fault: Window) -> list[str]:
     """Return the targets that are neither nodes nor hosts nor groups of the run; empty if the run does not name all
     of its own."""
     meta = facts.history.meta
@@ -371,7 +396,7 @@ def _unknown_targets(facts: Facts, window: Window) -> list[str]:
     for change in observed.memberships:
         known.update((*change.voters, *change.learners))
     known.update(status.node for status in (*observed.statuses, *observed.appointed))
-    return [name for name in window.targets if name not in known]
+    return [name for name in fault.targets if name not in known]
 
 
 def _report_heals_without_injection(facts: Facts, findings: Findings) -> None:
