@@ -80,7 +80,7 @@ def parse(
     """
     kind, target_and_options = _split_kind(text)
     target, options = _parse_options(text, kind, target_and_options)
-    if target.removesuffix("s") == CONSUMER and (suggestion := _deployment_meant(kind, options)):
+    if target.removesuffix("s") == CONSUMER and (suggestion := _suggested_deploy_step(kind, options)):
         raise CatalogueError(f"{text}: the step that does this to consumers is {suggestion}", suggestion)
     timing = {key: options.pop(key) for key in _TIMING_OPTIONS if key in options}
     after_s = parse_after(text, target, timing)
@@ -99,14 +99,15 @@ def _split_kind(text: str) -> tuple[str, str]:
     if kind in WORDS:
         raise CatalogueError(f"{text}: {kind} says who is hit; say what happens, too, for example pause:{kind}")
     if kind not in KINDS:
-        if meant := _guess_separators(text, kind, rest):
-            raise CatalogueError(f"{text}: did you mean {meant}?", meant)
+        if corrected_text := _guess_separators(text, kind, rest):
+            raise CatalogueError(f"{text}: did you mean {corrected_text}?", corrected_text)
         raise unknown_word(text, "fault", kind, KINDS)
     return kind, rest
 
 
 def _check_needs_no_moment(text: str, timing: Mapping[str, str]) -> None:
-    """Raise CatalogueError if a spec without ``when`` has an option or a target that refers to a moment."""
+    """Raise CatalogueError if the fault `text`, which has no trigger (``when=``), uses an option or target that needs
+    one."""
     for option in ("of", "within", "nth"):
         if option in timing:
             raise CatalogueError(f"{text}: {option} belongs to a moment; add one, such as when=elected")
@@ -124,16 +125,22 @@ def _parse_at_moment(request: Request, timing: Mapping[str, str]) -> FaultSpec:
     plain_spec = _parse_kind(Request(text, request.kind, target, request.options))
     trigger = _parse_trigger(text, timing, request.after_s)
     description = ",".join(filter(None, (plain_spec.asked, request.after_text)))
-    # Faults that change a group look for its leader, and a shape without a target is around the leader.
-    changes_group = request.kind in ELECTED_KINDS or plain_spec.effects.has(Effect.PROMOTES)
-    needs_roles = changes_group or target in TARGETED_SHAPES or bool(_ROLE_WORD.search(plain_spec.asked))
+    needs_roles = _depends_on_leader(plain_spec, target)
 
     def make() -> Fault:
         fault_on_node = functools.partial(_fault_on_node, request, target)
         return AtMoment(plain_spec.make(), fault_on_node, trigger, description, needs_roles=needs_roles)
 
-    watched = names_in(text, trigger.of) if "of" in timing else ()
-    return dataclasses.replace(plain_spec, asked=description, watched=watched, make=make)
+    watched_names = names_in(text, trigger.of) if "of" in timing else ()
+    return dataclasses.replace(plain_spec, asked=description, watched=watched_names, make=make)
+
+
+def _depends_on_leader(spec: FaultSpec, target: str) -> bool:
+    """Return whether a fault must know the current leaders in order to choose its nodes."""
+    changes_group = spec.kind in ELECTED_KINDS or spec.effects.has(Effect.PROMOTES)
+    isolates_leader_by_default = target in TARGETED_SHAPES  # as partition:one-way-in does
+    names_a_role = bool(_ROLE_WORD.search(spec.asked))
+    return changes_group or isolates_leader_by_default or names_a_role
 
 
 def _target_at_moment(request: Request) -> str:
@@ -150,28 +157,30 @@ def _target_at_moment(request: Request) -> str:
     if request.kind == "add" and THAT_NODE in request.asked:
         raise CatalogueError(f"{text}: add takes a broker group")
     if effects.has(Need.WATCHED_FILES):
-        _check_crash(text, request.options)
+        _check_can_await_file_operation(text, request.options)
         return request.asked or THAT_NODE
     return request.asked
 
 
-def _fault_on_node(request: Request, asked: str, node: str) -> Fault:
-    """Return the requested fault with `node` in place of ``that-node``, in the target `asked` and in the options."""
-    target = asked.replace(f"isolate-{THAT_NODE}", f"isolate:{node}").replace(THAT_NODE, node)
+def _fault_on_node(request: Request, written_target: str, node: str) -> Fault:
+    """Build a triggered fault once its node is known: ``kill:that-node`` becomes ``kill:broker-1``."""
+    target = written_target.replace(f"isolate-{THAT_NODE}", f"isolate:{node}").replace(THAT_NODE, node)
     options = {key: value.replace(THAT_NODE, node) for key, value in request.options.items()}
-    return _parse_kind(Request(request.text, request.kind, target, options, command=request.command)).fault()
+    resolved_request = Request(request.text, request.kind, target, options, command=request.command)
+    return _parse_kind(resolved_request).fault()
 
 
-def _deployment_meant(kind: str, options: Mapping[str, str]) -> str:
+def _suggested_deploy_step(kind: str, options: Mapping[str, str]) -> str:
     """Return the step to suggest for a node fault that was aimed at consumers, such as ``deploy:roll`` for
     ``roll:consumers``; empty if there is none."""
     change = ConsumerChange.STOP if options.get("signal", "").upper().endswith("TERM") else kind
     return f"{DEPLOY}:{change}" if change in tuple(ConsumerChange) else ""
 
 
-def _check_crash(text: str, options: Mapping[str, str]) -> None:
-    """Raise CatalogueError unless the fault can strike while a node is held at a file operation."""
-    if (effects := effects_of(text)).has(Effect.LOSES_STORE) or not effects.has(Effect.ENDS_PROCESS):
+def _check_can_await_file_operation(text: str, options: Mapping[str, str]) -> None:
+    """Raise CatalogueError unless the fault `text` may have ``when=file:``: a kill or power cut without ``window=``."""
+    effects = effects_of(text)
+    if effects.has(Effect.LOSES_STORE) or not effects.has(Effect.ENDS_PROCESS):
         raise CatalogueError(f"{text}: only kill and power can wait for a file operation")
     if "window" in options:
         raise CatalogueError(f"{text}: a node that is held takes no sends; leave out window")
@@ -226,20 +235,25 @@ def _parse_within(text: str, options: Mapping[str, str]) -> float | None:
 def _parse_kind(request: Request) -> FaultSpec:
     """Check a request's target, and return the spec that the parser of its kind builds. Raises CatalogueError."""
     kind = request.kind
-    target = request.word
-    takes_target = declared_kind(kind).target and not declared_kind(kind).effects_by_word
-    if takes_target:
-        names_in(request.text, target)  # a mistake in the target is reported before one in the options
-        if kind not in _WAITING_KINDS and awaits_election(target):
-            waiting = ", ".join(_WAITING_KINDS)
-            raise CatalogueError(
-                f"{request.text}: {kind} cannot wait for an election; {target} is a target of {waiting} only"
-            )
-    parse_request = declared_kind(kind).parse
+    declaration = declared_kind(kind)
+    targets_nodes = declaration.target and not declaration.effects_by_word  # in deploy:stop, "stop" is no node
+    if targets_nodes:  # a mistake in the target is reported before one in the options
+        _check_target(request.text, kind, request.word)
+    parse_request = declaration.parse
     if parse_request is None:
         raise CatalogueError(f"{request.text}: the Kind of {kind} has no function `parse` that builds the fault")
     spec: FaultSpec = parse_request(request)
     return spec
+
+
+def _check_target(text: str, kind: str, target: str) -> None:
+    """Raise CatalogueError if the target of the fault `text` is malformed, or awaits an election and may not."""
+    names_in(text, target)  # raises for a malformed target
+    if kind not in _WAITING_KINDS and awaits_election(target):
+        waiting_kinds = ", ".join(_WAITING_KINDS)
+        raise CatalogueError(
+            f"{text}: {kind} cannot wait for an election; {target} is a target of {waiting_kinds} only"
+        )
 
 
 def _guess_separators(text: str, kind: str, after_kind: str) -> str:
@@ -264,16 +278,23 @@ def _parse_options(text: str, kind: str, after_kind: str) -> tuple[str, dict[str
 
     Commas inside brackets, as in ``[[a],[b]]``, belong to the target. Raises CatalogueError for an unknown option.
     """
-    before_pattern = IN_SPEC.split(after_kind)[0]  # the pattern of when=log: or when=file: may have brackets, too
-    brackets_end = before_pattern.rfind("]") + 1  # 0 without brackets
-    target_tail, *option_texts = after_kind[brackets_end:].split(",")
+    target, option_texts = _split_off_target(after_kind)
+    known_keys = (*(option.word for option in declared_kind(kind).options), *_TIMING_OPTIONS)
     options: dict[str, str] = {}
     for option_text in option_texts:
         key, equals, value = option_text.strip().partition("=")
-        known = (*(option.word for option in declared_kind(kind).options), *_TIMING_OPTIONS)
-        if not equals and options.get("when", "").startswith((f"{LOG}:", f"{FILE}:")):
+        follows_pattern = options.get("when", "").startswith((f"{LOG}:", f"{FILE}:"))
+        if follows_pattern and not equals:
             raise CatalogueError(f"{text}: a comma ends the pattern; write * in its place")
-        if key not in known or not equals:
-            raise unknown_word(text, "option", key, known, f" of {kind}")
+        if key not in known_keys or not equals:
+            raise unknown_word(text, "option", key, known_keys, f" of {kind}")
         options[key] = value
-    return (after_kind[:brackets_end] + target_tail).strip(), options
+    return target, options
+
+
+def _split_off_target(text: str) -> tuple[str, list[str]]:
+    """Split at the commas after any brackets: ``[[a],[b]],x=1`` gives the target ``[[a],[b]]`` and ``["x=1"]``."""
+    before_pattern = IN_SPEC.split(text)[0]  # the pattern of when=log: or when=file: may have brackets, too
+    brackets_end = before_pattern.rfind("]") + 1  # 0 without brackets
+    target_tail, *option_texts = text[brackets_end:].split(",")
+    return (text[:brackets_end] + target_tail).strip(), option_texts

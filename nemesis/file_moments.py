@@ -18,9 +18,9 @@ FILE: Final = "file"
 NEW: Final = "new"
 """The value of the option ``nth`` that waits for a kind of operation at which no node has crashed yet."""
 NTH_MOST: Final = 1_000_000
-_WORD: Final = re.compile(r"(?:[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*|[A-Z]+)?\d*")
+_READABLE_NAME: Final = re.compile(r"(?:[A-Z]?[a-z]{2,}(?:[A-Z][a-z]{2,})*|[A-Z]+)?\d*")
 _LONG_NAME: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|[A-Za-z0-9]{8,}")
-_RESERVED: Final = re.compile(r"[^ -~]|[][,|#\s]")  # in the notation of faults
+_RESERVED_CHARACTER: Final = re.compile(r"[^ -~]|[][,|#\s]")  # in the notation of faults
 
 
 class FileCall(StrEnum):
@@ -78,7 +78,7 @@ class FileOperation:
 
     @property
     def kind(self) -> OperationKind:
-        """The kind to which it belongs."""
+        """This operation without its node and the numbers in its path, such as ``broker sync:/commitlog/#``."""
         return OperationKind(self.role, self.call, pattern_for(self.path))
 
     @property
@@ -113,7 +113,7 @@ class FileMoment:
         if len(pattern) > PATTERN_MOST:
             raise ValueError(f"the pattern has {len(pattern)} characters; at most {PATTERN_MOST} are allowed")
         calls = {FileCall(name) for name in call_names}
-        calls |= {ON_EMPTY_FILE[call] for call in calls if call in ON_EMPTY_FILE}
+        calls |= {ON_EMPTY_FILE[call] for call in calls if call in ON_EMPTY_FILE}  # "write" implies "first-write"
         return cls(frozenset(calls), pattern, _parse_nth(nth))
 
     @property
@@ -124,7 +124,7 @@ class FileMoment:
         return f"{'|'.join(named_calls)}:{self.pattern}"
 
     def matches(self, call: FileCall, path: str) -> bool:
-        """Return whether an operation fits, whichever occurrence it is."""
+        """Return whether this is one of the awaited calls, on a path that matches the pattern. `nth` is not checked."""
         return call in self.calls and _compile_pattern(self.pattern).fullmatch(f"/{path}") is not None
 
 
@@ -175,10 +175,12 @@ def calls_in(when: str) -> frozenset[str]:
 
 @lru_cache(maxsize=4096)
 def pattern_for(path: str) -> str:
-    """Return the pattern that a path shares with similar ones: each number becomes ``#``, and each generated name
-    ``*``."""
-    pattern = _RESERVED.sub("*", path)
-    pattern = _LONG_NAME.sub(lambda name: name[0] if _WORD.fullmatch(name[0]) else "*", pattern)
+    """Return the pattern that a path shares with similar ones: ``log/0042.idx`` gives ``/log/#.idx``.
+
+    Each number becomes ``#``, and each generated name, such as a UUID, becomes ``*``.
+    """
+    pattern = _RESERVED_CHARACTER.sub("*", path)
+    pattern = _LONG_NAME.sub(lambda name: name[0] if _READABLE_NAME.fullmatch(name[0]) else "*", pattern)
     pattern = re.sub(r"\d+", "#", f"/{pattern}")
     pattern = re.sub(r"\*+", "*", pattern)
     return pattern if len(pattern) <= PATTERN_MOST else f"{pattern[: PATTERN_MOST - 1]}*"

@@ -18,7 +18,7 @@ from nemesis.targets import BROKER_ROLES, RESTARTED, resolve
 from nemesis.waiting import roles_for
 from nemesis.world import NodeState, Role, RoleReport, World
 
-_OF_PROCESS: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS, Effect.SHIFTS_CLOCK)
+_EFFECTS_ON_PROCESS: Final = (Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS, Effect.SHIFTS_CLOCK)
 """The effects that need a process. A disk can also fail while its node is down."""
 
 
@@ -49,7 +49,12 @@ async def check_preconditions(spec: FaultSpec, world: World) -> None:
     target, _, _options = spec.asked.partition(",")
     if world.broker_groups is not None and spec.effects.has(Effect.ADDS_GROUP, Effect.REMOVES_GROUP):
         _check_group_change(spec, target, await world.roles.roles(), world)
-        return
+    else:
+        await _check_targets_with_retry(spec, fault, target, world)
+
+
+async def _check_targets_with_retry(spec: FaultSpec, fault: Fault, target: str, world: World) -> None:
+    """Raise FaultError if the fault can act on its target neither now nor after a pending leader election."""
     roles = await world.roles.roles()
     try:
         _check_targets(spec, fault, target, roles, world)
@@ -57,32 +62,33 @@ async def check_preconditions(spec: FaultSpec, world: World) -> None:
         if not any(report.running and report.role in BROKER_ROLES for report in roles.values()):
             raise  # nobody could win an election
         awaited = target if isinstance(fault, ProcessFault) else "leader"
-        _check_targets(spec, fault, target, await roles_for(awaited, world), world)
+        roles_after_election = await roles_for(awaited, world)
+        _check_targets(spec, fault, target, roles_after_election, world)
 
 
-def _check_targets(spec: FaultSpec, fault: Fault, word: str, roles: Mapping[str, RoleReport], world: World) -> None:
-    """Raise FaultError if the fault cannot act on the nodes that its target `word`, such as "leader", means now.
+def _check_targets(spec: FaultSpec, fault: Fault, selector: str, roles: Mapping[str, RoleReport], world: World) -> None:
+    """Raise FaultError if the fault cannot act on the nodes that its target `selector`, such as "leader", means now.
 
     Each check draws from a copy of the random generator, and so gets the targets that the injection will draw.
     """
-    if word.endswith(RESTARTED) and spec.effects.has(Effect.TRANSFERS_LEADERSHIP):  # that node may lead already
-        resolve(word, roles, copy.copy(world.rng))
+    if selector.endswith(RESTARTED) and spec.effects.has(Effect.TRANSFERS_LEADERSHIP):  # that node may lead already
+        resolve(selector, roles, copy.copy(world.rng))
         return
     check_reach(fault, world.network.hosts(), roles, copy.copy(world.rng), all_have_stores=world.disks is not None)
     if isinstance(fault, Block):
         fault.hosts_among(world, roles, copy.copy(world.rng))
-    if isinstance(fault, ProcessFault) and spec.effects.has(*_OF_PROCESS):
-        _check_process_states(word, fault.hits, roles, world)
+    if isinstance(fault, ProcessFault) and spec.effects.has(*_EFFECTS_ON_PROCESS):
+        _check_process_states(selector, fault.hits, roles, world)
     elif spec.effects.has(*FOR_FOLLOWERS):
-        _check_process_states(word, (NodeState.RUNNING,), roles, world)
+        _check_process_states(selector, (NodeState.RUNNING,), roles, world)
 
 
 def _check_process_states(
-    word: str, allowed: tuple[NodeState, ...], roles: Mapping[str, RoleReport], world: World
+    selector: str, allowed: tuple[NodeState, ...], roles: Mapping[str, RoleReport], world: World
 ) -> None:
-    """Raise FaultError unless each node that the target `word` means has a process in one of the `allowed` states."""
-    for node in resolve(word, roles, copy.copy(world.rng)):
-        if roles[node].role is Role.CLIENT and roles[node].site in word.split("+"):
+    """Raise FaultError unless each node that `selector` selects has a process in one of the `allowed` states."""
+    for node in resolve(selector, roles, copy.copy(world.rng)):
+        if roles[node].role is Role.CLIENT and roles[node].site in selector.split("+"):
             continue  # the fault of a whole zone leaves its clients running
         if node not in world.processes.nodes():
             raise NoClientProcessError(f"none of the lab's clients run on {node}")

@@ -55,6 +55,7 @@ def check_reach(
     target_word, _, _options = fault.asked.partition(",")
     effects = effects_of(f"{fault.kind}:{fault.asked}")
     fault = fault.inner if isinstance(fault, AtMoment) else fault
+    # Each of these calls chooses the fault's targets, and raises if there are none.
     if isinstance(fault, Partition):
         fault.cut_among(hosts, roles, rng)
     elif isinstance(fault, DegradedLink):
@@ -67,32 +68,37 @@ def check_reach(
         targets = [roles[node] for node in resolve(target_word, roles, rng)]
         _check_targets(fault, effects, target_word, targets)
         needs_store = effects.has(Effect.LOSES_STORE) and not all_have_stores
-        needs_data = needs_store or (isinstance(fault, Power) and fault.damages)
-        nodes_without_data = [target.node for target in targets if target.role in (Role.NAME_SERVER, Role.PROXY)]
-        if needs_data and nodes_without_data:
-            raise FaultError(f"{nodes_without_data[0]} stores nothing that it could lose; ask for kill")
+        if needs_store or (isinstance(fault, Power) and fault.damages):
+            _check_all_store_data(targets)
 
 
-def _check_targets(fault: Fault, effects: Effects, word: str, targets: Sequence[RoleReport]) -> None:
+def _check_all_store_data(targets: Sequence[RoleReport]) -> None:
+    """Raise FaultError if a target is a name server or a proxy, which has no data to lose."""
+    for target in targets:
+        if target.role in (Role.NAME_SERVER, Role.PROXY):
+            raise FaultError(f"{target.node} stores nothing that it could lose; ask for kill")
+
+
+def _check_targets(fault: Fault, effects: Effects, selector: str, targets: Sequence[RoleReport]) -> None:
     """Raise FaultError if the fault cannot act on one of its targets, or not on all of them together."""
     if isinstance(fault, ProcessFault):
-        targets = _without_clients_of_zones(word, targets)
+        targets = _without_clients_of_zones(selector, targets)
         _check_process_fault_on_clients(fault, targets)
     for target in targets:
-        _check_role(fault, effects, word, target)
+        _check_role(fault, effects, selector, target)
     groups = {target.group for target in targets}
     if effects.has(*FOR_FOLLOWERS) and len(groups) < len(targets):
-        raise FaultError(f"{word} means several nodes of one group, and only one can lead")
+        raise FaultError(f"{selector} means several nodes of one group, and only one can lead")
     if effects.has(Effect.REMOVES_MEMBER) and len(targets) > 1:
-        raise FaultError(f"{word} means {len(targets)} nodes, and members are removed one at a time")
+        raise FaultError(f"{selector} means {len(targets)} nodes, and members are removed one at a time")
 
 
-def _without_clients_of_zones(word: str, targets: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the targets without the clients in the zones that `word` names. Raises FaultError if none remain."""
-    zones = word.split("+")
+def _without_clients_of_zones(selector: str, targets: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the targets without the clients in the zones that `selector` names. Raises FaultError if none remain."""
+    zones = selector.split("+")
     remaining = [target for target in targets if target.role is not Role.CLIENT or target.site not in zones]
     if not remaining:
-        raise FaultError(f"{word} has only clients, which a fault of a whole zone leaves running; name them")
+        raise FaultError(f"{selector} has only clients, which a fault of a whole zone leaves running; name them")
     return remaining
 
 
@@ -104,7 +110,7 @@ def _check_process_fault_on_clients(fault: Fault, targets: Sequence[RoleReport])
         raise FaultError(_NO_PROCESS.format(verb))
 
 
-def _check_role(fault: Fault, effects: Effects, word: str, target: RoleReport) -> None:
+def _check_role(fault: Fault, effects: Effects, selector: str, target: RoleReport) -> None:
     """Raise FaultError if the fault cannot act on a node with the target's role."""
     if effects.has(Effect.RESTARTS_PROCESS) and target.role is Role.CLIENT:
         raise FaultError(_NO_PROCESS.format(fault.kind))
@@ -112,4 +118,4 @@ def _check_role(fault: Fault, effects: Effects, word: str, target: RoleReport) -
         raise FaultError(f"{fault.kind} acts on brokers, and {target.node} is none")
     leads_all_its_groups = all(part.role is Role.MASTER for part in in_each_group([target]))
     if effects.has(*FOR_FOLLOWERS) and leads_all_its_groups:
-        raise FaultError(f"{word} includes the leader; name the follower that is to lead")
+        raise FaultError(f"{selector} includes the leader; name the follower that is to lead")

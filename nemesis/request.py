@@ -91,18 +91,29 @@ class Request:
         that changes the fault's effects or needs, since these are read back from it. ``names`` are the nodes and groups
         to check against the topology, by default those in the target.
         """
-        options = (f"{key}={value}" for key, value in (self.options if shown is None else shown).items())
-        described = ",".join(filter(None, (self.word, *options, self.after_text)))
-        names = names_in(self.text, self.word) if names is None else names
+        target = self.word
+        recorded_options = self.options if shown is None else shown
+        option_texts = [f"{key}={value}" for key, value in recorded_options.items()]
+        description = ",".join(filter(None, (target, *option_texts, self.after_text)))
         return FaultSpec(
-            self.text, self.kind, described, names, effects_of(self.text).permanent, lambda: make(described)
+            text=self.text,
+            kind=self.kind,
+            asked=description,
+            names=names_in(self.text, target) if names is None else names,
+            permanent=effects_of(self.text).permanent,
+            make=lambda: make(description),
         )
 
     def spec_on_targets(
         self, fault: Callable[..., Fault], shown: Mapping[str, str] | None = None, **arguments: object
     ) -> FaultSpec:
-        """Return the spec of a fault whose class takes its description, `word`, `after_s` and these arguments."""
-        return self.spec(lambda asked: fault(asked, word=self.word, after_s=self.after_s, **arguments), shown)
+        """Return a `FaultSpec` that builds the class `fault` with this request's target and delay, and the `arguments`.
+
+        `shown` has the options that the history records, by default all.
+        """
+        return self.spec(
+            lambda description: fault(description, word=self.word, after_s=self.after_s, **arguments), shown
+        )
 
     def switch(self, key: str, default: str = "no") -> bool:
         """Return the value of an option that is yes or no."""
@@ -117,15 +128,15 @@ def names_in(text: str, word: str) -> tuple[str, ...]:
     """
     names: list[str] = []
     for part in word.split("+"):
-        group, slash, last = part.strip().rpartition("/")
+        group, slash, name_or_role = part.strip().rpartition("/")
         if slash:
             names.append(group)
-            if last == THAT_NODE:
+            if name_or_role == THAT_NODE:
                 raise CatalogueError(f"{text}: write {THAT_NODE} alone, and name its group with of={group}")
-            if last not in WORDS:
-                raise unknown_word(text, "target", last, WORDS)
-        elif not last:
+            if name_or_role not in WORDS:
+                raise unknown_word(text, "target", name_or_role, WORDS)
+        elif not name_or_role:
             raise CatalogueError(f"{text}: an empty target")
-        elif last not in WORDS:
-            names.append(last)
+        elif name_or_role not in WORDS:
+            names.append(name_or_role)
     return tuple(dict.fromkeys(names))

@@ -53,8 +53,8 @@ def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...
     if name.startswith("isolate-"):
         if isolated := _isolated_target(text, name.removeprefix("isolate-")):
             return Shape.ISOLATE, isolated, ()
-    elif meant := (name if name in WORDS else synonym(name, WORDS)):
-        raise CatalogueError(f"{text}: unknown partition {name}; did you mean isolate-{meant}?")
+    elif suggested_target := (name if name in WORDS else synonym(name, WORDS)):
+        raise CatalogueError(f"{text}: unknown partition {name}; did you mean isolate-{suggested_target}?")
     known = [*SHAPES, *_PLAIN_SHAPES, *TARGETED_SHAPES, "[[client-1],[leader]]"]
     raise unknown_word(text, "partition", name or "(none)", known)
 
@@ -69,9 +69,9 @@ def _isolated_target(text: str, target: str) -> str | None:
     if _NUMBERED.search(target):
         message = f"{text}: a name follows a colon: did you mean isolate:{target}?"
         raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate:{target}"))
-    if meant := suggestion(target, WORDS, grave=grave_words()):
-        message = f"{text}: unknown target {target}; did you mean isolate-{meant}?"
-        raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate-{meant}"))
+    if suggested_target := suggestion(target, WORDS, grave=grave_words()):
+        message = f"{text}: unknown target {target}; did you mean isolate-{suggested_target}?"
+        raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate-{suggested_target}"))
     may_be_role_of_system = target.isalnum()  # `check_names` finds out whether it is
     return target if may_be_role_of_system else None
 

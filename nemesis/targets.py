@@ -172,7 +172,7 @@ def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
     """Whether each group in a target such as ``broker-a/leader`` has a living leader; all groups if it names none."""
     reports = list(roles.values())
     led_groups: set[str] = set()
-    for member in in_each_group(reports + _in_hosted_role(reports)):
+    for member in in_each_group(reports + _second_role_reports(reports)):
         if member.role is Role.MASTER and member.alive:
             led_groups.update((member.group, member.kind))  # a role can stand for a group: controller/leader
     return bool(led_groups) and _groups_meant(word, reports) <= led_groups
@@ -197,7 +197,7 @@ def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
     return by_group
 
 
-def _in_hosted_role(reports: Iterable[RoleReport]) -> list[RoleReport]:
+def _second_role_reports(reports: Iterable[RoleReport]) -> list[RoleReport]:
     """Return a report for the second role of each broker that has one, such as a Kafka broker that is a controller."""
     return [replace(report, group=report.hosted.group, parts=(report.hosted,)) for report in reports if report.hosted]
 
@@ -217,6 +217,14 @@ def resolve(word: str, roles: Mapping[str, RoleReport], rng: random.Random) -> t
             nodes_by_part[part].extend(_resolve_part(part, remaining, rng))
     chosen = set[str]().union(*nodes_by_part.values())
     return tuple(name for name in roles if name in chosen)
+
+
+def selected_hosts(
+    selector: str, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
+) -> list[str]:
+    """Return those of `hosts` that run a node which a target such as ``leader`` selects. Raises TargetError."""
+    selected = {roles[node].host for node in resolve(selector, roles, rng)}
+    return [host for host in hosts if host in selected]
 
 
 def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random) -> Sequence[str]:
@@ -244,7 +252,7 @@ def _translate_hosted_role(part: str, reports: Sequence[RoleReport]) -> str:
     roles_in_name_servers = {hosted.group for report in name_servers for hosted in report.parts}
     for role in roles_in_name_servers:
         part = re.sub(rf"^{role}(?=s?$|/)", "namesrv", part)  # matches ROLE, ROLEs and ROLE/…
-    runs_in_brokers = any(part == report.group for report in _in_hosted_role(reports))
+    runs_in_brokers = any(part == report.group for report in _second_role_reports(reports))
     has_own_nodes = any(part == report.kind for report in reports)
     if runs_in_brokers and not has_own_nodes:
         return f"{part}/leader"
@@ -264,11 +272,14 @@ def _in_scope(scope: str, word: str, reports: Sequence[RoleReport]) -> list[Role
 
 
 def _role_as_broker_group(role: str, word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the nodes of a role such as ``controller`` as one group of brokers, so that ``majority`` can apply."""
+    """Return the candidates for the target ``role/word``, such as ``controller/majority``.
+
+    Their reports are relabelled as brokers of one group, since words such as ``majority`` select only among brokers.
+    """
     non_brokers = [report for report in reports if report.role in (Role.OTHER, Role.NAME_SERVER)]
     members = [report for report in non_brokers if report.kind == role]
     if ROLE_WORDS.get(word) is Role.MASTER:  # of the brokers that also run this role, only its leader is known
-        members += [report for report in _in_hosted_role(reports) if report.group == role]
+        members += [report for report in _second_role_reports(reports) if report.group == role]
     return [replace(report, role=Role.UNKNOWN, group=role) for report in members]
 
 
@@ -278,9 +289,9 @@ def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Se
     if is_data_centre(word):
         return [report for report in reports if report.site == word]
     if word in SHARE_WORDS:
-        return _share(word, brokers, rng)
+        return _draw_brokers(word, brokers, rng)
     if word in LED_WORDS:
-        return _led_share(word, in_each_group(brokers), rng)
+        return _draw_leader_with_followers(word, in_each_group(brokers), rng)
     if word == LONGEST_LOG:
         return _with_longest_log(brokers)
     if word == BUSY_CONSUMER:
@@ -323,7 +334,7 @@ def _last_restarted(brokers: Sequence[RoleReport]) -> list[RoleReport]:
 
 def _by_declared_role(word: str, reports: Sequence[RoleReport], rng: random.Random) -> list[RoleReport]:
     """Resolve a role that the system declares: all ``controllers``, or one ``controller``, preferably a living one."""
-    members = [report for report in reports if _is_own_role(word, report)]
+    members = [report for report in reports if _names_declared_role(word, report)]
     if not members:
         return []
     is_plural = word != members[0].kind
@@ -389,7 +400,7 @@ def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[R
     return _draw_one(coordinators or candidates, rng)
 
 
-def _is_own_role(word: str, report: RoleReport) -> bool:
+def _names_declared_role(word: str, report: RoleReport) -> bool:
     """Whether `word`, such as ``controller`` or ``controllers``, names this node's system-specific role."""
     spellings = (report.kind, f"{report.kind}s", f"{report.kind}es", f"{report.kind[:-1]}ies")
     if not report.kind or word not in spellings:
@@ -420,7 +431,7 @@ def _has_newest_epoch(report: RoleReport, masters: Sequence[RoleReport]) -> bool
     return (report.epoch or 0) >= max(epochs)
 
 
-def _led_share(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
+def _draw_leader_with_followers(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
     """Draw one leader and enough of its followers for ``leader-minority`` or ``leader-majority``."""
     leaders = _by_word("leader", brokers, rng)
     if not leaders:
@@ -433,7 +444,7 @@ def _led_share(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> 
     return [leaders[0], *rng.sample(followers, count - 1)]
 
 
-def _share(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
+def _draw_brokers(word: str, brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
     """Draw as many brokers as ``one``, ``minority``, ``majority`` or ``all`` means."""
     count = SHARE_WORDS[word](len(brokers))
     if not brokers:

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Mapping
-from typing import TypeVar
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from typing import NamedTuple, TypeVar
 
 from nemesis.fault import MomentMissedError, UnsupportedError
 from nemesis.targets import MOMENT_WORDS, has_leader, needs_leader
@@ -15,13 +15,33 @@ Seen = TypeVar("Seen")
 
 async def poll(world: World, shows: Callable[[], Awaitable[bool]], timeout_s: float) -> bool:
     """Call the condition `shows` until it is true, at least once. Return False if `timeout_s` passes first."""
-    loop = asyncio.get_running_loop()
-    deadline = loop.time() + timeout_s
-    while not await shows():
-        if loop.time() >= deadline:
-            return False
-        await asyncio.sleep(world.patience.poll_s)
-    return True
+    async for _ in RepeatUntilTimeout(world, timeout_s):
+        if await shows():
+            return True
+    return False
+
+
+class RepeatUntilTimeout:
+    """Polling as a loop: the body of ``async for _ in RepeatUntilTimeout(world, 5.0)`` runs at least once, and again
+    after each short pause until the time is over."""
+
+    def __init__(self, world: World, timeout_s: float) -> None:
+        self._now = asyncio.get_running_loop().time
+        self._deadline = self._now() + timeout_s
+        self._pause_s = world.patience.poll_s
+        self._is_first_iteration = True
+
+    def __aiter__(self) -> RepeatUntilTimeout:
+        return self
+
+    async def __anext__(self) -> None:
+        """Allow the first iteration at once, and each further one after a pause, unless the deadline has passed."""
+        if self._is_first_iteration:
+            self._is_first_iteration = False
+        elif self._now() >= self._deadline:
+            raise StopAsyncIteration
+        else:
+            await asyncio.sleep(self._pause_s)
 
 
 async def roles_for(word: str, world: World) -> Mapping[str, RoleReport]:
@@ -34,13 +54,33 @@ async def roles_for(word: str, world: World) -> Mapping[str, RoleReport]:
     if not has_elections or not needs_leader(word) or has_leader(word, roles):
         return roles
 
-    async def leader_known() -> bool:
-        nonlocal roles
+    async for _ in RepeatUntilTimeout(world, world.patience.elect_s):
         roles = await world.roles.roles()
-        return has_leader(word, roles)
-
-    await poll(world, leader_known, world.patience.elect_s)
+        if has_leader(word, roles):
+            break
     return roles
+
+
+class _ElectionTarget(NamedTuple):
+    """A target such as ``broker-a/elected``, whose node the next election decides."""
+
+    group: str  # empty for any
+    event: Moment
+
+
+def _election_target(target: str) -> _ElectionTarget | None:
+    """Return the group and event of a target such as ``broker-a/elected`` or ``voter``; None for any other target."""
+    group, _, name = target.rpartition("/")
+    return _ElectionTarget(group, Moment(name)) if name in MOMENT_WORDS else None
+
+
+def _with_node_names(targets: Sequence[str], elections: Mapping[_ElectionTarget, Election]) -> list[str]:
+    """Return the targets with each ``elected`` or ``voter`` replaced by the node that has won or voted."""
+    resolved = []
+    for target in targets:
+        awaited = _election_target(target)
+        resolved.append(target if awaited is None else elections[awaited].node)
+    return resolved
 
 
 async def resolve_moments(word: str, world: World, after_s: float = 0.0) -> tuple[str, dict[str, object]]:
@@ -49,16 +89,15 @@ async def resolve_moments(word: str, world: World, after_s: float = 0.0) -> tupl
     Return the target with node names in place of ``elected`` and ``voter``, and the evidence. Raises FaultError if no
     election comes, and UnsupportedError if the system has none.
     """
-    parts = [part.strip().rpartition("/") for part in word.split("+")]
-    awaited = dict.fromkeys((group, name) for group, _, name in parts if name in MOMENT_WORDS)
+    targets = [target.strip() for target in word.split("+")]
+    parsed_targets = [_election_target(target) for target in targets]
+    awaited = dict.fromkeys(target for target in parsed_targets if target is not None)
     if not awaited:
         return word, {}
-    waits = [moment_of(world, Moment(event), group) for group, event in awaited]
-    elections = await asyncio.gather(*waits)
+    elections = await asyncio.gather(*(moment_of(world, target.event, target.group) for target in awaited))
     await asyncio.sleep(after_s)
-    nodes = {part: election.node for part, election in zip(awaited, elections, strict=True)}
-    resolved_parts = [nodes.get((group, name), f"{group}{slash}{name}") for group, slash, name in parts]
-    return "+".join(resolved_parts), election_evidence(*elections)
+    election_by_target = dict(zip(awaited, elections, strict=True))
+    return "+".join(_with_node_names(targets, election_by_target)), election_evidence(*elections)
 
 
 async def moment_of(
@@ -69,21 +108,22 @@ async def moment_of(
     `group` and `nodes` restrict the nodes, unless they are empty. Election logs are preferred, since they show it
     sooner than polling. Raises MomentMissedError after a timeout, and UnsupportedError if the event cannot be observed.
     """
-
-    async def next_in_logs(elections: Elections) -> Election:
-        while True:
-            election = await elections.next(moment, group)
-            if not nodes or election.node in nodes:
-                return election
-
     if world.elections is not None:
-        next_event = next_in_logs(world.elections)
+        next_event = _next_logged_election(world.elections, moment, group, nodes)
     elif world.watch is not None and moment is Moment.ELECTED:
         next_event = world.watch.elected(group, nodes)
     else:
         raise UnsupportedError(f"{moment.value}: nobody elects here")
     description = "won an election" if moment is Moment.ELECTED else "gave its vote to another"
     return await in_time(world, next_event, description, nodes, within_s)
+
+
+async def _next_logged_election(logs: Elections, event: Moment, group: str, nodes: Collection[str]) -> Election:
+    """Wait until one of `nodes`, or any node if that is empty, logs a win or a vote (`event`) in the group."""
+    while True:
+        election = await logs.next(event, group)
+        if not nodes or election.node in nodes:
+            return election
 
 
 async def in_time(
