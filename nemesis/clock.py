@@ -27,16 +27,17 @@ class Clock(ResourceFault):
 
     def __init__(self, asked: str, wrong: WrongTime, *, word: str = "", after_s: float = 0.0) -> None:
         super().__init__(asked, word=word, after_s=after_s)
-        self._wrong = wrong
+        self._clock_error = wrong
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        _clocks(world)  # raises before any target is affected
+        """Before the injection, raise UnsupportedError if the hosts' clocks cannot be set. No links are cut."""
+        _clocks(world)
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Make the target's wall clock wrong, and record that among the active faults. Return what was done."""
-        description = await _clocks(world).go_wrong(target.node, self._wrong)
-        world.ledger.set_condition(self._fault_id, target.node, self._wrong)
+        description = await _clocks(world).go_wrong(target.node, self._clock_error)
+        world.ledger.set_condition(self._fault_id, target.node, self._clock_error)
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
@@ -45,15 +46,23 @@ class Clock(ResourceFault):
         errors_before = world.ledger.conditions(target.node, WrongTime)
         world.ledger.clear_condition(self._fault_id, target.node)
         remaining_errors = world.ledger.conditions(target.node, WrongTime)
-        if remaining_errors and remaining_errors[-1] is errors_before[-1]:  # setting it again would restart a drift
+        if not remaining_errors:
+            no_error = WrongTime()
+            return await _clocks(world).go_wrong(target.node, no_error)
+        newest_error = remaining_errors[-1]
+        if newest_error is errors_before[-1]:  # it is in force, and setting it again would restart a drift
             return f"left the clock of {target.node} to a newer fault"
-        return await _clocks(world).go_wrong(target.node, remaining_errors[-1] if remaining_errors else WrongTime())
+        return await _clocks(world).go_wrong(target.node, newest_error)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's clock is off by the requested amount, and the measured offset as evidence."""
         offset_s = await _clocks(world).told(target.node)
-        evidence: dict[str, object] = {"wrong_s": offset_s, "step_s": self._wrong.step_s, "rate": self._wrong.rate}
-        return offset_s is not None and self._wrong.may_be(offset_s), evidence
+        evidence: dict[str, object] = {
+            "wrong_s": offset_s,
+            "step_s": self._clock_error.step_s,
+            "rate": self._clock_error.rate,
+        }
+        return offset_s is not None and self._clock_error.may_be(offset_s), evidence
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's clock is right, or off only as another active fault wants, and the evidence."""

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
-from nemesis.command_lever import Command, Removal
+from nemesis.command_lever import Command, CommandResult, Removal
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, FaultError, Proof, UnsupportedError
 from nemesis.kind import Kind
@@ -57,50 +57,49 @@ class CommandStep:
     def __init__(self, asked: str, command: Command | None, *, word: str) -> None:
         self.asked = asked
         self._command = command
-        self._word = word
+        self._target_selector = word
         self._failure = "was not run"
 
     def target_among(self, roles: Mapping[str, RoleReport], rng: random.Random) -> str:
-        """Return the target node; empty if the step has none. Raises FaultError unless its word means one node."""
-        if not self._word:
+        """Return the node that the step's target, such as ``leader``, selects; empty if the step has no target.
+
+        Raises FaultError if it selects several nodes or a client.
+        """
+        if not self._target_selector:
             return ""
-        names = resolve(self._word, roles, rng)
+        names = resolve(self._target_selector, roles, rng)
         if len(names) > 1:
-            raise FaultError(f"{self._word} means {len(names)} nodes, and a command has one target")
+            raise FaultError(f"{self._target_selector} means {len(names)} nodes, and a command has one target")
         if roles[names[0]].role is Role.CLIENT:
             raise FaultError(f"the target of a command is a node; host = {names[0]!r} runs it on that host")
         return names[0]
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Run the command to its end. Raises FaultError, and LeverError if it cannot be started."""
+        """Run the operator's command to its end, and return the outcome. Raises FaultError and LeverError.
+
+        If the command may remove messages, the topic's contents are recorded before and after it.
+        """
         if self._command is None:
             raise FaultError("a command needs a program: write it as [[fault]] in a plan, with the key run")
         if world.commands is None:
             raise UnsupportedError("command: no program can run on the hosts of this cluster")
-        target = self.target_among(await roles_for(self._word, world), world.rng) if self._word else ""
-        watch = None if self._command.may_remove is Removal.NOTHING else world.topic_watch
-        if watch is not None:
-            await watch.before_removal()
+        target = ""
+        if self._target_selector:
+            roles = await roles_for(self._target_selector, world)
+            target = self.target_among(roles, world.rng)
+        topic_recorder = None if self._command.may_remove is Removal.NOTHING else world.topic_watch
+        if topic_recorder is not None:
+            await topic_recorder.before_removal()
         begun_ns = world.now_ns()
         result = await world.commands.run(fault_id, self._command, target)
         ended_ns = world.now_ns()
-        if watch is not None:
-            await watch.after_removal()
+        if topic_recorder is not None:
+            await topic_recorder.after_removal()
         self._failure = result.failure(self._command)
-        record = {
-            "argv": list(result.argv),
-            "host": result.host,
-            "exit_code": result.exit_code,
-            "expected_exit_code": self._command.exit_code,
-            "signal": result.signal,
-            "timed_out": result.timed_out,
-            "output": result.output,
-            "omitted_bytes": result.omitted_bytes,
-            "may_remove": self._command.may_remove.value,
-        }
+        record = _command_record(self._command, result)
         outcome = self._failure or f"ended with {result.ending}"
-        what = f"{' '.join(result.argv)} on {result.host} {outcome}"
-        return Done((target,) if target else (), what, ended_ns, {"command": record}, t_begun_ns=begun_ns)
+        description = f"{' '.join(result.argv)} on {result.host} {outcome}"
+        return Done((target,) if target else (), description, ended_ns, {"command": record}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Return whether the command has ended in time, and with the expected exit code, as a proof."""
@@ -117,13 +116,28 @@ class CommandStep:
         return Proof.of(True)
 
 
+def _command_record(command: Command, result: CommandResult) -> dict[str, object]:
+    """Return what the history records about a finished command."""
+    return {
+        "argv": list(result.argv),
+        "host": result.host,
+        "exit_code": result.exit_code,
+        "expected_exit_code": command.exit_code,
+        "signal": result.signal,
+        "timed_out": result.timed_out,
+        "output": result.output,
+        "omitted_bytes": result.omitted_bytes,
+        "may_remove": command.may_remove.value,
+    }
+
+
 def _parse_command(request: Request) -> FaultSpec:
     """Return the step for a text such as ``command:leader``, with the command that the plan gives it."""
-    word = request.word
-    if awaits_election(word):
+    target = request.word
+    if awaits_election(target):
         raise CatalogueError(f"{request.text}: to wait for an election, add when=elected, and name {THAT_NODE}")
-    names = names_in(request.text, word) if word else ()
-    return request.spec(lambda asked: CommandStep(asked, request.command, word=word), names=names)
+    names = names_in(request.text, target) if target else ()
+    return request.spec(lambda description: CommandStep(description, request.command, word=target), names=names)
 
 
 COMMAND: Final = Kind(

@@ -67,13 +67,18 @@ class Consumers(Protocol):
     """Whether the brokers refuse a filter with a label that another group has."""
 
     def members(self) -> Sequence[Member]:
-        """Return all members with their last orders, beginning with those of the first group."""
+        """Return all consumer threads, each with the state that it was last told to have; the first group's come
+        first."""
         ...
 
     def order(self, members: Sequence[Member]) -> None:
-        """Give members these duties and filters. A host that is killed or paused obeys when it runs again."""
+        """Tell each consumer thread to consume or stop (its `duty`), and with which filter (its `labels`).
+
+        A host that is killed or paused obeys when it runs again.
+        """
         ...
 
     def presence(self, member: Member) -> Presence | None:
-        """Return what a member has reported since its last order; None if nothing."""
+        """Return whether a consumer thread has left, is starting or has joined; None if it has not reported since
+        `order`."""
         ...

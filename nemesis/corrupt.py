@@ -33,7 +33,8 @@ class Corrupt(ResourceFault):
             raise
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        _corruption(world)  # raises before any target is affected
+        """Before the injection, raise UnsupportedError if the nodes' stores cannot be corrupted. No links are cut."""
+        _corruption(world)
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:

@@ -20,8 +20,8 @@ from nemesis.impairment import Impairment, ProbeResult, probe_statistics, render
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.request import FaultSpec, Request, names_in
-from nemesis.targets import resolve
-from nemesis.waiting import poll, resolve_moments, roles_for
+from nemesis.targets import selected_hosts
+from nemesis.waiting import RepeatUntilTimeout, resolve_moments, roles_for
 from nemesis.world import Links, Pair, RoleReport, World
 
 DELAY: Final = Impairment(delay_s=0.1)
@@ -88,20 +88,23 @@ class DegradedLink:
     ) -> None:
         self.asked = asked
         self._impairment = impairment
-        self._word = word
-        self._to = to
-        self._way = way
+        self._target_selector = word
+        self._peer_selector = to
+        self._direction = way
         self._after_s = after_s  # seconds after the moment of an election that the word waits for
         self._fault_id = ""
         self._pairs: tuple[Pair, ...] = ()
-        self._proven = False
+        self._was_injection_proven = False
         self._deviations_at_healing: list[str] = []  # from the impairment, measured just before it
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Impair the links. Raises FaultError if there is no other host, LeverError if the lever refuses."""
-        lines = _lines(world)
-        roles = await roles_for("+".join(filter(None, (self._word, self._to))), world)
-        self._word, election_evidence = await resolve_moments(self._word, world, self._after_s)
+        """Choose the targets' links, apply the delay, loss etc. to them, and record that among the active faults.
+
+        Raises FaultError if there is no other host, and LeverError if the network refuses.
+        """
+        link_control = _link_control(world)
+        roles = await roles_for("+".join(filter(None, (self._target_selector, self._peer_selector))), world)
+        self._target_selector, election_evidence = await resolve_moments(self._target_selector, world, self._after_s)
         targets, self._pairs = self.links_among(list(world.network.hosts()), roles, world.rng)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
@@ -109,7 +112,7 @@ class DegradedLink:
             world.ledger.worsen(fault_id, impairment_by_link)
             begun_ns = world.now_ns()
             try:
-                description = await lines.worsen(fault_id, impairment_by_link)
+                description = await link_control.worsen(fault_id, impairment_by_link)
             except Exception:
                 world.ledger.mend(fault_id)
                 raise
@@ -120,15 +123,15 @@ class DegradedLink:
     async def prove_injected(self, world: World) -> Proof:
         """Probes over the degraded links show the impairment, and those over other links do not."""
         proof = await prove_links(world, self._pairs, self._impairment, self._fault_id)
-        self._proven = bool(proof.verified.value)
+        self._was_injection_proven = bool(proof.verified.value)
         return proof
 
     async def heal(self, world: World) -> Done:
         """End the impairment, after a last measurement whether it was still in force."""
-        if self._proven:
+        if self._was_injection_proven:
             await self._check_still_degraded(world)
         async with world.ledger.network_lock:
-            what = await _lines(world).mend(self._fault_id)
+            what = await _link_control(world).mend(self._fault_id)
             world.ledger.mend(self._fault_id)
             done_ns = world.now_ns()
         return Done((), what, done_ns)
@@ -152,33 +155,27 @@ class DegradedLink:
                 valid_measurements += 1
 
     async def prove_healed(self, world: World) -> Proof:
-        """Probes show only the impairments of other faults, and this one had lasted until it was healed.
+        """Return the proof that this fault's delay, loss etc. is gone now, and had lasted until the healing.
 
-        No probe crosses a link that another fault cuts. If that is so for all, the healing of that fault measures them.
+        If other faults cut all its links, they are probed only when those faults are healed.
         """
         proof = await prove_links(world, self._pairs, self._impairment, self._fault_id, may_defer=True)
         if not self._deviations_at_healing:
             return proof
-        return Proof.of(
-            False, **{**proof.evidence, "reason": "it had not lasted", "lapsed": self._deviations_at_healing}
-        )
+        evidence = {**proof.evidence, "reason": "it had not lasted", "lapsed": self._deviations_at_healing}
+        return Proof.of(False, **evidence)
 
     def links_among(
         self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
     ) -> tuple[tuple[str, ...], tuple[Pair, ...]]:
         """Return the targets and the impaired links among hosts with these roles. Raises FaultError without any."""
-
-        def hosts_of(word: str) -> list[str]:
-            named_hosts = {roles[node].host for node in resolve(word, roles, rng)}
-            return [host for host in hosts if host in named_hosts]
-
-        target_hosts = hosts_of(self._word)
-        peer_hosts = hosts_of(self._to) if self._to else hosts
+        target_hosts = selected_hosts(self._target_selector, hosts, roles, rng)
+        peer_hosts = selected_hosts(self._peer_selector, hosts, roles, rng) if self._peer_selector else hosts
         outgoing = [(target, peer) for target, peer in itertools.product(target_hosts, peer_hosts) if target != peer]
         links: list[Pair] = []
-        if self._way is not Direction.IN:
+        if self._direction is not Direction.IN:
             links += outgoing
-        if self._way is not Direction.OUT:
+        if self._direction is not Direction.OUT:
             links += [(peer, target) for target, peer in outgoing]
         if not links:
             raise FaultError(
@@ -194,13 +191,15 @@ async def prove_deferred_links(world: World, proof: Proof) -> Proof:
     fails if such a link is still impaired.
     """
     while proof.verified is Verified.TRUE:
-        deferred = world.ledger.unmeasured_lines
-        cut = world.ledger.intended()
-        measurable_faults = [fault_id for fault_id, (pairs, _) in deferred.items() if not cut.issuperset(pairs)]
+        deferred_by_fault = world.ledger.unmeasured_lines
+        cut_links = world.ledger.intended()
+        measurable_faults = [
+            fault_id for fault_id, (pairs, _) in deferred_by_fault.items() if not cut_links.issuperset(pairs)
+        ]
         if not measurable_faults:
             break
         fault_id = measurable_faults[0]
-        pairs, impairment = deferred.pop(fault_id)
+        pairs, impairment = deferred_by_fault.pop(fault_id)
         links_proof = await prove_links(world, pairs, impairment, fault_id, may_defer=True)
         proof = Proof(links_proof.verified, {**proof.evidence, f"links of {fault_id}": links_proof.evidence})
     return proof
@@ -214,29 +213,35 @@ async def prove_links(
     They are probed until they do, or until a timeout. With ``may_defer``, links that other faults cut completely are
     left to `prove_deferred_links`.
     """
-    last_measurement: list[tuple[list[str], dict[str, object]]] = []
-
-    async def links_are_as_intended() -> bool:
-        generation = world.ledger.generation
-        if may_defer and pairs and world.ledger.intended().issuperset(pairs):
-            world.ledger.unmeasured_lines[fault_id] = (pairs, impairment)
-            last_measurement[:] = [
-                ([], {"deferred": "other faults cut all these links, and their healing measures them"})
-            ]
-            return True
-        deviations, statistics = await _probe_once(world, pairs, impairment, fault_id)
-        if generation != world.ledger.generation:  # another fault began or ended meanwhile
-            return False
-        last_measurement[:] = [(deviations, statistics)]
-        return not deviations
-
     begin_ns = world.now_ns()
-    holds = await poll(world, links_are_as_intended, world.patience.line_s)
-    if not last_measurement:
+    measurement = await _await_intended_links(world, pairs, impairment, fault_id, may_defer=may_defer)
+    if measurement is None:
         return Proof.of(False, reason="other faults changed the links during every measurement")
-    mismatches, evidence = last_measurement[0]
     took_ms = round((world.now_ns() - begin_ns) / 1e6, 1)
-    return Proof.of(holds, **evidence, proof_ms=took_ms, mismatches=mismatches)
+    deviations, evidence = measurement
+    return Proof.of(not deviations, **evidence, proof_ms=took_ms, mismatches=deviations)
+
+
+async def _await_intended_links(
+    world: World, pairs: tuple[Pair, ...], impairment: Impairment, fault_id: str, *, may_defer: bool
+) -> tuple[list[str], dict[str, object]] | None:
+    """Probe links until their delay, loss etc. is as intended, or until a timeout.
+
+    Return the deviations and evidence of the last measurement during which no fault began or ended, if there was one.
+    """
+    measurement: tuple[list[str], dict[str, object]] | None = None
+    async for _ in RepeatUntilTimeout(world, world.patience.line_s):
+        generation_before = world.ledger.generation
+        cut_links = world.ledger.intended()
+        if may_defer and pairs and cut_links.issuperset(pairs):
+            world.ledger.unmeasured_lines[fault_id] = (pairs, impairment)
+            return [], {"deferred": "other faults cut all these links, and their healing measures them"}
+        deviations, evidence = await _probe_once(world, pairs, impairment, fault_id)
+        if world.ledger.generation == generation_before:
+            measurement = deviations, evidence
+            if not deviations:
+                break
+    return measurement
 
 
 async def _probe_once(
@@ -247,15 +252,16 @@ async def _probe_once(
     With ``at_least``, a link that is worse than intended does not count as a deviation.
     """
     control_pairs = _control_pairs(world.network.hosts(), pairs)
-    cut = world.ledger.intended()
-    intended = {pair: world.ledger.line(pair) for pair in (*pairs, *control_pairs) if pair not in cut}
-    if intended.keys().isdisjoint(pairs):
+    cut_links = world.ledger.intended()
+    intended_by_link = {pair: world.ledger.line(pair) for pair in (*pairs, *control_pairs) if pair not in cut_links}
+    if intended_by_link.keys().isdisjoint(pairs):
         return ([] if at_least else ["other faults cut all these links"]), {}
-    results = await _lines(world).cross(intended, impairment)
+    results = await _link_control(world).cross(intended_by_link, impairment)
 
+    results_by_kind = _results_by_kind(world, results, intended_by_link, pairs, impairment, fault_id)
     deviations = []
-    for kind, alike_results in _results_by_kind(world, results, intended, pairs, impairment, fault_id).items():
-        deviations += render_deviations(kind.intended, alike_results, kind.if_lever_failed, at_least=at_least)
+    for kind, alike_results in results_by_kind.items():
+        deviations += render_deviations(kind.intended, alike_results, kind.if_change_failed, at_least=at_least)
     target_results = [result for pair, result in results.items() if pair in pairs]
     return deviations, probe_statistics(target_results)
 
@@ -268,13 +274,19 @@ def _results_by_kind(
     impairment: Impairment,
     fault_id: str,
 ) -> dict[_LinkKind, list[ProbeResult]]:
-    """Group the probe results of links that should behave alike, so that each group is judged as one sample."""
+    """Group the probe results of links that should behave alike, so that each group is judged as one sample.
+
+    A group's key has the intended impairment, and the one to expect if the injection or healing had gone wrong.
+    """
     results_by_kind: dict[_LinkKind, list[ProbeResult]] = {}
     for pair, result in results.items():
-        if_lever_failed = world.ledger.line(pair, without=fault_id)
-        if if_lever_failed == intended[pair]:  # the fault is healed, or this is a control link
-            if_lever_failed = if_lever_failed.then(impairment)
-        kind = _LinkKind(intended[pair], if_lever_failed, is_forward=pair[0] < pair[1], is_target=pair in target_pairs)
+        source, destination = pair
+        without_fault = world.ledger.line(pair, without=fault_id)
+        should_be_unaffected = without_fault == intended[pair]  # the fault is healed, or this is a control link
+        if_change_failed = without_fault.then(impairment) if should_be_unaffected else without_fault
+        kind = _LinkKind(
+            intended[pair], if_change_failed, is_forward=source < destination, is_target=pair in target_pairs
+        )
         results_by_kind.setdefault(kind, []).append(result)
     return results_by_kind
 
@@ -283,7 +295,7 @@ class _LinkKind(NamedTuple):
     """What links must have in common for their probes to be judged together."""
 
     intended: Impairment
-    if_lever_failed: Impairment
+    if_change_failed: Impairment
     is_forward: bool  # the lever may have missed one direction
     is_target: bool  # the probes of control links would dilute a small remaining loss
 
@@ -298,7 +310,7 @@ def _control_pairs(hosts: Sequence[str], pairs: Sequence[Pair]) -> list[Pair]:
     return others[::step][:BESIDE]
 
 
-def _lines(world: World) -> Links:
+def _link_control(world: World) -> Links:
     if world.lines is None:
         raise UnsupportedError("line: the links of this cluster cannot be impaired")
     return world.lines
@@ -347,8 +359,8 @@ def _parse_degraded_link(request: Request) -> FaultSpec:
     except ValueError as error:
         raise CatalogueError(f"{text}: {error}") from None
     return request.spec(
-        lambda asked: DegradedLink(
-            asked, impairment, word=target, to=peers, way=Direction(way), after_s=request.after_s
+        lambda description: DegradedLink(
+            description, impairment, word=target, to=peers, way=Direction(way), after_s=request.after_s
         ),
         names=names_in(text, f"{target}+{peers}" if peers else target),
     )

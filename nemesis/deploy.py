@@ -13,7 +13,7 @@ from nemesis.interference import InterferenceWatch
 from nemesis.kind import Kind, Option
 from nemesis.option_values import CatalogueError, unknown_word
 from nemesis.request import FaultSpec, Request
-from nemesis.waiting import poll
+from nemesis.waiting import RepeatUntilTimeout, poll
 from nemesis.world import NodeState, World
 
 CHANGE_S: Final = 60.0
@@ -32,7 +32,7 @@ class Deploy:
         self.asked = asked
         self.deployment = deployment
         self.permanent = deployment.change is not ConsumerChange.STOP
-        self._members: list[Member] = []
+        self._changed_members: list[Member] = []
         self._all_answered = True  # no member has joined without an answer, or failed to report
         self._proof = Proof.of(True)
 
@@ -43,24 +43,18 @@ class Deploy:
         """
         change = self.deployment.change
         self._require_free_labels(_consumers(world))
-        members = [one for one in _consumers(world).members() if self.deployment.group in ("", one.group)]
-        duty = Duty.SPARE if change is ConsumerChange.ADD else Duty.CONSUMING
-        candidates = _grouped_by_consumer([member for member in members if member.duty is duty])
+        members = [member for member in _consumers(world).members() if self.deployment.group in ("", member.group)]
+        required_duty = Duty.SPARE if change is ConsumerChange.ADD else Duty.CONSUMING
+        candidates = _grouped_by_consumer([member for member in members if member.duty is required_duty])
         if change is ConsumerChange.ROLL and candidates:
             return candidates
-        for candidate in candidates:
-            would_empty_a_group = change is ConsumerChange.REMOVE and _is_last(candidate, members)
-            if _hosts_run(world, candidate) and not would_empty_a_group:
-                return [candidate]
-        if change is ConsumerChange.REMOVE and candidates:
-            raise MissedError("each consumer is down, or is the last one of its group")
-        raise MissedError("no spare consumer is left" if duty is Duty.SPARE else "no consumer is running")
+        return [_first_changeable(world, change, candidates, members)]
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Stop, add, remove or restart consumers, one at a time. Raises MissedError if no consumer can be changed."""
         del fault_id
         consumers = _consumers(world)
-        if not world.ledger.skips_missed:
+        if not world.ledger.skips_missed:  # the plan does not allow the step to be skipped
             await poll(world, lambda: self._can_change_a_consumer(world), world.patience.moment_s)
         async with consumers.lock:
             chosen = self.chosen_consumers(world)
@@ -69,9 +63,9 @@ class Deploy:
                 # Stopped and spare members must have the new filter when they join later.
                 consumers.order(self._with_filter(consumers, _absent_members(consumers)))
             for members in chosen:
-                self._members += members
+                self._changed_members += members
                 await self._change(world, members)
-        threads = [member.thread for member in self._members]
+        threads = [member.thread for member in self._changed_members]
         evidence: dict[str, object] = {"threads": threads, "all_answered": self._all_answered}
         return Done(self._hosts(), self._description(), world.now_ns(), evidence, t_begun_ns=begun_ns)
 
@@ -83,15 +77,15 @@ class Deploy:
     async def heal(self, world: World) -> Done:
         """Start a stopped consumer again."""
         self._proof = Proof.of(True)
-        if self.permanent or not self._members:
+        if self.permanent or not self._changed_members:
             return Done((), "nothing to heal", world.now_ns())
         consumers = _consumers(world)
-        threads = {member.thread for member in self._members}
+        threads = {member.thread for member in self._changed_members}
         async with consumers.lock:
-            await self._assign(world, [one for one in consumers.members() if one.thread in threads], Duty.CONSUMING)
-        return Done(
-            self._hosts(), f"started {self._names()} again", world.now_ns(), {"all_answered": self._all_answered}
-        )
+            stopped_members = [member for member in consumers.members() if member.thread in threads]
+            await self._order_and_await(world, stopped_members, Duty.CONSUMING)
+        description = f"started {self._consumers_text()} again"
+        return Done(self._hosts(), description, world.now_ns(), {"all_answered": self._all_answered})
 
     async def prove_healed(self, world: World) -> Proof:
         """Return whether the members have reported their return."""
@@ -122,49 +116,49 @@ class Deploy:
         """Make the threads of one consumer leave their groups (stop, remove), join them (add), or do both (roll)."""
         change = self.deployment.change
         if change is not ConsumerChange.ADD:
-            await self._assign(world, members, Duty.SPARE if change is ConsumerChange.REMOVE else Duty.STOPPED)
+            await self._order_and_await(world, members, Duty.SPARE if change is ConsumerChange.REMOVE else Duty.STOPPED)
         if change in (ConsumerChange.ADD, ConsumerChange.ROLL):
-            await self._assign(world, self._with_filter(_consumers(world), members), Duty.CONSUMING)
+            await self._order_and_await(world, self._with_filter(_consumers(world), members), Duty.CONSUMING)
 
     def _with_filter(self, consumers: Consumers, members: Sequence[Member]) -> list[Member]:
-        """Return the members with the step's filter in place of their own, if it is meant for them."""
+        """Return the members, with the step's new subscription filter (`labels`) set on those of the chosen group."""
         labels = self.deployment.labels
         group = self._filtered_group(consumers)
-        return [
-            replace(member, labels=labels) if labels and member.group == group and member.labels is not None else member
-            for member in members
-        ]
+        updated_members = []
+        for member in members:
+            reads_filtered_topic = member.labels is not None
+            gets_filter = bool(labels) and member.group == group and reads_filtered_topic
+            updated_members.append(replace(member, labels=labels) if gets_filter else member)
+        return updated_members
 
-    async def _assign(self, world: World, members: Sequence[Member], duty: Duty) -> None:
+    async def _order_and_await(self, world: World, members: Sequence[Member], duty: Duty) -> None:
         """Order the threads of one consumer to join or leave their groups, as `duty` says, and wait for their reports.
 
         During another fault the brokers may not answer, so after a while a joining member only has to have started.
         """
         consumers = _consumers(world)
-        watch = InterferenceWatch(world)
+        interference = InterferenceWatch(world)
         consumers.order([replace(member, duty=duty) for member in members])
-        expected = {Presence.JOINED if duty is Duty.CONSUMING else Presence.LEFT}
-        patience_end_ns = world.now_ns() + world.patience.elect_s * 1e9
-
-        def has_reported() -> bool:
-            return all(consumers.presence(member) in expected for member in members)
-
-        async def is_decided() -> bool:
-            if watch.has_seen() and duty is Duty.CONSUMING and world.now_ns() > patience_end_ns:
-                expected.add(Presence.STARTING)
-            return has_reported() or not _hosts_run(world, members)
-
-        await poll(world, is_decided, CHANGE_S)
-        self._all_answered &= has_reported() and Presence.STARTING not in expected
-        if not has_reported():
+        is_joining = duty is Duty.CONSUMING
+        accepted_states = {Presence.JOINED if is_joining else Presence.LEFT}
+        strict_until_ns = world.now_ns() + world.patience.elect_s * 1e9
+        async for _ in RepeatUntilTimeout(world, CHANGE_S):
+            if interference.has_seen() and is_joining and world.now_ns() > strict_until_ns:
+                accepted_states.add(Presence.STARTING)
+            if _all_report(consumers, members, accepted_states) or not _are_hosts_running(world, members):
+                break
+        if not _all_report(consumers, members, accepted_states):
+            self._all_answered = False
             self._record_missing_report(world, members, duty)
+        elif Presence.STARTING in accepted_states:
+            self._all_answered = False
 
     def _record_missing_report(self, world: World, members: Sequence[Member], duty: Duty) -> None:
         """Fail the step's proof, since a consumer has not confirmed that it joined or left.
 
         If its host is down, the outcome is recorded as unknown instead, unless an earlier problem is recorded.
         """
-        if _hosts_run(world, members):
+        if _are_hosts_running(world, members):
             verb = "join" if duty is Duty.CONSUMING else "leave"
             reason = f"consumer {members[0].consumer} did not {verb} its group within {CHANGE_S:g} s"
             self._proof = Proof.of(False, reason=reason)
@@ -172,17 +166,17 @@ class Deploy:
             self._proof = Proof.of(True, **{UNKNOWN_OUTCOME: f"{members[0].host} was killed or paused"})
 
     def _hosts(self) -> tuple[str, ...]:
-        return tuple(dict.fromkeys(member.host for member in self._members))
+        return tuple(dict.fromkeys(member.host for member in self._changed_members))
 
-    def _names(self) -> str:
+    def _consumers_text(self) -> str:
         """Return the changed consumers in words, such as "consumers 1, 2 of readers"."""
-        numbers = dict.fromkeys(str(member.consumer) for member in self._members)
+        numbers = dict.fromkeys(str(member.consumer) for member in self._changed_members)
         names = f"{'consumer' if len(numbers) == 1 else 'consumers'} {', '.join(numbers)}"
         return f"{names} of {self.deployment.group}" if self.deployment.group else names
 
     def _description(self) -> str:
         """Return what the step did, such as "restarted consumers 1, 2 with the filter paid or packed"."""
-        text = f"{_PAST_TENSE[self.deployment.change]} {self._names()}"
+        text = f"{_PAST_TENSE[self.deployment.change]} {self._consumers_text()}"
         return f"{text} with the filter {' or '.join(self.deployment.labels)}" if self.deployment.labels else text
 
 
@@ -200,8 +194,27 @@ def _consumers(world: World) -> Consumers:
     return world.consumers
 
 
-def _hosts_run(world: World, members: Sequence[Member]) -> bool:
+def _first_changeable(
+    world: World, change: ConsumerChange, consumers: Sequence[list[Member]], all_members: Sequence[Member]
+) -> list[Member]:
+    """Return the first consumer whose host runs and whose change leaves no group empty. Raises MissedError."""
+    is_removal = change is ConsumerChange.REMOVE
+    for consumer in consumers:
+        must_stay = is_removal and _would_empty_a_group(consumer, all_members)
+        if _are_hosts_running(world, consumer) and not must_stay:
+            return consumer
+    if is_removal and consumers:
+        raise MissedError("each consumer is down, or is the last one of its group")
+    raise MissedError("no spare consumer is left" if change is ConsumerChange.ADD else "no consumer is running")
+
+
+def _are_hosts_running(world: World, members: Sequence[Member]) -> bool:
     return all(world.processes.state(member.host) is NodeState.RUNNING for member in members)
+
+
+def _all_report(consumers: Consumers, members: Sequence[Member], states: set[Presence]) -> bool:
+    """Return whether each of these group members has reported one of the `states`, such as joined or left."""
+    return all(consumers.presence(member) in states for member in members)
 
 
 def _grouped_by_consumer(members: Sequence[Member]) -> list[list[Member]]:
@@ -216,7 +229,7 @@ def _absent_members(consumers: Consumers) -> list[Member]:
     return [member for member in consumers.members() if member.duty is not Duty.CONSUMING]
 
 
-def _is_last(leaving: Sequence[Member], members: Sequence[Member]) -> bool:
+def _would_empty_a_group(leaving: Sequence[Member], members: Sequence[Member]) -> bool:
     """Return whether a group would have no member left, running or stopped."""
     remaining = {member.group for member in members if member.duty is not Duty.SPARE and member not in leaving}
     return any(member.group not in remaining for member in leaving)
@@ -235,7 +248,7 @@ def _parse_deploy(request: Request) -> FaultSpec:
     if labels and change not in (ConsumerChange.ROLL, ConsumerChange.ADD):
         raise CatalogueError(f"{request.text}: only roll and add take a filter")
     deployment = Deployment(change, options.get("group", ""), labels)
-    return request.spec(lambda asked: Deploy(asked, deployment), names=())
+    return request.spec(lambda description: Deploy(description, deployment), names=())
 
 
 DEPLOY_KIND: Final = Kind(

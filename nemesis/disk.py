@@ -14,7 +14,7 @@ from nemesis.option_values import CatalogueError, parse_seconds, render_nearest
 from nemesis.process import TargetNode, await_port
 from nemesis.request import FaultSpec, Request
 from nemesis.resource_fault import ResourceFault
-from nemesis.waiting import poll
+from nemesis.waiting import RepeatUntilTimeout
 from nemesis.world import DiskFailure, DiskProbe, FailingDisks, Pair, PortState, World
 
 DELAY_S: Final = 0.2
@@ -47,12 +47,14 @@ class DiskBehaviour:
             return look.well and look.took_ms >= self.delay_s * 1000
         if self.trouble is DiskFailure.FULL_NO_FUSE and look.refuses_mapped_write is False:
             return False
-        error, step = _ERRORS[self.trouble]
-        return look.answered and look.error == error and look.step.startswith(step)
+        expected_errno, failing_call = _ERRORS[self.trouble]
+        return look.answered and look.error == expected_errno and look.step.startswith(failing_call)
 
     def is_over(self, look: DiskProbe) -> bool:
         """Return whether the write and fsync of a test file (`look`) succeeded, and without a slow disk's delay."""
-        return look.well and (self.trouble is not DiskFailure.SLOW or not self.shows(look))
+        has_succeeded = look.well
+        is_still_slow = self.trouble is DiskFailure.SLOW and self.shows(look)
+        return has_succeeded and not is_still_slow
 
 
 class Disk(ResourceFault):
@@ -62,11 +64,12 @@ class Disk(ResourceFault):
 
     def __init__(self, asked: str, how: DiskBehaviour, *, word: str = "", after_s: float = 0.0) -> None:
         super().__init__(asked, word=word, after_s=after_s)
-        self._how = how
-        self._earlier_refusals: dict[str, int] = {}  # by node, of a disk without FUSE
+        self._failure = how
+        self._refused_writes_before: dict[str, int] = {}  # by node, of a disk without FUSE
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        _disks(world)  # raises before any target is affected
+        """Before the injection, raise UnsupportedError if the nodes' disks cannot be made to fail. No links are cut."""
+        _disks(world)
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
@@ -74,10 +77,12 @@ class Disk(ResourceFault):
 
         The number of writes that it has refused so far is kept, so that the healing can report those of this fault.
         """
-        if (refusals := await self._refusals(world, target.node)) is not None:
-            self._earlier_refusals[target.node] = refusals
-        description = await _disks(world).trouble(target.node, self._fault_id, self._how.trouble, self._how.delay_s)
-        world.ledger.set_condition(self._fault_id, target.node, self._how)
+        if (refusals := await self._refused_write_count(world, target.node)) is not None:
+            self._refused_writes_before[target.node] = refusals
+        description = await _disks(world).trouble(
+            target.node, self._fault_id, self._failure.trouble, self._failure.delay_s
+        )
+        world.ledger.set_condition(self._fault_id, target.node, self._failure)
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
@@ -86,17 +91,16 @@ class Disk(ResourceFault):
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Write and sync a test file on the target's disk. Return whether that fails as requested, and the evidence."""
-        is_hung = self._how.trouble is DiskFailure.HUNG  # all others answer, and a busy machine may take its time
-        timeout_s = world.patience.silent_s if is_hung else world.patience.resume_s + self._how.delay_s
-        last_probe: list[DiskProbe] = []
-
-        async def probe_shows_failure() -> bool:
-            last_probe[:] = [await _disks(world).look(target.node, timeout_s)]
-            return self._how.shows(last_probe[0])
-
+        is_hung = self._failure.trouble is DiskFailure.HUNG  # all others answer, and a busy machine may take its time
+        timeout_s = world.patience.silent_s if is_hung else world.patience.resume_s + self._failure.delay_s
         # A node that finds its disk full may delete files just before a probe, and each probe fills the disk again.
-        is_shown = await poll(world, probe_shows_failure, world.patience.resume_s if self._how.trouble.fills else 0.0)
-        return is_shown, last_probe[0].told()
+        retry_for_s = world.patience.resume_s if self._failure.trouble.fills else 0.0
+        async for _ in RepeatUntilTimeout(world, retry_for_s):
+            probe = await _disks(world).look(target.node, timeout_s)
+            evidence = probe.told()
+            if self._failure.shows(probe):
+                return True, evidence
+        return False, evidence
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's disk works again and its node answers, and the evidence.
@@ -105,8 +109,8 @@ class Disk(ResourceFault):
         """
         is_repaired, probe = await self._await_repair(world, target.node)
         evidence = probe.told()
-        if (refusals := await self._refusals(world, target.node)) is not None:
-            evidence["refused_writes"] = refusals - self._earlier_refusals.get(target.node, refusals)
+        if (refusals := await self._refused_write_count(world, target.node)) is not None:
+            evidence["refused_writes"] = refusals - self._refused_writes_before.get(target.node, refusals)
         if target.node in self._left_to_others:
             return is_repaired, evidence
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.start_s)
@@ -117,24 +121,23 @@ class Disk(ResourceFault):
 
         Return whether it did so in time, and the last probe.
         """
-        last_probe: list[DiskProbe] = []
-        slowest_s = max((other.delay_s for other in world.ledger.conditions(node, DiskBehaviour)), default=0.0)
+        longest_delay_s = max((other.delay_s for other in world.ledger.conditions(node, DiskBehaviour)), default=0.0)
+        async for _ in RepeatUntilTimeout(world, world.patience.resume_s):  # a busy machine may be slow for a moment
+            probe = await _disks(world).look(node, world.patience.resume_s + longest_delay_s)
+            other_failures = world.ledger.conditions(node, DiskBehaviour)
+            if other_failures:
+                is_repaired = any(failure.shows(probe) for failure in other_failures)
+            else:
+                is_repaired = self._failure.is_over(probe)
+            if is_repaired:
+                return True, probe
+        return False, probe
 
-        async def works() -> bool:
-            probe = await _disks(world).look(node, world.patience.resume_s + slowest_s)
-            last_probe[:] = [probe]
-            if other_failures := world.ledger.conditions(node, DiskBehaviour):
-                return any(failure.shows(probe) for failure in other_failures)
-            return self._how.is_over(probe)  # a busy machine may be slow for a moment, too
-
-        is_repaired = await poll(world, works, world.patience.resume_s)
-        return is_repaired, last_probe[0]
-
-    async def _refusals(self, world: World, node: str) -> int | None:
+    async def _refused_write_count(self, world: World, node: str) -> int | None:
         """Return how often the node has lacked space on a disk without FUSE so far; None for any other fault. The
         checks need to know whether it ran into the full disk."""
         disks: object = _disks(world)
-        if self._how.trouble is DiskFailure.FULL_NO_FUSE and isinstance(disks, CountingDisks):
+        if self._failure.trouble is DiskFailure.FULL_NO_FUSE and isinstance(disks, CountingDisks):
             return (await disks.use(node)).no_space
         return None
 
@@ -150,22 +153,23 @@ def _disks(world: World) -> FailingDisks:
 
 def _parse_disk_behaviour(text: str, options: Mapping[str, str]) -> DiskBehaviour:
     """Return the disk failure for options such as ``how=slow,delay=1s``. Raises CatalogueError."""
-    asked = options.get("how", DEFAULT_TROUBLE.value)
-    if asked not in TROUBLES:
-        raise CatalogueError(f"{text}: how={asked}{render_nearest(asked, TROUBLES)}")
-    trouble = DiskFailure(asked)
+    failure_name = options.get("how", DEFAULT_TROUBLE.value)
+    if failure_name not in TROUBLES:
+        raise CatalogueError(f"{text}: how={failure_name}{render_nearest(failure_name, TROUBLES)}")
+    failure = DiskFailure(failure_name)
     if "delay" not in options:
-        return DiskBehaviour(trouble)
-    if trouble is not DiskFailure.SLOW:
+        return DiskBehaviour(failure)
+    if failure is not DiskFailure.SLOW:
         raise CatalogueError(f"{text}: delay is that of a slow disk: how=slow")
-    return DiskBehaviour(trouble, parse_seconds(text, "delay", options["delay"]) or DELAY_S)
+    return DiskBehaviour(failure, parse_seconds(text, "delay", options["delay"]) or DELAY_S)
 
 
 def _parse_disk(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``disk:leader,how=full``."""
-    how = _parse_disk_behaviour(request.text, request.options)
-    shown = {"how": how.trouble.value, **request.options}  # to earlier releases a disk without `how` is a lost one
-    return request.spec(lambda asked: Disk(asked, how, word=request.word, after_s=request.after_s), shown)
+    behaviour = _parse_disk_behaviour(request.text, request.options)
+    # `how` is always recorded, since earlier releases read a disk fault without it as the loss of the disk.
+    recorded_options = {"how": behaviour.trouble.value, **request.options}
+    return request.spec_on_targets(Disk, recorded_options, how=behaviour)
 
 
 _DISK_NEEDS: Final = (Need.OWN_DISK, Need.FAILING_DISK, Need.RUNNING_TARGET)

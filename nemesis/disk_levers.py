@@ -169,7 +169,7 @@ class CountingDisks(Protocol):
     """`FailingDisks` that count their requests."""
 
     async def use(self, node: str) -> DiskUse:
-        """Return the requests since the node's disk was mounted; none if it does not tell them."""
+        """Return the counts of writes, fsyncs and ENOSPC errors since the node's disk was mounted; zeros if unknown."""
         ...
 
 
@@ -185,5 +185,5 @@ class Corruption(Protocol):
         ...
 
     async def damaged(self, node: str, fault_id: str) -> bool:
-        """Whether the byte, read again, is another one than it was."""
+        """Read the byte that this fault has corrupted, and return whether it differs from its original value."""
         ...

@@ -239,37 +239,38 @@ class FaultRun:
     async def inject(self) -> Record:
         """Inject the fault and prove it. Never raises, except when cancelled."""
         if self.injected is not None:
-            return self._refused(Action.INJECT, "was injected before")
+            return self._unattempted_record(Action.INJECT, "was injected before")
         self._injection_began = True
-        self.injected = await self._run_half(
+        self.injected = await self._act_and_prove(
             Action.INJECT,
             lambda: self.fault.inject(self.world, self.id),
             lambda: self.fault.prove_injected(self.world),
         )
         self._injection_began = not self.injected.skipped
-        if isinstance(moment := self.injected.evidence.get("moment"), Mapping):
-            self.world.ledger.moments[self.id] = moment
+        trigger_evidence = self.injected.evidence.get("moment")  # of a fault with the option when=
+        if isinstance(trigger_evidence, Mapping):
+            self.world.ledger.moments[self.id] = trigger_evidence
         return self.injected
 
     async def heal(self) -> Record:
         """Heal the fault and prove that. Never raises, except when cancelled; may be called again if it was not
         proven."""
         if not self._injection_began:
-            return self._refused(Action.HEAL, "was never injected")
-        self.healed = await self._run_half(
+            return self._unattempted_record(Action.HEAL, "was never injected")
+        self.healed = await self._act_and_prove(
             Action.HEAL, lambda: self.fault.heal(self.world), lambda: self.fault.prove_healed(self.world)
         )
         return self.healed
 
-    async def _run_half(
+    async def _act_and_prove(
         self, action: Action, act: Callable[[], Awaitable[Done]], prove: Callable[[], Awaitable[Proof]]
     ) -> Record:
         """Carry out an injection or a healing with `act`, verify it with `prove`, and return the record of both.
 
         An exception of either is not raised, and becomes the reason why the record is not verified.
         """
-        done = nothing = Done((), "nothing", self.world.now_ns())
-        is_missed = False
+        done = nothing_done = Done((), "nothing", self.world.now_ns())
+        had_no_occasion = False
         try:
             done = await act()
             if self.world.topic_watch is not None:
@@ -282,8 +283,12 @@ class FaultRun:
             proof = Proof.of(False, reason=str(error), error=type(error).__name__)
         except Exception as error:  # a broken lever or probe must not end the run: it makes the verdict unknown
             proof = Proof.of(False, reason=str(error) or repr(error), error=type(error).__name__)
-            is_missed = isinstance(error, MissedError) and action is Action.INJECT and done is nothing
+            had_no_occasion = isinstance(error, MissedError) and action is Action.INJECT and done is nothing_done
         self._note_change_of_members(done, proof)
+        return self._record(action, done, proof, skipped=had_no_occasion and self.world.ledger.skips_missed)
+
+    def _record(self, action: Action, done: Done, proof: Proof, *, skipped: bool) -> Record:
+        """Combine what an injection or a healing did, and its proof, into one record for the history."""
         return Record(
             id=self.id,
             action=action,
@@ -297,11 +302,14 @@ class FaultRun:
             cut=done.cut,
             permanent=self.fault.permanent,
             t_begun_ns=done.t_begun_ns,
-            skipped=is_missed and self.world.ledger.skips_missed,
+            skipped=skipped,
         )
 
     def _note_change_of_members(self, done: Done, proof: Proof) -> None:
-        """Keep the ledger's list of unfinished additions and removals up to date."""
+        """If this fault adds or removes cluster members, mark that change as unfinished unless it is proven.
+
+        An unfinished change blocks the removal of other nodes, which could cost the quorum.
+        """
         kind = self.fault.kind
         if not done.targets or kind not in MODULES or not effects_of(kind).has(*CHANGES_MEMBERS):
             return
@@ -310,7 +318,7 @@ class FaultRun:
         else:
             self.world.ledger.unfinished_changes[done.targets] = self.id
 
-    def _refused(self, action: Action, reason: str) -> Record:
+    def _unattempted_record(self, action: Action, reason: str) -> Record:
         """Return the unverified record of an injection or a healing that was not attempted, for this reason."""
         return Record(
             id=self.id,

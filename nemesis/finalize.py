@@ -10,7 +10,7 @@ from nemesis.fault import Done, MissedError, Proof, UnsupportedError
 from nemesis.kind import Kind
 from nemesis.request import FaultSpec, Request
 from nemesis.targets import BROKER_ROLES
-from nemesis.waiting import poll
+from nemesis.waiting import RepeatUntilTimeout
 from nemesis.world import LeverError, World
 
 
@@ -22,11 +22,14 @@ class Finalize:
 
     def __init__(self, asked: str) -> None:
         self.asked = asked
-        self._wanted: Mapping[str, str] = {}
+        self._raised_levels: Mapping[str, str] = {}
         self._brokers: tuple[str, ...] = ()
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Ask one broker to raise the features. Raises FaultError if the cluster has all of them already."""
+        """Finish an upgrade: ask one broker to raise the cluster's feature levels, such as Kafka's metadata.version.
+
+        Raises MissedError if no broker answers, or if no level changes.
+        """
         del fault_id
         if world.restarts is None:
             raise UnsupportedError("finalize: this cluster has no features that could be raised")
@@ -34,13 +37,15 @@ class Finalize:
         self._brokers = tuple(node for node, report in roles.items() if report.role in BROKER_ROLES and report.alive)
         if not self._brokers:
             raise MissedError("no broker answers")
-        before = await world.restarts.features(self._brokers[0])
+        old_levels = await world.restarts.features(self._brokers[0])
         begun_ns = world.now_ns()
-        raised = await world.restarts.finalize(self._brokers[0])
-        self._wanted = {name: level for name, level in raised.items() if before.get(name) != level}
-        if not self._wanted:
+        new_levels = await world.restarts.finalize(self._brokers[0])
+        self._raised_levels = {name: level for name, level in new_levels.items() if old_levels.get(name) != level}
+        if not self._raised_levels:
             raise MissedError("the cluster already uses all features of its version")
-        changes = (f"{name} from {before.get(name, 'nothing')} to {level}" for name, level in self._wanted.items())
+        changes = (
+            f"{name} from {old_levels.get(name, 'nothing')} to {level}" for name, level in self._raised_levels.items()
+        )
         return Done(self._brokers, f"changed {', '.join(changes)}", world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
@@ -49,17 +54,18 @@ class Finalize:
         confirmed_levels = dict[str, object]()
         assert restarts is not None
 
-        async def all_have_confirmed() -> bool:
-            for node in (node for node in self._brokers if node not in confirmed_levels):
+        async for _ in RepeatUntilTimeout(world, world.patience.member_s):
+            unconfirmed_brokers = [node for node in self._brokers if node not in confirmed_levels]
+            for node in unconfirmed_brokers:
                 try:
-                    features = await restarts.features(node)
+                    reported_levels = await restarts.features(node)
                 except LeverError:
                     continue
-                if self._wanted.items() <= features.items():
-                    confirmed_levels[node] = dict(self._wanted)
-            return len(confirmed_levels) == len(self._brokers)
-
-        return Proof.of(await poll(world, all_have_confirmed, world.patience.member_s), **confirmed_levels)
+                if self._raised_levels.items() <= reported_levels.items():
+                    confirmed_levels[node] = dict(self._raised_levels)
+            if len(confirmed_levels) == len(self._brokers):
+                return Proof.of(True, **confirmed_levels)
+        return Proof.of(False, **confirmed_levels)
 
     async def heal(self, world: World) -> Done:
         """Nothing to heal: the step cannot be undone."""

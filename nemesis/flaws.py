@@ -118,6 +118,7 @@ class _FlawedPortFilter(_FlawedLever):
 
 class _FlawedHeldConnections(_FlawedLever):
     async def hold(self, fault_id: str, pairs: frozenset[Pair]) -> int:
+        """Stall the hosts' open connections and return their number, or with a planted flaw only pretend to."""
         return len(pairs) if LeverFlaw.NO_CUT in self._flaws else int(await self._real.hold(fault_id, pairs))
 
     async def release(self, fault_id: str) -> str:
@@ -134,6 +135,7 @@ class _FlawedLinks(_FlawedLever):
         return str(await self._real.worsen(fault_id, lines))
 
     async def mend(self, fault_id: str) -> str:
+        """End a fault's delay, loss etc., or with a planted flaw only pretend to."""
         return "mended" if LeverFlaw.NO_MEND in self._flaws else str(await self._real.mend(fault_id))
 
 
@@ -212,6 +214,7 @@ class _FlawedDisks(_FlawedLever):
 
 class _FlawedFailingDisks(_FlawedLever):
     async def trouble(self, node: str, fault_id: str, trouble: DiskFailure, delay_s: float) -> str:
+        """Make the node's disk fail, or with a planted flaw only pretend to."""
         if LeverFlaw.NO_DISK_FAULT in self._flaws:
             return f"the disk of {node}: {trouble.value}"
         return str(await self._real.trouble(node, fault_id, trouble, delay_s))

@@ -24,9 +24,9 @@ class FullRestart(Roll):
     """
 
     async def _roll(
-        self, world: World, restarts: Restarts, fault_id: str, healings: list[asyncio.Future[Record]]
+        self, world: World, restarts: Restarts, fault_id: str, node_starts: list[asyncio.Future[Record]]
     ) -> None:
-        """Stop all targets, wait, and start them again. The future of each start is appended to `healings`.
+        """Stop all targets, wait, and start them again. The future of each start is appended to `node_starts`.
 
         Raises RollStoppedError if the requested order of the starts was given up for a node that may only be slow.
         """
@@ -35,9 +35,9 @@ class FullRestart(Roll):
             await self._await_process(world, restarts, node)
         await self._stop_by_stage(world, restarts, fault_id, roles)
         await asyncio.sleep(self._down_s(restarts))
-        starts = [self._start_in_order(steps, restarts, healings) for steps in self._sequences(roles)]
-        order_problems = await asyncio.gather(*starts)
-        start_records = await asyncio.gather(*healings)
+        sequence_starts = [self._start_in_order(steps, restarts, node_starts) for steps in self._start_sequences(roles)]
+        order_problems = await asyncio.gather(*sequence_starts)
+        start_records = await asyncio.gather(*node_starts)
         if all(record.verified is Verified.TRUE for record in start_records):
             await restarts.restore_emptied_groups(self._nodes)
         if any(order_problems):
@@ -50,13 +50,14 @@ class FullRestart(Roll):
         for stage in sorted({stage_of(roles[node]) for node in self._nodes}, reverse=True):
             nodes = [node for node in self._nodes if stage_of(roles[node]) == stage]
             steps = [self._new_step(world, restarts, fault_id, node, successors=None) for node in nodes]
-            await asyncio.gather(*(self.surroundings.half(step.run, Action.INJECT) for step in steps))
+            run_and_record = self.surroundings.half
+            await asyncio.gather(*(run_and_record(step.run, Action.INJECT) for step in steps))
 
     def _is_start_hindered(self) -> bool:
         """Return whether a slow start is excused: another fault is active, or some node has not been started yet."""
         return super()._is_start_hindered() or not all(step.restart.is_started for step in self._steps)
 
-    def _sequences(self, roles: Mapping[str, RoleReport]) -> list[list[Step]]:
+    def _start_sequences(self, roles: Mapping[str, RoleReport]) -> list[list[Step]]:
         """Group the nodes' restarts into lists that start in parallel: one for each role with ``start=ordered``, and
         otherwise one for each node."""
         sequences: dict[object, list[Step]] = {}
@@ -67,26 +68,35 @@ class FullRestart(Roll):
         return [*sequences.values()]
 
     async def _start_in_order(
-        self, steps: Sequence[Step], restarts: Restarts, healings: list[asyncio.Future[Record]]
+        self, steps: Sequence[Step], restarts: Restarts, node_starts: list[asyncio.Future[Record]]
     ) -> str:
         """Start each node when the port of the one before is open. If a port stays closed, start all the others.
 
-        If all then come up quickly, that node had waited for the others, which is recorded. If some are slow, the cause
-        is unknown, and a text about the broken order is returned. In all other cases the result is empty.
+        Return a text if the order was broken for a node that may only be slow; otherwise an empty one.
         """
         for number, step in enumerate(steps, 1):
-            start = self._begin_healing(step, restarts, healings)
+            start = self._start_in_background(step, restarts, node_starts)
             later_steps = steps[number:]
-            if not later_steps or await _opens_port(step):
-                continue
-            later_starts = [self._begin_healing(one, restarts, healings) for one in later_steps]
-            _, unfinished = await asyncio.wait([start, *later_starts], timeout=ALONE_S / USUAL_START_FACTOR)
-            if unfinished:
-                return f"{step.restart.node} opened no port in {ALONE_S:g} s, so the others were started out of order"
-            if not step.restart.failure:
-                restarts.report_blocked_start(step.restart.node, step.run.id, [one.restart.node for one in later_steps])
-            break
+            if later_steps and not await _opens_port(step):
+                later_starts = [self._start_in_background(later, restarts, node_starts) for later in later_steps]
+                return await _diagnose_stalled_start(step, later_steps, [start, *later_starts], restarts)
         return ""
+
+
+async def _diagnose_stalled_start(
+    stalled: Step, later_steps: Sequence[Step], starts: Sequence[asyncio.Future[Record]], restarts: Restarts
+) -> str:
+    """Find out whether a node that opened no port was waiting for the later nodes, which are now starting, too.
+
+    If all `starts` end quickly, it was: report that and return "". Otherwise return a text about the broken order.
+    """
+    node = stalled.restart.node
+    _, unfinished = await asyncio.wait(starts, timeout=ALONE_S / USUAL_START_FACTOR)
+    if unfinished:
+        return f"{node} opened no port in {ALONE_S:g} s, so the others were started out of order"
+    if not stalled.restart.failure:
+        restarts.report_blocked_start(node, stalled.run.id, [step.restart.node for step in later_steps])
+    return ""
 
 
 async def _opens_port(step: Step) -> bool:

@@ -17,8 +17,8 @@ from nemesis.kind import Drawn, Kind, Option
 from nemesis.network_levers import HeldConnections, HoldProbe
 from nemesis.option_values import CatalogueError, awaits_election
 from nemesis.request import FaultSpec, Request, names_in
-from nemesis.targets import PRODUCER, THAT_NODE, resolve
-from nemesis.waiting import poll, roles_for
+from nemesis.targets import PRODUCER, THAT_NODE, selected_hosts
+from nemesis.waiting import RepeatUntilTimeout, roles_for
 from nemesis.world import Pair, RoleReport, World
 
 PROBES_MAX: Final = 12
@@ -37,25 +37,22 @@ class Hold:
 
     def __init__(self, asked: str, *, word: str, to: str = "") -> None:
         self.asked = asked
-        self._word = word
-        self._to = to
+        self._target_selector = word
+        self._peer_selector = to
         self._fault_id = ""
         self._probes: dict[Pair, HoldProbe] = {}
-        self._early: list[Pair] = []  # whose probes arrived before the healing
-        self._abandoned = 0
+        self._leaking_pairs: list[Pair] = []  # whose probes arrived before the healing
+        self._abandoned_count = 0
 
     def pairs_among(
         self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
     ) -> tuple[tuple[str, ...], list[Pair]]:
-        """Return the targets, and one order of each pair of hosts whose connections are held. Raises FaultError without
-        any."""
+        """Return the target hosts, and the (target, peer) pairs whose connections are to stall, each link only once.
 
-        def hosts_of(word: str) -> list[str]:
-            named = {roles[node].host for node in resolve(word, roles, rng)}
-            return [host for host in hosts if host in named]
-
-        targets = hosts_of(self._word)
-        peers = hosts_of(self._to) if self._to else hosts
+        Raises FaultError if there is no such pair.
+        """
+        targets = selected_hosts(self._target_selector, hosts, roles, rng)
+        peers = selected_hosts(self._peer_selector, hosts, roles, rng) if self._peer_selector else hosts
         pairs = {frozenset((a, b)): (a, b) for a in targets for b in peers if a != b}
         if not pairs:
             raise FaultError(f"{self.asked}: there is no other host to which {' and '.join(targets)} could connect")
@@ -67,7 +64,7 @@ class Hold:
         Raises MissedError if no test connection can be opened.
         """
         holds = _holds(world)
-        roles = await roles_for("+".join(filter(None, (self._word, self._to))), world)
+        roles = await roles_for("+".join(filter(None, (self._target_selector, self._peer_selector))), world)
         targets, pairs = self.pairs_among(world.network.hosts(), roles, world.rng)
         self._probes = await _open_probes(world, fault_id, pairs)
         if not self._probes:
@@ -76,9 +73,7 @@ class Hold:
         begun_ns = world.now_ns()
         count = await holds.hold(fault_id, frozenset(pairs))
         what = f"{count} open connection{'' if count == 1 else 's'} of {', '.join(targets)} deliver nothing"
-        producers = {report.host for report in roles.values() if PRODUCER in report.clients}
-        holds_producers = any(producers.intersection(pair) for pair in pairs)
-        evidence: dict[str, object] = {"connections": count, "holds_producers": holds_producers}
+        evidence: dict[str, object] = {"connections": count, "holds_producers": _involves_producer(pairs, roles)}
         return Done(targets, what, world.now_ns(), evidence, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
@@ -99,11 +94,12 @@ class Hold:
     async def heal(self, world: World) -> Done:
         """Count the connections that their clients have given up, and let all packets pass again."""
         holds = _holds(world)
-        self._abandoned = await holds.abandoned(self._fault_id)
-        self._early = self._arrived_on_old()
-        lever = await holds.release(self._fault_id)
-        what = f"the held connections deliver again; clients had given up {self._abandoned} with a request in them"
-        return Done((), what, world.now_ns(), {"lever": lever, "abandoned": self._abandoned})
+        self._abandoned_count = await holds.abandoned(self._fault_id)
+        self._leaking_pairs = self._arrived_on_old()
+        release_text = await holds.release(self._fault_id)
+        count = self._abandoned_count
+        what = f"the held connections deliver again; clients had given up {count} with a request in them"
+        return Done((), what, world.now_ns(), {"lever": release_text, "abandoned": self._abandoned_count})
 
     async def prove_healed(self, world: World) -> Proof:
         """Return the proof that the test bytes in the held connections arrive now, and had not arrived before.
@@ -111,18 +107,22 @@ class Hold:
         Its evidence says so if the fault has tested nothing, since no request is known to have arrived late.
         """
         try:
-            missing = await self._await_probes(world, of_old=True)
-            late = [pair for pair in self._arrived_on_old() if pair not in self._early]
+            still_held = await self._await_probes(world, of_old=True)
+            arrived_after_healing = [pair for pair in self._arrived_on_old() if pair not in self._leaking_pairs]
         finally:
             await _holds(world).end(self._fault_id)
-        is_proven = not missing and not self._early
+        is_proven = not still_held and not self._leaking_pairs
         notes: dict[str, str] = {}
-        if is_proven and not late:
+        if is_proven and not arrived_after_healing:
             notes[NO_EFFECT] = ALL_CUT
-        elif is_proven and not self._abandoned:
+        elif is_proven and not self._abandoned_count:
             notes[NO_EFFECT] = NOT_ABANDONED
         return Proof.of(
-            is_proven, late=len(late), not_held=_render_pairs(self._early), still_held=_render_pairs(missing), **notes
+            is_proven,
+            late=len(arrived_after_healing),
+            not_held=_render_pairs(self._leaking_pairs),
+            still_held=_render_pairs(still_held),
+            **notes,
         )
 
     def _arrived_on_old(self) -> list[Pair]:
@@ -130,15 +130,16 @@ class Hold:
         return [pair for pair, probe in self._probes.items() if probe.arrivals().old]
 
     async def _await_probes(self, world: World, *, of_old: bool) -> list[Pair]:
-        """Wait for the bytes of the old or of the new connections; return the uncut pairs on which they do not come."""
-        missing: list[Pair] = []
+        """Wait for the test bytes on the connections from before the fault (`of_old`), or on those opened during it.
 
-        async def all_arrived() -> bool:
+        Return the pairs of hosts whose bytes have not arrived in time, except those that another fault cuts.
+        """
+        timeout_s = world.patience.line_s + _holds(world).retransmission_s(self._fault_id)
+        async for _ in RepeatUntilTimeout(world, timeout_s):
             arrivals = {pair: self._probes[pair].arrivals() for pair in _uncut(world, list(self._probes))}
-            missing[:] = [pair for pair, arrived in arrivals.items() if not (arrived.old if of_old else arrived.new)]
-            return not missing
-
-        await poll(world, all_arrived, world.patience.line_s + _holds(world).retransmission_s(self._fault_id))
+            missing = [pair for pair, arrived in arrivals.items() if not (arrived.old if of_old else arrived.new)]
+            if not missing:
+                break
         return missing
 
 
@@ -147,6 +148,12 @@ async def _open_probes(world: World, fault_id: str, pairs: Sequence[Pair]) -> di
     probed_pairs = _uncut(world, pairs)[:PROBES_MAX]
     probes = await asyncio.gather(*(_holds(world).probe(fault_id, pair) for pair in probed_pairs))
     return {pair: probe for pair, probe in zip(probed_pairs, probes, strict=True) if probe is not None}
+
+
+def _involves_producer(pairs: Sequence[Pair], roles: Mapping[str, RoleReport]) -> bool:
+    """Return whether a host in one of these pairs runs producers."""
+    producer_hosts = {report.host for report in roles.values() if PRODUCER in report.clients}
+    return any(producer_hosts.intersection(pair) for pair in pairs)
 
 
 def _uncut(world: World, pairs: Sequence[Pair]) -> list[Pair]:
@@ -174,7 +181,7 @@ def _parse_hold(request: Request) -> FaultSpec:
             f"{request.text}: hold cannot wait for an election; add when=elected, and name {THAT_NODE}"
         )
     names = names_in(request.text, target if peers is None else f"{target}+{peers}")
-    return request.spec(lambda asked: Hold(asked, word=target, to=peers or ""), names=names)
+    return request.spec(lambda description: Hold(description, word=target, to=peers or ""), names=names)
 
 
 HOLD: Final = Kind(

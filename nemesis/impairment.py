@@ -197,18 +197,23 @@ class _Expectation:
             early_share = sum(delay < early_limit_ms for delay in probes.delays_ms) / probes.arrived
             yield from self._compare_share("early", early_share, intended.reorder, unchanged.reorder, probes.arrived)
 
-    def _compare_share(self, label: str, seen: float, intended: float, unchanged: float, count: int) -> Iterator[str]:
-        """Yield a text if the share seen among `count` probes differs from the intended one by more than chance."""
-        if self.may_be_worse and seen >= intended:
+    def _compare_share(
+        self, label: str, measured: float, intended: float, unchanged: float, count: int
+    ) -> Iterator[str]:
+        """Yield a text if a measured share of `count` probes, such as the lost ones, is not the intended share.
+
+        It must be within sampling error of `intended`, and nearer to it than to the link's old share, `unchanged`.
+        """
+        if self.may_be_worse and measured >= intended:
             return
         standard_deviation = math.sqrt(intended * (1 - intended) / max(1, count))
         tolerance = CHANCE_LIMIT * standard_deviation + SLACK
-        if abs(seen - intended) > tolerance or _looks_unchanged(seen, intended, unchanged):
-            yield f"{seen:.1%} {label} where {intended:.1%} are meant"
+        if abs(measured - intended) > tolerance or _looks_unchanged(measured, intended, unchanged):
+            yield f"{measured:.1%} {label} where {intended:.1%} are meant"
 
     def delay_deviations(self, probes: _Probes) -> Iterator[str]:
         """Compare the median delays of the fastest and the slowest link with the intended delay."""
-        if self.intended.reorder >= REORDER_MOST:
+        if self.intended.reorder >= REORDER_MOST:  # reordered packets skip the delay, so the median would hide it
             return
         intended_ms = self.intended.delay_s * 1000
         unchanged_ms = self.unchanged.delay_s * 1000
@@ -217,7 +222,8 @@ class _Expectation:
         for seen_ms in sorted({min(probes.medians_ms), max(probes.medians_ms)}):
             if self.may_be_worse and seen_ms >= intended_ms:
                 continue
-            if not shortest_ms <= seen_ms <= longest_ms or _looks_unchanged(seen_ms, intended_ms, unchanged_ms):
+            is_in_range = shortest_ms <= seen_ms <= longest_ms
+            if not is_in_range or _looks_unchanged(seen_ms, intended_ms, unchanged_ms):
                 yield f"{seen_ms:.2f} ms where {intended_ms:g} ms are meant"
 
     def jitter_deviations(self, probes: _Probes) -> Iterator[str]:
@@ -234,13 +240,15 @@ class _Expectation:
         limit_bps = self.intended.rate_bps
         least_share = 0 if self.may_be_worse else RATE_LEAST
         for rate_bps in probes.rates_bps:
-            if limit_bps and not least_share <= rate_bps / limit_bps <= RATE_MOST:
+            fits_limit = not limit_bps or least_share <= rate_bps / limit_bps <= RATE_MOST
+            fits_old_limit = rate_bps <= RATE_MOST * self.unchanged.rate_bps
+            if not fits_limit:
                 yield f"{rate_bps / 1e6:.2f} Mbit/s where {limit_bps / 1e6:g} are meant"
-            elif self._must_be_faster() and rate_bps <= RATE_MOST * self.unchanged.rate_bps:
+            elif self._must_be_faster() and fits_old_limit:
                 yield f"{rate_bps / 1e6:.2f} Mbit/s where more are meant"
 
     def _must_be_faster(self) -> bool:
-        """Whether the probes must show that the lever has lifted or raised a rate limit."""
+        """Whether the link's old rate limit (in `unchanged`) was lifted or raised, so that probes must exceed it."""
         if self.may_be_worse or not self.unchanged.rate_bps:
             return False
         return not self.intended.rate_bps or self.intended.rate_bps > self.unchanged.rate_bps

@@ -14,7 +14,7 @@ from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.request import FaultSpec, Request
 from nemesis.targets import RESTARTED, TargetError, has_leader, in_each_group, resolve
-from nemesis.waiting import election_evidence, moment_of, poll, roles_for
+from nemesis.waiting import RepeatUntilTimeout, election_evidence, moment_of, roles_for
 from nemesis.world import Configuration, Members, Moment, Role, RoleReport, World
 
 LEADER = "leader"
@@ -29,8 +29,8 @@ class Transfer:
 
     def __init__(self, asked: str) -> None:
         self.asked = asked
-        self._before: dict[str, dict[str, int]] = {}  # by node: the term of each group in which it followed
-        self._leading = ""  # the restarted node, if it needed no transfer
+        self._terms_before: dict[str, dict[str, int]] = {}  # by node: the term of each group in which it followed
+        self._already_leading_node = ""  # the restarted node, if it needed no transfer
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Ask the leader of each target's group to hand over to the target.
@@ -45,34 +45,37 @@ class Transfer:
         if target_word == RESTARTED:
             roles = await _await_roles_with(nodes[0], world)
             if _leads_newest_terms(roles[nodes[0]], roles):
-                self._leading = nodes[0]
+                self._already_leading_node = nodes[0]
                 return Done(nodes, f"{nodes[0]} leads already", world.now_ns())
+        return await self._transfer_to(nodes, roles, members, world)
+
+    async def _transfer_to(
+        self, nodes: tuple[str, ...], roles: Mapping[str, RoleReport], members: Members, world: World
+    ) -> Done:
+        """Request a leadership transfer to each of these followers, and keep their current terms for the proof."""
         for node in nodes:
             _check_is_follower(node, roles[node])
-        self._before = {node: _followed_terms(roles[node], roles) for node in nodes}
+        self._terms_before = {node: _followed_terms(roles[node], roles) for node in nodes}
         begun_ns = world.now_ns()
         descriptions = [await members.transfer(node) for node in nodes]
-        evidence: dict[str, object] = {
-            "terms_before": {node: max(terms.values()) for node, terms in self._before.items()}
-        }
-        return Done(nodes, "; ".join(descriptions), world.now_ns(), evidence, t_begun_ns=begun_ns)
+        newest_terms = {node: max(terms.values()) for node, terms in self._terms_before.items()}
+        return Done(nodes, "; ".join(descriptions), world.now_ns(), {"terms_before": newest_terms}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Wait until every target has led a newer term in each group in which it followed."""
-        if self._leading:
-            return Proof.of(True, leads_already=self._leading)
-        evidence: dict[str, object] = {}
-
-        async def have_all_led() -> bool:
+        if self._already_leading_node:
+            return Proof.of(True, leads_already=self._already_leading_node)
+        new_leaders: dict[str, object] = {}
+        async for _ in RepeatUntilTimeout(world, world.patience.promote_s):
             roles = await world.roles.roles()
-            for node, terms_before in self._before.items():
+            for node, terms_before in self._terms_before.items():
                 led_terms = _newly_led_terms(roles.get(node), terms_before)
                 if led_terms.keys() == terms_before.keys():
-                    evidence[node] = {"leads_term": max(led_terms.values())}
-            return all(node in evidence for node in self._before)
-
-        holds = await poll(world, have_all_led, world.patience.promote_s)
-        return Proof.of(holds and bool(self._before), **evidence)
+                    new_leaders[node] = {"leads_term": max(led_terms.values())}
+            if all(node in new_leaders for node in self._terms_before):
+                has_targets = bool(self._terms_before)
+                return Proof.of(has_targets, **new_leaders)
+        return Proof.of(False, **new_leaders)
 
     async def heal(self, world: World) -> Done:
         """Nothing to heal: the new leader keeps its lead."""
@@ -96,12 +99,13 @@ class Add:
         self._node = ""
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Start a spare and add it. Raises FaultError if the group has none left."""
+        """Start a spare node and add it to the named group, or to a random one. Raises FaultError if no spare is
+        left."""
         del fault_id
         members = _members(world)
         roles = await world.roles.roles()
         groups = list(dict.fromkeys(report.group for report in roles.values() if report.group))
-        self._groups = _groups_on_nodes_of(roles, self.asked or world.rng.choice(groups))
+        self._groups = _groups_sharing_nodes(roles, self.asked or world.rng.choice(groups))
         node = await members.spare(self._groups[0])
         if node is None:
             raise FaultError(f"{self._groups[0]} has no spare node left to add")
@@ -111,7 +115,7 @@ class Add:
 
     async def prove_injected(self, world: World) -> Proof:
         """Every member that answers reports a committed configuration in which the node votes, the node too."""
-        return await _prove_in_all(world, self._groups, self._node, votes=True)
+        return await _prove_membership_in_all(world, self._groups, self._node, votes=True)
 
     async def heal(self, world: World) -> Done:
         """Take the node out again; its process runs on and must not disturb the group."""
@@ -122,8 +126,8 @@ class Add:
         return Done((self._node,), what, world.now_ns())
 
     async def prove_healed(self, world: World) -> Proof:
-        """Every other member that answers reports a committed configuration without the node."""
-        return await _prove_in_all(world, self._groups, self._node, votes=self.permanent)
+        """Wait until the members agree that the node no longer votes, or, after a permanent addition, that it does."""
+        return await _prove_membership_in_all(world, self._groups, self._node, votes=self.permanent)
 
 
 class Remove:
@@ -139,7 +143,7 @@ class Remove:
         self, asked: str, *, word: str = "", back: bool = False, stop: bool = True, by_elected: bool = False
     ) -> None:
         self.asked = asked
-        self._word = word or asked
+        self._target_selector = word or asked
         self.permanent = not back
         self._stop = stop
         self._by_elected = by_elected
@@ -154,15 +158,7 @@ class Remove:
         """
         del fault_id
         members = _members(world)
-        roles = await roles_for(LEADER, world)
-        nodes = resolve(self._word, roles, world.rng)
-        if len(nodes) != 1:
-            raise FaultError(f"{self._word} means {len(nodes)} nodes, and members are removed one at a time")
-        self._node = nodes[0]
-        group = roles[self._node].group
-        self._groups = _groups_on_nodes_of(roles, group)
-        if not await _is_voter(members, self._groups, self._node):
-            raise FaultError(f"{self._node} is not a voter of {group}")
+        await self._choose_voter(world, members)
         new_leader = ""
         evidence: dict[str, object] = {}
         if self._by_elected:
@@ -173,11 +169,23 @@ class Remove:
         begun_ns = world.now_ns()
         self._was_requested = True
         description = await members.leave(self._node, stop=self._stop, by=new_leader)
-        return Done(nodes, description, world.now_ns(), evidence, t_begun_ns=begun_ns)
+        return Done((self._node,), description, world.now_ns(), evidence, t_begun_ns=begun_ns)
+
+    async def _choose_voter(self, world: World, members: Members) -> None:
+        """Set the node to remove and its replication groups. Raises FaultError unless the target is a single voter."""
+        roles = await roles_for(LEADER, world)
+        nodes = resolve(self._target_selector, roles, world.rng)
+        if len(nodes) != 1:
+            raise FaultError(f"{self._target_selector} means {len(nodes)} nodes, and members are removed one at a time")
+        self._node = nodes[0]
+        group = roles[self._node].group
+        self._groups = _groups_sharing_nodes(roles, group)
+        if not await _is_voter(members, self._groups, self._node):
+            raise FaultError(f"{self._node} is not a voter of {group}")
 
     async def prove_injected(self, world: World) -> Proof:
         """Every other member that answers reports a committed configuration without the node."""
-        return await _prove_in_all(world, self._groups, self._node, votes=False)
+        return await _prove_membership_in_all(world, self._groups, self._node, votes=False)
 
     async def heal(self, world: World) -> Done:
         """Add the node again if it shall come back; it keeps its disk."""
@@ -190,7 +198,7 @@ class Remove:
 
     async def prove_healed(self, world: World) -> Proof:
         """Wait until the members agree that the node votes again, or, after a permanent removal, that it does not."""
-        return await _prove_in_all(world, self._groups, self._node, votes=not self.permanent)
+        return await _prove_membership_in_all(world, self._groups, self._node, votes=not self.permanent)
 
 
 async def _is_voter(members: Members, groups: Sequence[str], node: str) -> bool:
@@ -204,21 +212,18 @@ async def _is_voter(members: Members, groups: Sequence[str], node: str) -> bool:
 
 async def _await_roles_with(node: str, world: World) -> Mapping[str, RoleReport]:
     """Return the roles when a node that has just started answers and the groups have leaders, or at the time limit."""
-    last_roles: list[Mapping[str, RoleReport]] = []
-
-    async def has_joined() -> bool:
-        last_roles[:] = [roles := await world.roles.roles()]
-        return roles[node].alive and has_leader(LEADER, roles)
-
-    await poll(world, has_joined, world.patience.start_s)
-    return last_roles[0]
+    async for _ in RepeatUntilTimeout(world, world.patience.start_s):
+        roles = await world.roles.roles()
+        if roles[node].alive and has_leader(LEADER, roles):
+            break
+    return roles
 
 
 def _leads_newest_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> bool:
     """Whether a node answers and leads each of its groups in the newest term that any node reports."""
-    for part in in_each_group([report]):
-        term = part.epoch or 0
-        if part.role is not Role.MASTER or term < _term_of(roles, part.group):
+    for replica in in_each_group([report]):
+        term = replica.epoch or 0
+        if replica.role is not Role.MASTER or term < _newest_term(roles, replica.group):
             return False
     return report.alive
 
@@ -228,9 +233,9 @@ def _newly_led_terms(report: RoleReport | None, terms_before: Mapping[str, int])
     if report is None or not report.alive:
         return {}
     terms = {}
-    for part in in_each_group([report]):
-        if part.group in terms_before and _leads_anew(part, terms_before[part.group]):
-            terms[part.group] = part.epoch or 0
+    for replica in in_each_group([report]):
+        if replica.group in terms_before and _leads_anew(replica, terms_before[replica.group]):
+            terms[replica.group] = replica.epoch or 0
     return terms
 
 
@@ -244,80 +249,87 @@ def _check_is_follower(node: str, report: RoleReport) -> None:
 
 def _followed_terms(report: RoleReport, roles: Mapping[str, RoleReport]) -> dict[str, int]:
     """Return the newest term of each group in which a node follows."""
-    return {group: _term_of(roles, group) for group in _followed_groups(report)}
+    return {group: _newest_term(roles, group) for group in _followed_groups(report)}
 
 
 def _followed_groups(report: RoleReport) -> list[str]:
     return [part.group for part in in_each_group([report]) if part.role is Role.SLAVE]
 
 
-def _groups_on_nodes_of(roles: Mapping[str, RoleReport], name: str) -> list[str]:
+def _groups_sharing_nodes(roles: Mapping[str, RoleReport], name: str) -> list[str]:
     """Return the groups whose members change together with those of the group `name`.
 
     Usually that is only this group. Partitions share their nodes, so the name of one partition, or of the nodes' role,
     stands for all partitions.
     """
-    node_groups = set()
+    hosting_groups = set()
     for report in roles.values():
-        if any(part.group == name for part in report.parts):
-            node_groups.add(report.group)
-    if not node_groups:
-        node_groups = {name}
-    nodes = [report for report in roles.values() if report.group in node_groups]
-    groups = {part.group for part in in_each_group(nodes) if part.role is not Role.UNKNOWN}
+        if any(replica.group == name for replica in report.parts):
+            hosting_groups.add(report.group)
+    if not hosting_groups:
+        hosting_groups = {name}
+    hosting_nodes = [report for report in roles.values() if report.group in hosting_groups]
+    groups = {replica.group for replica in in_each_group(hosting_nodes) if replica.role is not Role.UNKNOWN}
     return sorted(groups) or [name]
 
 
-async def _prove_in_all(world: World, groups: Sequence[str], node: str, *, votes: bool) -> Proof:
+async def _prove_membership_in_all(world: World, groups: Sequence[str], node: str, *, votes: bool) -> Proof:
     """Prove that `node` is a voter in each group, or with ``votes=False`` in none.
 
     Return the first proof that fails, or else that of the last group.
     """
     proof = Proof.of(False)
     for group in groups:
-        if (proof := await _prove_in(world, group, node, votes=votes)).verified is not Verified.TRUE:
+        proof = await _prove_membership(world, group, node, votes=votes)
+        if proof.verified is not Verified.TRUE:
             break
     return proof
 
 
-async def _prove_in(world: World, group: str, node: str, *, votes: bool) -> Proof:
+async def _prove_membership(world: World, group: str, node: str, *, votes: bool) -> Proof:
     """Wait until the members of a group agree that `node` is a voter, or with ``votes=False`` that it is none."""
     members = _members(world)
-    last_answers: dict[str, Configuration] = {}
-
-    async def members_agree() -> bool:
-        last_answers.clear()
-        last_answers.update(await members.configurations(group))
-        return _agreed(last_answers, node, votes=votes)
-
-    holds = bool(node) and await poll(world, members_agree, world.patience.member_s)
+    if not node:  # the injection failed before it had chosen one
+        return Proof.of(False, configurations={})
+    async for _ in RepeatUntilTimeout(world, world.patience.member_s):
+        last_answers = await members.configurations(group)
+        have_agreed = _voters_agree(last_answers, node, votes=votes)
+        if have_agreed:
+            break
     evidence = {
-        name: {"voters": sorted(one.voters), "learners": sorted(one.learners), "committed": one.committed}
-        for name, one in last_answers.items()
+        name: {"voters": sorted(answer.voters), "learners": sorted(answer.learners), "committed": answer.committed}
+        for name, answer in last_answers.items()
     }
-    return Proof.of(holds, configurations=evidence)
+    return Proof.of(have_agreed, configurations=evidence)
 
 
-def _agreed(known: Mapping[str, Configuration], node: str, *, votes: bool) -> bool:
+def _voters_agree(reported: Mapping[str, Configuration], node: str, *, votes: bool) -> bool:
     """Whether a majority of voters reports one committed configuration, with `node` if it `votes` and else without it.
 
-    `known` has the configuration that each answering node reports. No voter among them may disagree.
+    `reported` has the configuration that each answering node reports. No voter among them may disagree.
     """
-    answers = dict(known)
+    answers = dict(reported)
     if not votes:
         answers.pop(node, None)  # a removed node may never learn of its removal
-    confirming = {name for name, answer in answers.items() if name in answer.voters}
-    if not all(answers[name].committed for name in confirming):
+    voters = _agreed_voters(answers)
+    if voters is None:
         return False
-    voter_sets = {answers[name].voters for name in confirming}
-    if len(voter_sets) != 1:
-        return False
+    if votes:
+        return node in voters and node in answers
+    return node not in voters
+
+
+def _agreed_voters(answers: Mapping[str, Configuration]) -> frozenset[str] | None:
+    """Return the set of voters that a majority of them reports as committed; None if there is none or one differs."""
+    voter_answers = {node: answer for node, answer in answers.items() if node in answer.voters}
+    voter_sets = {answer.voters for answer in voter_answers.values()}
+    all_committed = all(answer.committed for answer in voter_answers.values())
+    if len(voter_sets) != 1 or not all_committed:
+        return None
     (voters,) = voter_sets
-    answering_voters = answers.keys() & voters
-    has_majority = len(confirming) > len(voters) // 2
-    if confirming != answering_voters or not has_majority:
-        return False
-    return node in confirming if votes else node not in voters
+    has_majority = len(voter_answers) > len(voters) // 2
+    all_know_that_they_vote = all(node in voter_answers for node in answers if node in voters)
+    return voters if has_majority and all_know_that_they_vote else None
 
 
 def _members(world: World) -> Members:
@@ -334,7 +346,7 @@ def _leads_anew(report: RoleReport, before: int) -> bool:
     return has_no_terms or (report.epoch or 0) > before
 
 
-def _term_of(roles: Mapping[str, RoleReport], group: str) -> int:
+def _newest_term(roles: Mapping[str, RoleReport], group: str) -> int:
     """Return the newest term that a member of the group reports, or 0."""
     members = [report for report in in_each_group(roles.values()) if report.group == group]
     return max((member.epoch or 0 for member in members), default=0)
@@ -361,9 +373,9 @@ TRANSFER: Final = Kind(
 
 def _parse_add(request: Request) -> FaultSpec:
     """Return the step for a text such as ``add:broker-a,back=yes``."""
-    back = request.switch("back")
+    removes_at_healing = request.switch("back")
     group = request.asked
-    return request.spec(lambda _: Add(group, back=back), shown={}, names=(group,) if group else ())
+    return request.spec(lambda _: Add(group, back=removes_at_healing), shown={}, names=(group,) if group else ())
 
 
 _ADDITION: Final = (Effect.ADDS_MEMBER, Need.MEMBERSHIP, Need.SPARE_NODE, Need.RUNNING_TARGET)
@@ -384,12 +396,16 @@ ADD: Final = Kind(
 
 def _parse_remove(request: Request) -> FaultSpec:
     """Return the step for a text such as ``remove:follower,back=yes,stop=no,by=elected``."""
-    back = request.switch("back")
+    returns_at_healing = request.switch("back")
     stop = request.switch("stop", "yes")
     by = request.options.get("by", "")
     if by not in ("", Moment.ELECTED):
         raise CatalogueError(f"{request.text}: by={by}{render_nearest(by, [Moment.ELECTED.value])}")
-    return request.spec(lambda asked: Remove(asked, word=request.word, back=back, stop=stop, by_elected=bool(by)))
+    return request.spec(
+        lambda description: Remove(
+            description, word=request.word, back=returns_at_healing, stop=stop, by_elected=bool(by)
+        )
+    )
 
 
 _REMOVAL: Final = (Effect.REMOVES_MEMBER, Need.MEMBERSHIP, Need.RUNNING_TARGET)

@@ -45,12 +45,12 @@ class AtMoment:
         self, inner: Fault, make: Callable[[str], Fault], trigger: Trigger, asked: str, *, needs_roles: bool
     ) -> None:
         self.inner = inner  # until the moment has come, it stands for the fault without having a node
-        self._make = make
+        self._fault_for_node = make
         self._trigger = trigger
         self._needs_roles = needs_roles
         self._was_triggered = False
-        self._held: tuple[FileTrap, FileOperation] | None = None
-        self._is_moment_lost = False  # another fault has restarted the node that was held
+        self._blocked_operation: tuple[FileTrap, FileOperation] | None = None
+        self._was_node_restarted = False  # another fault has restarted the node that was held
         self.kind = inner.kind
         self.asked = asked
         self.permanent = inner.permanent
@@ -60,31 +60,35 @@ class AtMoment:
 
         Return what it did, with the trigger as further evidence. Raises what the fault raises, and MomentMissedError.
         """
-        with contextlib.ExitStack() as at_end:
+        with contextlib.ExitStack() as cleanup:
             earlier_roles = asyncio.ensure_future(world.roles.roles())  # the wait begins without their answer
-            at_end.callback(earlier_roles.cancel)
-            node, trigger_evidence = await self._await_trigger(world, earlier_roles, at_end)
-            moment_ns = world.now_ns()
+            cleanup.callback(earlier_roles.cancel)
+            node, trigger_evidence = await self._await_trigger(world, earlier_roles, cleanup)
+            triggered_ns = world.now_ns()
             await asyncio.sleep(self._trigger.after_s)
-            if not self._needs_roles:
+            if not self._needs_roles:  # asking the nodes again could delay the fault by seconds
                 world = dataclasses.replace(world, roles=_EarlierRoles(world, await earlier_roles))
-            self.inner = self._make(node)
+            self.inner = self._fault_for_node(node)
             self._was_triggered = True
-            if self._held is not None and isinstance(self.inner, Terminate):  # a node must run to shut down
-                file_trap, _operation = self._held
-                file_trap.release()
+            self._unblock_for_clean_shutdown()
             begun_ns = world.now_ns()
             done = await self.inner.inject(world, fault_id)
-        if self._held is not None:
-            done = self._at_operation(world, done, *self._held)
-            begun_ns = moment_ns  # a held node may answer nobody, so the fault has acted since then
+        if self._blocked_operation is not None:
+            done = self._note_file_operation(world, done, *self._blocked_operation)
+            begun_ns = triggered_ns  # a held node may answer nobody, so the fault has acted since then
         elif done.t_begun_ns is not None:
             begun_ns = done.t_begun_ns
         return dataclasses.replace(done, evidence={**trigger_evidence, **done.evidence}, t_begun_ns=begun_ns)
 
+    def _unblock_for_clean_shutdown(self) -> None:
+        """If the fault is a SIGTERM, release the node that is blocked at a file operation: it must run to shut down."""
+        if self._blocked_operation is not None and isinstance(self.inner, Terminate):
+            trap, _operation = self._blocked_operation
+            trap.release()
+
     async def prove_injected(self, world: World) -> Proof:
         """Return the wrapped fault's proof, or a failed one if the process that triggered it was replaced first."""
-        if self._is_moment_lost:
+        if self._was_node_restarted:
             return Proof.of(False, reason="the node was started again between its file operation and the fault")
         return await self.inner.prove_injected(world)
 
@@ -96,40 +100,47 @@ class AtMoment:
         """Return the wrapped fault's proof of healing; one that holds if its trigger never occurred."""
         return await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
 
-    def _at_operation(self, world: World, done: Done, trap: FileTrap, operation: FileOperation) -> Done:
+    def _note_file_operation(self, world: World, done: Done, trap: FileTrap, operation: FileOperation) -> Done:
         """Return `done` with the file operation that triggered the fault added to its description.
 
         Also note whether that node was restarted meanwhile, and tell `trap` if it has crashed at the operation.
         """
-        self._is_moment_lost = world.processes.incarnation(operation.node) != operation.incarnation
-        if operation.node in done.targets and not self._is_moment_lost and not isinstance(self.inner, Terminate):
+        self._was_node_restarted = world.processes.incarnation(operation.node) != operation.incarnation
+        if operation.node in done.targets and not self._was_node_restarted and not isinstance(self.inner, Terminate):
             trap.note_crash(operation)
         what = f"{done.what}, when {operation.node} was about to {operation.action}"
         return dataclasses.replace(done, what=what)
 
     async def _await_trigger(
-        self, world: World, roles: Awaitable[Mapping[str, RoleReport]], at_end: contextlib.ExitStack
+        self, world: World, roles: Awaitable[Mapping[str, RoleReport]], cleanup: contextlib.ExitStack
     ) -> tuple[str, dict[str, object]]:
         """Wait for the event of the option ``when=``. Return the node at which it occurred, and the evidence.
 
-        A node that comes to an awaited file operation stays blocked there until ``at_end`` is closed.
+        A node that comes to an awaited file operation stays blocked there until ``cleanup`` is closed.
         """
-        state = self._trigger.state
+        awaited = self._trigger.state
         within_s = self._trigger.within_s
         nodes = await self._watched_nodes(world, roles)
-        if isinstance(state, Moment):
-            election = await moment_of(world, state, nodes=nodes, within_s=within_s)
-            moment = {"word": state.value, "node": election.node, "saw": f"term {election.term}"}
+        if isinstance(awaited, Moment):
+            election = await moment_of(world, awaited, nodes=nodes, within_s=within_s)
+            moment = {"word": awaited.value, "node": election.node, "saw": f"term {election.term}"}
             return election.node, {**election_evidence(election), "moment": moment}
-        if isinstance(state, FileMoment):
-            if world.files is None:
-                raise UnsupportedError(UNWATCHED_FILES)
-            trap = await world.files.arm(state, nodes)
-            at_end.callback(trap.release)
-            operation = await in_time(world, trap.operation(), _missed_text(state), nodes, within_s)
-            self._held = trap, operation
+        if isinstance(awaited, FileMoment):
+            operation = await self._await_file_operation(world, awaited, nodes, cleanup)
             return operation.node, {"moment": operation.evidence()}
-        return await _await_log_or_lag(world, state, nodes, within_s)
+        return await _await_log_or_lag(world, awaited, nodes, within_s)
+
+    async def _await_file_operation(
+        self, world: World, awaited: FileMoment, nodes: tuple[str, ...], cleanup: contextlib.ExitStack
+    ) -> FileOperation:
+        """Wait for a matching file operation, and return it. Its node is blocked there until `cleanup` is closed."""
+        if world.files is None:
+            raise UnsupportedError(UNWATCHED_FILES)
+        trap = await world.files.arm(awaited, nodes)
+        cleanup.callback(trap.release)
+        operation = await in_time(world, trap.operation(), _missed_text(awaited), nodes, self._trigger.within_s)
+        self._blocked_operation = trap, operation
+        return operation
 
     async def _watched_nodes(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> tuple[str, ...]:
         """Return the nodes whose events can trigger the fault, from an option such as ``of=leader+broker-b``.
@@ -184,21 +195,21 @@ class _EarlierRoles:
     """The roles from before a wait, with the present states of the processes. Implements `Roles`."""
 
     def __init__(self, world: World, reports: Mapping[str, RoleReport]) -> None:
-        self._present: Roles = world.roles
+        self._live_roles: Roles = world.roles
         self._reports: Mapping[str, RoleReport] | None = {
             node: _with_state(report, world.processes.state(node)) if node in world.processes.nodes() else report
             for node, report in reports.items()
         }
 
     async def roles(self) -> Mapping[str, RoleReport]:
-        """The first call, by which a fault chooses its targets, is answered at once. Later ones ask the nodes."""
+        """Return the cached roles at the first call, so that the fault is not delayed. Later calls ask the nodes."""
         reports = self._reports
         self._reports = None
-        return await self._present.roles() if reports is None else reports
+        return await self._live_roles.roles() if reports is None else reports
 
     async def promote(self, node: str) -> str:
-        """See `Roles`."""
-        return await self._present.promote(node)
+        """Make this slave the master of its group; return what was done."""
+        return await self._live_roles.promote(node)
 
 
 def _with_state(report: RoleReport, state: NodeState) -> RoleReport:

@@ -93,10 +93,9 @@ class Links(Protocol):
         ...
 
     async def cross(self, lines: Mapping[Pair, Impairment], question: Impairment) -> Mapping[Pair, ProbeResult]:
-        """Send probes over these links; return what arrived of them.
+        """Send probe packets over the links in `lines`, which has the intended impairment of each; return the results.
 
-        ``lines`` are the impairments that each link is meant to have. The probes are chosen so that they show whether
-        the impairments that ``question`` has are in force (a burst for a rate, many packets for a loss).
+        `question` is the impairment to test for. It decides the probes: a burst for a rate, many packets for a loss.
         """
         ...
 
@@ -115,7 +114,7 @@ class NetworkInterfaces(Protocol):
         ...
 
     async def plug(self, host: str, line: int) -> str:
-        """Plug it in again."""
+        """Reconnect the host's network interface with the number `line`; return what was done."""
         ...
 
 
@@ -152,11 +151,12 @@ class HeldConnections(Protocol):
         ...
 
     async def abandoned(self, fault_id: str) -> int:
-        """Return how many of them their clients have closed with bytes that are not delivered."""
+        """Return how many of the connections that this fault stalls were closed by their clients with undelivered
+        bytes."""
         ...
 
     async def release(self, fault_id: str) -> str:
-        """Let their packets pass again; return what was done."""
+        """Let the connections that this fault stalls deliver their packets again; return what was done."""
         ...
 
     def retransmission_s(self, fault_id: str) -> float:
@@ -164,7 +164,8 @@ class HeldConnections(Protocol):
         ...
 
     async def end(self, fault_id: str) -> None:
-        """Close the probes, and let the hosts treat closed connections as before, once these have delivered."""
+        """Clean up after a fault: close its test connections, and restore the hosts' handling of closed connections
+        once these have delivered their bytes."""
         ...
 
 

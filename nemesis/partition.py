@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from nemesis import grudge
 from nemesis.degraded_link import prove_deferred_links
@@ -18,7 +18,7 @@ from nemesis.shape_parsing import parse_shape
 from nemesis.shapes import Shape as Shape
 from nemesis.shapes import Stand as Stand
 from nemesis.targets import BROKER_ROLES, in_each_group, names_clients, resolve
-from nemesis.waiting import poll, resolve_moments, roles_for
+from nemesis.waiting import RepeatUntilTimeout, resolve_moments, roles_for
 from nemesis.world import Matrix, Pair, Role, RoleReport, World
 
 MISMATCHES_SHOWN = 20
@@ -60,23 +60,26 @@ class Partition:
         self.kind = kind
         self.asked = asked
         self._shape = shape
-        self._word = word or "+".join(name for component in components for name in component)
+        self._target_selector = word or "+".join(name for component in components for name in component)
         self._components = components
-        self._clients = clients
-        self._places_clients = places_clients  # False: `clients` is only the default
-        self._name_servers = name_servers
+        self._client_side = clients
+        self._is_client_side_explicit = places_clients  # False: `clients` is only the default
+        self._name_server_side = name_servers
         self._after_s = after_s  # seconds after the moment of an election that the word waits for
         self._fault_id = ""
         self._pairs: frozenset[Pair] = frozenset()
-        self._proven = False
+        self._was_injection_proven = False
         self._leaks_at_healing: (
             tuple[str, ...] | None
         ) = ()  # what passed the cut when it was healed; None: could not be seen
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Cut the links. Raises FaultError if the shape cuts nothing here, and LeverError if the lever refuses."""
-        roles = await roles_for(self._word, world)  # asked before the moment comes, since asking takes time
-        self._word, election_evidence = await resolve_moments(self._word, world, self._after_s)
+        """Choose the links by the nodes' current roles, cut them, and record that among the active faults.
+
+        Raises FaultError if there is nothing to cut, and LeverError if the network refuses.
+        """
+        roles = await roles_for(self._target_selector, world)  # asked before the moment comes, since asking takes time
+        self._target_selector, election_evidence = await resolve_moments(self._target_selector, world, self._after_s)
         cut = self.plan(world, roles)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
@@ -85,7 +88,7 @@ class Partition:
             world.ledger.cut(fault_id, cut.pairs)
             begun_ns = world.now_ns()
             try:
-                lever = await world.network.cut(fault_id, cut.pairs)
+                network_report = await world.network.cut(fault_id, cut.pairs)
             except Exception:
                 world.ledger.restore(fault_id)
                 raise
@@ -94,43 +97,43 @@ class Partition:
             **election_evidence,
             "sides": [list(side) for side in cut.sides],
             "pairs_cut": len(cut.pairs),
-            "lever": lever,
+            "lever": network_report,
         }
         return Done(cut.targets, self._render_cut(cut), done_ns, evidence, cut.pairs, begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """All ordered pairs, measured in three ways, are cut or open exactly as all active faults together intend."""
         proof = await prove_matrix(world)
-        self._proven = proof.verified is Verified.TRUE
+        self._was_injection_proven = proof.verified is Verified.TRUE
         return proof
 
     async def heal(self, world: World) -> Done:
         """Measure once more whether the links are still cut, then restore them. The cuts of other faults stay."""
-        self._leaks_at_healing = await self._leaking_links(world) if self._proven else ()
+        self._leaks_at_healing = await self._leaking_links(world) if self._was_injection_proven else ()
         async with world.ledger.network_lock:
-            lever = await world.network.restore(self._fault_id)
+            network_report = await world.network.restore(self._fault_id)
             world.ledger.restore(self._fault_id)
             done_ns = world.now_ns()
-            others = bool(world.ledger.intended())
-        what = "this cut is over, others stay" if others else "all hosts reach each other again"
-        return Done((), what, done_ns, {"lever": lever})
+            other_cuts_remain = bool(world.ledger.intended())
+        description = "this cut is over, others stay" if other_cuts_remain else "all hosts reach each other again"
+        return Done((), description, done_ns, {"lever": network_report})
 
     async def prove_healed(self, world: World) -> Proof:
         """Prove that only the cuts of other faults remain, and that this cut had lasted until its healing."""
         proof = await prove_deferred_links(world, await prove_matrix(world))
-        if self._leaks_at_healing == ():
+        if self._leaks_at_healing is None:  # the measurement failed
+            reason = "when it was healed the cut could not be seen"
+        elif self._leaks_at_healing:
+            reason = "the cut had not lasted"
+        else:
             return proof
-        reason = (
-            "when it was healed the cut could not be seen"
-            if self._leaks_at_healing is None
-            else "the cut had not lasted"
-        )
-        return Proof.of(False, **{**proof.evidence, "reason": reason, "lapsed": list(self._leaks_at_healing or ())})
+        leaking_links = list(self._leaks_at_healing or ())
+        return Proof.of(False, **{**proof.evidence, "reason": reason, "lapsed": leaking_links})
 
     def _render_cut(self, cut: Cut) -> str:
         """Describe the cut in a few words, for reports."""
         side, *others = (_render_hosts(side) for side in cut.sides)
-        spares_some_hosts = Stand.FREE in (self._clients, self._name_servers)
+        spares_some_hosts = Stand.FREE in (self._client_side, self._name_server_side)
         match self._shape:
             case Shape.RING:
                 return f"each of {side} hears a majority, and no two the same one"
@@ -143,9 +146,7 @@ class Partition:
             case Shape.REPLICATION:
                 return f"{_render_hosts(cut.targets)} do not reach the others of their group"
             case Shape.BRIDGE:
-                (bridge_host,) = set(cut.sides[0]) & set(cut.sides[1])
-                a, b = (_render_hosts([host for host in side if host != bridge_host]) for side in cut.sides)
-                return f"{a} cut off from {b}; {bridge_host} hears both"
+                return _render_bridge(*cut.sides)
         listed_hosts = [host for hosts in cut.sides for host in hosts]
         sides_overlap = len(set(listed_hosts)) < len(listed_hosts)
         if sides_overlap:
@@ -169,13 +170,13 @@ class Partition:
 
         If the world keeps its clients connected and the fault does not place them, the cut spares them where it can.
         """
-        if world.clients_stay_connected and not self._places_clients:
-            default = self._clients
-            self._clients = Stand.FREE
+        if world.clients_stay_connected and not self._is_client_side_explicit:
+            default = self._client_side
+            self._client_side = Stand.FREE
             try:
                 return self.cut_among(list(world.network.hosts()), roles, world.rng)
             except FaultError:  # there are too few nodes for this shape without the clients
-                self._clients = default
+                self._client_side = default
         return self.cut_among(list(world.network.hosts()), roles, world.rng)
 
     def cut_among(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
@@ -188,49 +189,51 @@ class Partition:
     def _cut_for_shape(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the links to cut for this partition's shape, such as halves or a ring. There may be none."""
         if self._shape is Shape.NAMED:
-            return self._named(hosts, roles, rng)
+            return self._cut_between_components(hosts, roles, rng)
         if self._shape is Shape.NAME_SERVERS:
             name_servers = _hosts_of(roles, Role.NAME_SERVER)
             return Cut(
                 tuple(name_servers), grudge.isolate_each(hosts, name_servers), tuple((host,) for host in name_servers)
             )
         if self._shape is Shape.REPLICATION:
-            return self._replication(roles)
+            return self._cut_within_groups(roles)
         if self._shape in (Shape.HALVES, Shape.RING, Shape.BRIDGE):
-            return self._over_members(hosts, roles, rng)
-        return self._around_targets(hosts, roles, rng)
+            return self._random_cut(hosts, roles, rng)
+        return self._cut_around_targets(hosts, roles, rng)
 
-    def _named(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
+    def _cut_between_components(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the cut between components that are written out, as in ``[[client-1],[leader]]``."""
         sides = tuple(_hosts_of_component(component, hosts, roles, rng) for component in self._components)
         return Cut(sides[0], grudge.split(sides), sides)
 
-    def _replication(self, roles: Mapping[str, RoleReport]) -> Cut:
+    def _cut_within_groups(self, roles: Mapping[str, RoleReport]) -> Cut:
         """Return the cut between all members of the named broker group, or within every group if none is named."""
-        groups: dict[str, list[str]] = {}
-        for report in in_each_group(report for report in roles.values() if report.role in BROKER_ROLES):
-            if report.group and self._word in ("", report.group):
-                groups.setdefault(report.group, []).append(report.host)
-        if not groups:
-            raise FaultError(f"no broker group is called {self._word}" if self._word else "there are no brokers")
-        pairs = frozenset(pair for members in groups.values() for pair in grudge.isolate_each(members, members))
-        members = tuple(dict.fromkeys(host for group in groups.values() for host in group))
+        named_group = self._target_selector
+        brokers = [report for report in roles.values() if report.role in BROKER_ROLES]
+        hosts_by_group: dict[str, list[str]] = {}
+        for replica in in_each_group(brokers):
+            if replica.group and named_group in ("", replica.group):
+                hosts_by_group.setdefault(replica.group, []).append(replica.host)
+        if not hosts_by_group:
+            raise FaultError(f"no broker group is called {named_group}" if named_group else "there are no brokers")
+        pairs = frozenset(pair for members in hosts_by_group.values() for pair in grudge.isolate_each(members, members))
+        members = tuple(dict.fromkeys(host for group in hosts_by_group.values() for host in group))
         return Cut(members, pairs, tuple((host,) for host in members))
 
-    def _over_members(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
+    def _random_cut(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return a random ring, bridge or pair of halves over all hosts that take part in the partition."""
-        free = self._hosts_placed(roles, (Stand.FREE,))
-        members = [host for host in hosts if host not in free]
+        unaffected = self._hosts_placed(roles, (Stand.FREE,))
+        members = [host for host in hosts if host not in unaffected]
         if self._shape is Shape.RING:
             pairs = grudge.majorities_ring(members, rng)
             return Cut(tuple(members), pairs, (tuple(members),))
-        make = grudge.halves if self._shape is Shape.HALVES else grudge.bridge
-        sides = tuple(tuple(side) for side in make(members, rng))
+        draw_sides = grudge.halves if self._shape is Shape.HALVES else grudge.bridge
+        sides = tuple(tuple(side) for side in draw_sides(members, rng))
         return Cut(sides[0], grudge.split(sides), sides)
 
-    def _around_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
+    def _cut_around_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the cut that separates the targets, and the hosts placed with them, from the other hosts."""
-        targets = {roles[node].host for node in resolve(self._word, roles, rng)}
+        targets = {roles[node].host for node in resolve(self._target_selector, roles, rng)}
         unaffected = set(self._hosts_placed(roles, (Stand.FREE,))) - targets
         cut_off = targets | self._hosts_with_targets(roles, rng)
         members = [host for host in hosts if host not in unaffected]
@@ -260,7 +263,11 @@ class Partition:
 
     def _placements(self) -> tuple[tuple[Stand, Role], ...]:
         """Return the side of the partition for clients, name servers and proxies. Proxies are placed like clients."""
-        return (self._clients, Role.CLIENT), (self._name_servers, Role.NAME_SERVER), (self._clients, Role.PROXY)
+        return (
+            (self._client_side, Role.CLIENT),
+            (self._name_server_side, Role.NAME_SERVER),
+            (self._client_side, Role.PROXY),
+        )
 
 
 def _hosts_of_component(
@@ -274,6 +281,14 @@ def _hosts_of_component(
         else:
             members += [roles[node].host for node in resolve(name, roles, rng)]
     return tuple(dict.fromkeys(members))
+
+
+def _render_bridge(left: Sequence[str], right: Sequence[str]) -> str:
+    """Describe two sides that share one host, as in "a cut off from c; b hears both"."""
+    (bridge_host,) = set(left) & set(right)
+    only_left = [host for host in left if host != bridge_host]
+    only_right = [host for host in right if host != bridge_host]
+    return f"{_render_hosts(only_left)} cut off from {_render_hosts(only_right)}; {bridge_host} hears both"
 
 
 def _render_hosts(hosts: Sequence[str]) -> str:
@@ -292,31 +307,14 @@ async def prove_matrix(world: World) -> Proof:
     All pairs of hosts are probed until that is so, or until a timeout. A measurement during which a fault begins or
     ends is repeated.
     """
-    last_measurement: list[tuple[Matrix, tuple[str, ...]]] = []
-    looks = 0
-
-    async def network_is_as_intended() -> bool:
-        nonlocal looks
-        generation = world.ledger.generation
-        intended = world.ledger.intended()
-        matrix = await world.network.matrix(intended)
-        if generation != world.ledger.generation:
-            return False
-        looks += 1
-        mismatches = matrix.mismatches(intended)
-        if not mismatches and not intended:  # without any cut, the filter rules must be those of the start
-            mismatches = tuple(await world.network.baseline())
-        last_measurement[:] = [(matrix, mismatches)]
-        return not mismatches and generation == world.ledger.generation
-
     begin_ns = world.now_ns()
-    holds = await poll(world, network_is_as_intended, world.patience.matrix_s)
-    if not last_measurement:
+    holds, measurements = await _await_intended_cuts(world)
+    if not measurements:
         return Proof.of(False, reason="the intended cuts changed during every measurement")
-    matrix, mismatches = last_measurement[0]
+    matrix, mismatches = measurements[-1]
     return Proof.of(
         holds,
-        looks=looks,
+        looks=len(measurements),
         pairs_probed=len(matrix.pairs),
         proof_ms=round((world.now_ns() - begin_ns) / 1e6, 1),
         mismatch_count=len(mismatches),
@@ -325,6 +323,31 @@ async def prove_matrix(world: World) -> Proof:
         new_flows=_render_matrix(world.network.hosts(), matrix.datagrams),
         established_flows=_render_matrix(world.network.hosts(), matrix.flows),
     )
+
+
+class _Measurement(NamedTuple):
+    """Which hosts reach each other, and how that differs from the intended cuts."""
+
+    matrix: Matrix
+    mismatches: tuple[str, ...]
+
+
+async def _await_intended_cuts(world: World) -> tuple[bool, list[_Measurement]]:
+    """Probe all links until exactly the intended ones are cut. Return whether they are, and the measurements."""
+    measurements: list[_Measurement] = []
+    async for _ in RepeatUntilTimeout(world, world.patience.matrix_s):
+        generation_before = world.ledger.generation
+        intended_cuts = world.ledger.intended()
+        matrix = await world.network.matrix(intended_cuts)
+        if world.ledger.generation != generation_before:  # a fault began or ended meanwhile
+            continue
+        mismatches = matrix.mismatches(intended_cuts)
+        if not mismatches and not intended_cuts:  # without any cut, the filter rules must be those of the start
+            mismatches = tuple(await world.network.baseline())
+        measurements.append(_Measurement(matrix, mismatches))
+        if not mismatches and world.ledger.generation == generation_before:
+            return True, measurements
+    return False, measurements
 
 
 def _render_matrix(hosts: Sequence[str], passing: frozenset[Pair]) -> list[str]:
@@ -356,28 +379,31 @@ def _parse_stand(text: str, key: str, value: str) -> Stand:
 
 
 def _parse_stands(text: str, options: Mapping[str, str], shape: Shape) -> tuple[Stand, Stand]:
-    """Return the placement of the clients and of the name servers. Raises CatalogueError if the shape forbids it."""
+    """Return on which side of a partition the clients and the name servers are, from options such as ``clients=split``.
+
+    Raises CatalogueError if the partition's shape does not allow that.
+    """
     default = Stand.FREE if shape in _FREE_BY_DEFAULT else Stand.MEMBER
-    stands = {key: _parse_stand(text, key, options.get(key, default.value)) for key in ("clients", "namesrvs")}
+    placements = {key: _parse_stand(text, key, options.get(key, default.value)) for key in ("clients", "namesrvs")}
     if shape in (Shape.NAMED, Shape.NAME_SERVERS, Shape.REPLICATION) and options:
         raise CatalogueError(f"{text}: {shape.value} partitions have no options")
     if shape in (Shape.HALVES, *_FREE_BY_DEFAULT):
-        for key, stand in stands.items():
-            if stand not in (Stand.MEMBER, Stand.FREE):
-                raise CatalogueError(f"{text}: {key}={stand.value} needs a partition around a target")
-    return stands["clients"], stands["namesrvs"]
+        for key, placement in placements.items():
+            if placement not in (Stand.MEMBER, Stand.FREE):
+                raise CatalogueError(f"{text}: {key}={placement.value} needs a partition around a target")
+    return placements["clients"], placements["namesrvs"]
 
 
-def _names_in_shape(text: str, shape: Shape, word: str, components: Sequence[Sequence[str]]) -> tuple[str, ...]:
+def _names_in_shape(text: str, shape: Shape, target: str, components: Sequence[Sequence[str]]) -> tuple[str, ...]:
     """Return the names of nodes, hosts and groups that a partition mentions, which the cluster must have."""
     if components:
         members = [name for component in components for name in component]
         return names_in(text, "+".join(members))
-    if not word:
+    if not target:
         return ()
     if shape is Shape.REPLICATION:
-        return (word,)
-    return names_in(text, word)
+        return (target,)
+    return names_in(text, target)
 
 
 def _parse_partition(request: Request) -> FaultSpec:

@@ -12,6 +12,7 @@ from typing import Final
 
 from nemesis import grudge
 from nemesis.degraded_link import prove_deferred_links
+from nemesis.disk_levers import Canaries
 from nemesis.effects import Effect, Effects, Need
 from nemesis.fault import Done, Proof, UnsupportedError, Verified
 from nemesis.kind import Drawn, Kind, Option
@@ -64,30 +65,32 @@ class Power(Kill):
         draws the number of a crash state."""
         super().__init__(asked, word=word, after_s=after_s, window=window)
         tail = DRAWN_STATES["any"] if tail is None else tail
-        self._states = tail if isinstance(tail, range) else None
-        self._tail = CrashState(0) if isinstance(tail, range) else tail  # 0 is a placeholder until the draw
-        self._pairs: frozenset[Pair] = frozenset()
-        self._stopped: set[str] = set()
+        self._crash_states_to_draw = tail if isinstance(tail, range) else None
+        self._unsynced_outcome = CrashState(0) if isinstance(tail, range) else tail  # 0 is a placeholder until the draw
+        self._cut_links: frozenset[Pair] = frozenset()
+        self._paused_nodes: set[str] = set()
 
     @property
     def damages(self) -> bool:
         """Whether a damaged part of the unsynced writes is to reach the disk."""
-        return self._tail is not Tail.GONE
+        return self._unsynced_outcome is not Tail.GONE
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Cut the targets' power. If a numbered crash state decides what their disks keep of unsynced data, add its
         number to the evidence, so that a replay gets the same one."""
-        if self._states is not None:
-            self._tail = CrashState(world.rng.randrange(self._states.start, self._states.stop))
+        candidates = self._crash_states_to_draw
+        if candidates is not None:
+            self._unsynced_outcome = CrashState(world.rng.randrange(candidates.start, candidates.stop))
         done = await super().inject(world, fault_id)
-        if not isinstance(self._tail, CrashState):
+        if not isinstance(self._unsynced_outcome, CrashState):
             return done
-        chosen = {"crash_state": self._tail.number, "replay": {"state": str(self._tail.number)}}
-        return dataclasses.replace(done, evidence={**done.evidence, **chosen})
+        number = self._unsynced_outcome.number
+        state_evidence = {"crash_state": number, "replay": {"state": str(number)}}
+        return dataclasses.replace(done, evidence={**done.evidence, **state_evidence})
 
     async def heal(self, world: World) -> Done:
         """Restore the network first, so that no node starts while it is cut off."""
-        if self._pairs:
+        if self._cut_links:
             async with world.ledger.network_lock:
                 await world.network.restore(self._fault_id)
                 world.ledger.restore(self._fault_id)
@@ -113,21 +116,25 @@ class Power(Kill):
         armed = []
         try:
             for target in targets:
-                await disks.arm(target.node, self._tail)
+                await disks.arm(target.node, self._unsynced_outcome)
                 armed.append(target)
-            if self.damages:
+            if self.damages:  # the nodes need time to write unsynced data that can be damaged
                 await asyncio.sleep(world.patience.unsynced_s)
-            self._pairs = await self._silence(world, targets)
+            self._cut_links = await self._pause_and_isolate(world, targets)
         except Exception:
-            for target in armed:  # first, so that a disk that cannot be disarmed leaves no node paused
-                await self._resume(world, target)
-            if isinstance(disks, DisarmableDisks):
-                for target in armed:
-                    await disks.disarm(target.node)
+            await self._undo_preparation(world, disks, armed)
             raise
-        return self._pairs
+        return self._cut_links
 
-    async def _silence(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
+    async def _undo_preparation(self, world: World, disks: Disks, targets: Sequence[TargetNode]) -> None:
+        """Resume the targets and let their disks sync again, since the power cut does not take place."""
+        for target in targets:  # first, so that a disk that cannot be disarmed leaves no node paused
+            await self._resume(world, target)
+        if isinstance(disks, DisarmableDisks):
+            for target in targets:
+                await disks.disarm(target.node)
+
+    async def _pause_and_isolate(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
         """Pause the targets and cut their links; return the pairs that are cut."""
         pairs = grudge.isolate_each(
             list(world.network.hosts()), [*(target.node for target in targets), *self._clients_in_zone]
@@ -136,7 +143,7 @@ class Power(Kill):
             for target in targets:
                 if world.processes.state(target.node) is NodeState.RUNNING:
                     await world.processes.pause(target.node)
-                    self._stopped.add(target.node)
+                    self._paused_nodes.add(target.node)
             await world.network.cut(self._fault_id, pairs)
             world.ledger.cut(self._fault_id, pairs)
         return pairs
@@ -144,14 +151,14 @@ class Power(Kill):
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Cut the power of one suspended target, and return what was done. If that fails, the target is resumed."""
         try:
-            return await _disks(world).lose_power(target.node, self._fault_id, self._tail)
+            return await _disks(world).lose_power(target.node, self._fault_id, self._unsynced_outcome)
         except LeverError:
             await self._resume(world, target)
             raise
 
     async def _resume(self, world: World, target: TargetNode) -> None:
         """Resume a node whose power could not be cut."""
-        if target.node in self._stopped and world.processes.state(target.node) is NodeState.PAUSED:
+        if target.node in self._paused_nodes and world.processes.state(target.node) is NodeState.PAUSED:
             await world.processes.resume(target.node)
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
@@ -161,19 +168,26 @@ class Power(Kill):
         """
         dead, evidence = await super()._check_injected(world, target)
         kept = await _disks(world).canaries(target.node)
-        disk_evidence: dict[str, object] = {
-            "synced_file": _render_presence(kept.synced),
-            "unsynced_file": _render_presence(kept.unsynced),
-        }
         disk_lost_power = kept.synced and not kept.unsynced
-        if self.damages:
-            disk_evidence["unsynced_bytes"] = kept.unsynced_bytes
-            disk_evidence["files"] = dict(itertools.islice(kept.files.items(), FILES_MOST))
-            if kept.arises is not None:
-                disk_evidence |= {"arises": kept.arises.value, "because": kept.because}
-            # The option tail= needs unsynced bytes to damage. The option state= is valid without any.
-            disk_lost_power = disk_lost_power and (kept.unsynced_bytes > 0 or isinstance(self._tail, CrashState))
-        return dead and disk_lost_power, {**evidence, **disk_evidence}
+        # The option tail= needs unsynced bytes to damage. The option state= is valid without any.
+        needs_unsynced_bytes = self.damages and not isinstance(self._unsynced_outcome, CrashState)
+        if needs_unsynced_bytes:
+            disk_lost_power = disk_lost_power and kept.unsynced_bytes > 0
+        return dead and disk_lost_power, {**evidence, **_disk_evidence(kept, with_damage=self.damages)}
+
+
+def _disk_evidence(kept: Canaries, *, with_damage: bool) -> dict[str, object]:
+    """Return for the history which test files have survived a power cut, and optionally which files it has damaged."""
+    evidence: dict[str, object] = {
+        "synced_file": _render_presence(kept.synced),
+        "unsynced_file": _render_presence(kept.unsynced),
+    }
+    if with_damage:
+        evidence["unsynced_bytes"] = kept.unsynced_bytes
+        evidence["files"] = dict(itertools.islice(kept.files.items(), FILES_MOST))
+        if kept.arises is not None:  # the file systems on which such damage is possible
+            evidence |= {"arises": kept.arises.value, "because": kept.because}
+    return evidence
 
 
 def _render_presence(found: bool) -> str:
@@ -190,7 +204,11 @@ def _disks(world: World) -> Disks:
 
 
 def _parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | range:
-    """Return what a power cut leaves of unsynced data; for a crash state that is to be drawn, the possible numbers."""
+    """Parse the option that says what a power cut leaves of unsynced data. Raises CatalogueError.
+
+    ``tail=torn`` gives a `Tail`, ``state=17`` a `CrashState`, and ``state=any`` the range of state numbers to draw
+    from.
+    """
     if "tail" not in options and "state" not in options:
         return Tail.GONE
     if "tail" in options and "state" in options:
@@ -207,6 +225,7 @@ def _parse_tail(text: str, options: Mapping[str, str]) -> Tail | CrashState | ra
 
 
 def _parse_power(request: Request) -> FaultSpec:
+    """Return the fault for a text such as ``power:all,tail=torn``."""
     return spec_after_window(request, Power, tail=_parse_tail(request.text, request.options))
 
 

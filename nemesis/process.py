@@ -16,7 +16,7 @@ from nemesis.request import FaultSpec, Request
 from nemesis.restarting import Restarts
 from nemesis.risk_window import RiskWindow, WindowRequest
 from nemesis.targets import TargetError, resolve
-from nemesis.waiting import poll, resolve_moments, roles_for
+from nemesis.waiting import RepeatUntilTimeout, resolve_moments, roles_for
 from nemesis.window_options import spec_after_window, window_options
 from nemesis.world import GracefulTermination, LeverError, NodeState, Pair, PortState, Role, RoleReport, World
 
@@ -47,7 +47,7 @@ class ProcessFault(ABC):
         self, asked: str, *, word: str = "", after_s: float = 0.0, window: WindowRequest | None = None
     ) -> None:
         self.asked = asked
-        self._word = word or asked
+        self._target_selector = word or asked
         self._after_s = after_s  # seconds after the moment of an election that the word waits for
         self._window_request = window
         self._window: RiskWindow | None = None
@@ -64,26 +64,32 @@ class ProcessFault(ABC):
         no target could be hit.
         """
         self._fault_id = fault_id
-        roles = await roles_for(self._word, world)  # asked before the moment comes, since asking takes time
-        target, evidence = await resolve_moments(self._word, world, self._after_s)
-        nodes = resolve(target, roles, world.rng)
-        self._clients_in_zone = _clients_in_named_zones(target, nodes, roles)
-        nodes = tuple(node for node in nodes if node not in self._clients_in_zone)
-        lab_processes = world.processes.nodes()
-        if not evidence:  # no election was awaited; after one, the node serves already and must be hit now
-            await asyncio.gather(*(self._wait_until_serving(world, node) for node in nodes if node in lab_processes))
+        roles = await roles_for(self._target_selector, world)  # asked before the moment comes, since asking takes time
+        nodes, evidence = await self._choose_targets(world, roles)
         if coordinators := [node for node, report in roles.items() if report.coordinates]:
             evidence = {**evidence, "coordinators": coordinators}
-        if world.ledger.skips_missed:
-            nodes = self._hittable_nodes(world, nodes)
         if self._window_request is None:
-            return await self._hit(world, nodes, evidence)
-        self._window = RiskWindow(
-            self._window_request, world, fault_id, [node for node in nodes if node in lab_processes], roles
-        )
-        return await self._hit_after(self._window, world, nodes, evidence)
+            return await self._inject_on_nodes(world, nodes, evidence)
+        lab_nodes = [node for node in nodes if node in world.processes.nodes()]
+        self._window = RiskWindow(self._window_request, world, fault_id, lab_nodes, roles)
+        return await self._inject_after_window(self._window, world, nodes, evidence)
 
-    async def _hit_after(
+    async def _choose_targets(
+        self, world: World, roles: Mapping[str, RoleReport]
+    ) -> tuple[tuple[str, ...], dict[str, object]]:
+        """Return the target nodes once they are ready for the fault, and the evidence of any election it waited for."""
+        selector, election_evidence = await resolve_moments(self._target_selector, world, self._after_s)
+        selected = resolve(selector, roles, world.rng)
+        self._clients_in_zone = _clients_in_named_zones(selector, selected, roles)
+        nodes = tuple(node for node in selected if node not in self._clients_in_zone)
+        if not election_evidence:  # after an election, the node serves already and must be hit now
+            lab_nodes = [node for node in nodes if node in world.processes.nodes()]
+            await asyncio.gather(*(self._wait_until_serving(world, node) for node in lab_nodes))
+        if world.ledger.skips_missed:  # the plan allows leaving out targets that are down already
+            nodes = self._hittable_nodes(world, nodes)
+        return nodes, election_evidence
+
+    async def _inject_after_window(
         self, window: RiskWindow, world: World, nodes: Sequence[str], evidence: Mapping[str, object]
     ) -> Done:
         """Stop the nodes' replication or fsyncs for a short `window`, then inject the fault. Return what was done.
@@ -92,7 +98,7 @@ class ProcessFault(ABC):
         """
         try:
             await window.run()
-            done = await self._hit(world, nodes, {**evidence, "window": window.evidence()})
+            done = await self._inject_on_nodes(world, nodes, {**evidence, "window": window.evidence()})
         except (Exception, asyncio.CancelledError):
             await window.abandon()
             raise
@@ -102,7 +108,7 @@ class ProcessFault(ABC):
         await window.end_cut()
         return done
 
-    async def _hit(self, world: World, nodes: Sequence[str], evidence: Mapping[str, object]) -> Done:
+    async def _inject_on_nodes(self, world: World, nodes: Sequence[str], evidence: Mapping[str, object]) -> Done:
         """Inject the fault on all nodes at once, and remember which were hit and which refused.
 
         Return what was done, with `evidence` added. Raises FaultError if no node was hit.
@@ -110,32 +116,31 @@ class ProcessFault(ABC):
         fault_id = self._fault_id
         lab_processes = world.processes.nodes()
         targets = [_snapshot_target(world, node) for node in nodes if node in lab_processes]
-        refused = {node: f"{node} is not a process of this lab" for node in nodes if node not in lab_processes}
+        unknown_nodes = {node: f"{node} is not a process of this lab" for node in nodes if node not in lab_processes}
         # Recorded before the levers act: the healing of another fault that begins meanwhile must not start these nodes.
         world.ledger.add_nodes(fault_id, [target.node for target in targets])
         begun_ns = world.now_ns()
         try:
-            cut = await self._apply_to_all(world, targets)
+            cut_links = await self._apply_to_all(world, targets)
         except Exception:
             world.ledger.remove_nodes(fault_id)
             raise
-        descriptions, lever_refused = await on_all_targets(targets, lambda target: self._inject_one(world, target))
+        descriptions, failed_nodes = await on_all_targets(targets, lambda target: self._inject_one(world, target))
         done_ns = world.now_ns()
-        self._refused = {**refused, **lever_refused}
-        # A lever waits for another one on the same node, so only now is it known which process it hit.
-        self._targets = [_snapshot_target(world, target.node) for target in targets if target.node not in self._refused]
-        if not self._targets:
-            world.ledger.remove_nodes(fault_id)
+        self._refused = {**unknown_nodes, **failed_nodes}
+        self._record_affected_targets(world, targets)
+        description = render_outcome(descriptions, self._refused)
+        return Done(self._target_names(), description, done_ns, {**self._pids(), **evidence}, cut_links, begun_ns)
+
+    def _record_affected_targets(self, world: World, attempted: Sequence[TargetNode]) -> None:
+        """Keep as this fault's targets those on which the injection has worked. Raises FaultError if there is none."""
+        nodes = [target.node for target in attempted if target.node not in self._refused]
+        # The injection may have waited for a restart of the node, so its process id is read again.
+        self._targets = [_snapshot_target(world, node) for node in nodes]
+        if not nodes:
+            world.ledger.remove_nodes(self._fault_id)
             raise FaultError("; ".join(self._refused.values()))
-        world.ledger.add_nodes(fault_id, [target.node for target in self._targets])
-        return Done(
-            self._names(),
-            render_outcome(descriptions, self._refused),
-            done_ns,
-            {**self._pids(), **evidence},
-            cut,
-            begun_ns,
-        )
+        world.ledger.add_nodes(self._fault_id, nodes)
 
     async def prove_injected(self, world: World) -> Proof:
         """Return the proof that the fault has taken effect on every target.
@@ -148,26 +153,23 @@ class ProcessFault(ABC):
         return await self._prove(world, self._targets, self._check_injected, self._refused)
 
     async def heal(self, world: World) -> Done:
-        """Heal all targets at once, except those that a later fault affects too: the healing of that fault restores
-        them.
-
-        A target that is as it should be already needs no lever, but is proven like the others.
-        """
+        """Heal all targets at once, except those that a later fault affects too: its healing restores them."""
         if self._window is not None:
             await self._window.end_cut()
         later_faults = {target.node: world.ledger.later_faults(self._fault_id, target.node) for target in self._targets}
         self._left_to_others = {node: f"left to {', '.join(faults)}" for node, faults in later_faults.items() if faults}
-        own_targets = self._own_targets()
-        skip_reasons = {target.node: self._reason_to_skip(world, target) for target in own_targets}
-        targets_to_heal = [target for target in own_targets if skip_reasons[target.node] is None]
-        descriptions, self._refused = await on_all_targets(
-            targets_to_heal, lambda target: self._heal_one(world, target)
-        )
+        return await self._heal_targets(world, self._own_targets())
+
+    async def _heal_targets(self, world: World, targets: Sequence[TargetNode]) -> Done:
+        """Heal those targets that still need it, mark this fault as over, and return what was done or skipped."""
+        skip_reasons = {target.node: self._reason_to_skip(world, target) for target in targets}
+        to_heal = [target for target in targets if skip_reasons[target.node] is None]
+        healed_texts, self._refused = await on_all_targets(to_heal, lambda target: self._heal_one(world, target))
         done_ns = world.now_ns()
         world.ledger.remove_nodes(self._fault_id)
-        descriptions += [f"{node} {reason}" for node, reason in skip_reasons.items() if reason is not None]
-        what = render_outcome(descriptions, self._refused) or "nothing to heal"
-        return Done(tuple(target.node for target in own_targets), what, done_ns, dict(self._left_to_others))
+        skipped_texts = [f"{node} {reason}" for node, reason in skip_reasons.items() if reason is not None]
+        description = render_outcome(healed_texts + skipped_texts, self._refused) or "nothing to heal"
+        return Done(tuple(target.node for target in targets), description, done_ns, dict(self._left_to_others))
 
     async def prove_healed(self, world: World) -> Proof:
         """Every healed node shows the healed state, and none was refused."""
@@ -176,11 +178,11 @@ class ProcessFault(ABC):
     # --- what the kinds differ in
 
     async def _wait_until_serving(self, world: World, node: str) -> None:
-        """Wait, with a time limit, until the node is in a state in which this fault can be observed."""
+        """Hook for subclasses that must wait for a starting node before the injection. By default it does nothing."""
         del world, node
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        """Act on all targets together, before each one by itself; return the pairs of hosts that this cuts."""
+        """Hook that runs once, before any target gets the fault. Return the links that it has cut; by default none."""
         del world, targets
         return frozenset()
 
@@ -201,7 +203,7 @@ class ProcessFault(ABC):
         """Whether the target is in the healed state, and the observations."""
 
     def _reason_to_skip(self, world: World, target: TargetNode) -> str | None:
-        """Why this node needs no healing any more, or None."""
+        """Hook for subclasses: return why the target needs no healing any more. By default None, so it is healed."""
         del world, target
         return None
 
@@ -236,7 +238,7 @@ class ProcessFault(ABC):
             evidence["reason"] = " ".join(reasons)
         return Proof.of(all(holds for holds, _ in results) and not refused, **evidence)
 
-    def _names(self) -> tuple[str, ...]:
+    def _target_names(self) -> tuple[str, ...]:
         return tuple(target.node for target in self._targets)
 
     def _own_targets(self) -> list[TargetNode]:
@@ -256,6 +258,7 @@ class Kill(ProcessFault):
         return await world.processes.kill(target.node, self._fault_id)
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
+        """Record the state in which the kill has left the node, then start it. Return what was done."""
         if world.restarts is not None:
             self._report_crash(world, world.restarts, target.node)
         return await world.processes.start(target.node)
@@ -360,12 +363,11 @@ class Pause(ProcessFault):
 
     async def _wait_until_serving(self, world: World, node: str) -> None:
         """Wait until a running node has opened its port. The pause of one that is still starting cannot be proven."""
-
-        async def serves() -> bool:
-            running = world.processes.state(node) is NodeState.RUNNING
-            return not running or await world.processes.port(node, world.patience.ask_s) is not PortState.REFUSES
-
-        await poll(world, serves, world.patience.start_s)
+        async for _ in RepeatUntilTimeout(world, world.patience.start_s):
+            if world.processes.state(node) is not NodeState.RUNNING:
+                return
+            if await world.processes.port(node, world.patience.ask_s) is not PortState.REFUSES:
+                return
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         return await world.processes.pause(target.node)
@@ -436,30 +438,23 @@ def _faults_on_dead_node(world: World, node: str) -> list[str]:
 
 async def _await_start(world: World, node: str) -> PortState:
     """Wait until a started node answers, or has exited and will not return by itself. Return its last port state."""
-    last_port: list[PortState] = []
-
-    def stays_dead() -> bool:
+    async for _ in RepeatUntilTimeout(world, world.patience.start_s):
+        port = await world.processes.port(node, world.patience.ask_s)
+        if port is PortState.ANSWERS or _faults_on_dead_node(world, node):
+            break
         is_dead = world.processes.state(node) is NodeState.DEAD
-        return is_dead and world.restarts is not None and not world.restarts.is_supervised(node)
-
-    async def is_decided() -> bool:
-        last_port[:] = [await world.processes.port(node, world.patience.ask_s)]
-        return last_port[0] is PortState.ANSWERS or bool(_faults_on_dead_node(world, node)) or stays_dead()
-
-    await poll(world, is_decided, world.patience.start_s)
-    return last_port[0]
+        if is_dead and world.restarts is not None and not world.restarts.is_supervised(node):
+            break
+    return port
 
 
 async def await_port(world: World, node: str, expected: PortState, timeout_s: float) -> PortState:
     """Ask until the port is in the wanted state; return the last that was seen."""
-    seen: list[PortState] = []
-
-    async def shows() -> bool:
-        seen[:] = [await world.processes.port(node, world.patience.ask_s)]
-        return seen[0] is expected
-
-    await poll(world, shows, timeout_s)
-    return seen[0]
+    async for _ in RepeatUntilTimeout(world, timeout_s):
+        port = await world.processes.port(node, world.patience.ask_s)
+        if port is expected:
+            break
+    return port
 
 
 async def on_all_targets(

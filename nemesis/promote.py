@@ -10,7 +10,7 @@ from nemesis.fault import Done, FaultError, Proof
 from nemesis.kind import Kind
 from nemesis.request import FaultSpec, Request
 from nemesis.targets import resolve
-from nemesis.waiting import poll
+from nemesis.waiting import RepeatUntilTimeout
 from nemesis.world import Role, RoleReport, World
 
 
@@ -22,7 +22,7 @@ class Promote:
 
     def __init__(self, asked: str) -> None:
         self.asked = asked
-        self._before: dict[str, int] = {}  # node to the highest epoch number that its group had shown
+        self._epochs_before: dict[str, int] = {}  # node to the highest epoch number that its group had shown
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Promote each target. Raises FaultError if one is not a living slave."""
@@ -36,25 +36,21 @@ class Promote:
         groups = [roles[node].group for node in nodes]
         if len(dict.fromkeys(groups)) < len(groups):
             raise FaultError(f"{self.asked} means two slaves of one group: {', '.join(nodes)}")
-        self._before = {node: _highest_epoch(roles, roles[node].group) for node in nodes}
+        self._epochs_before = {node: _highest_epoch(roles, roles[node].group) for node in nodes}
         descriptions = [await world.roles.promote(node) for node in nodes]
-        return Done(nodes, "; ".join(descriptions), world.now_ns(), {"epochs_before": dict(self._before)})
+        return Done(nodes, "; ".join(descriptions), world.now_ns(), {"epochs_before": dict(self._epochs_before)})
 
     async def prove_injected(self, world: World) -> Proof:
         """Every target reports itself master, with an epoch above all that its group had shown before. In a system
         without epochs they are all 0."""
-        last_reports: dict[str, object] = {}
-
-        async def all_are_masters() -> bool:
+        async for _ in RepeatUntilTimeout(world, world.patience.promote_s):
             roles = await world.roles.roles()
-            reports = {node: roles.get(node) for node in self._before}
-            for node, report in reports.items():
-                role = report.role.value if report is not None else "unknown"
-                last_reports[node] = {"role": role, "epoch": report.epoch if report is not None else None}
-            return all(_is_new_master(report, self._before[node]) for node, report in reports.items())
-
-        holds = await poll(world, all_are_masters, world.patience.promote_s)
-        return Proof.of(holds and bool(self._before), **last_reports)
+            all_are_masters = all(_is_new_master(roles.get(node), epoch) for node, epoch in self._epochs_before.items())
+            if all_are_masters:
+                break
+        evidence = {node: _role_evidence(roles.get(node)) for node in self._epochs_before}
+        has_targets = bool(self._epochs_before)
+        return Proof.of(has_targets and all_are_masters, **evidence)
 
     async def heal(self, world: World) -> Done:
         """Nothing: a promotion lasts; the old master returns as a slave by a plan of its own."""
@@ -64,6 +60,13 @@ class Promote:
         """Nothing was to be healed."""
         del world
         return Proof.of(True)
+
+
+def _role_evidence(report: RoleReport | None) -> dict[str, object]:
+    """Return a node's role and epoch as the history records them."""
+    if report is None:
+        return {"role": "unknown", "epoch": None}
+    return {"role": report.role.value, "epoch": report.epoch}
 
 
 def _is_new_master(report: RoleReport | None, before: int) -> bool:

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from nemesis.fault import Done, Proof
 from nemesis.process import ProcessFault, TargetNode, on_all_targets, render_outcome
-from nemesis.waiting import poll
+from nemesis.waiting import RepeatUntilTimeout
 from nemesis.world import NodeState, RoleReport, World
 
 
@@ -18,25 +18,29 @@ class ResourceFault(ProcessFault):
 
         A node that another fault still affects is not restarted here.
         """
-        descriptions, self._refused = await on_all_targets(self._targets, lambda target: self._heal_one(world, target))
+        repair_texts, self._refused = await on_all_targets(self._targets, lambda target: self._heal_one(world, target))
         repaired_ns = world.now_ns()
         world.ledger.remove_nodes(self._fault_id)
-        self._leave_to_other_faults(world)
-        reports = await self._await_role_reports(world)
-        self._leave_to_other_faults(world)  # one may have ended or paused a node during that wait
-        gave_up = [node for node in self._names() if node in reports and reports[node].gave_up]
-        restarts, refused = await on_all_targets(
+        gave_up = await self._find_nodes_that_stopped_serving(world)
+        restart_texts, failed_restarts = await on_all_targets(
             self._own_targets(), lambda target: self._restart_if_needed(world, target, gave_up)
         )
         # Without a restart, the wait for the nodes' reports does not count as a part of the fault.
-        done_ns = world.now_ns() if any(restarts) else repaired_ns
-        self._refused |= refused
-        what = render_outcome([*descriptions, *filter(None, restarts)], self._refused) or "nothing to heal"
-        return Done(self._names(), what, done_ns, {**self._left_to_others, "gave_up": gave_up})
+        done_ns = world.now_ns() if any(restart_texts) else repaired_ns
+        self._refused |= failed_restarts
+        what = render_outcome([*repair_texts, *filter(None, restart_texts)], self._refused) or "nothing to heal"
+        return Done(self._target_names(), what, done_ns, {**self._left_to_others, "gave_up": gave_up})
 
     async def prove_healed(self, world: World) -> Proof:
         """Return the proof that the resource of every target works again, even if another fault affects its node."""
         return await self._prove(world, self._targets, self._check_healed, self._refused)
+
+    async def _find_nodes_that_stopped_serving(self, world: World) -> list[str]:
+        """Return the targets that report that they no longer serve. Also note which ones other faults affect."""
+        self._leave_to_other_faults(world)
+        reports = await self._await_role_reports(world)
+        self._leave_to_other_faults(world)  # one may have ended or paused a node during that wait
+        return [node for node in self._target_names() if node in reports and reports[node].gave_up]
 
     def _leave_to_other_faults(self, world: World) -> None:
         """Take note of the targets that another fault affects now. Its healing makes them run again."""
@@ -49,19 +53,13 @@ class ResourceFault(ProcessFault):
 
         Only a node's own answer tells whether it has stopped serving because of the fault.
         """
-        last: list[Mapping[str, RoleReport]] = []
-
-        async def all_answered() -> bool:
-            last[:] = [await world.roles.roles()]
-            running = [
-                target_node.node
-                for target_node in self._own_targets()
-                if world.processes.state(target_node.node) is NodeState.RUNNING
-            ]
-            return all(last[0][node].alive for node in running if node in last[0])
-
-        await poll(world, all_answered, world.patience.resume_s)
-        return last[0]
+        async for _ in RepeatUntilTimeout(world, world.patience.resume_s):
+            reports = await world.roles.roles()
+            nodes = [target.node for target in self._own_targets()]
+            running = [node for node in nodes if world.processes.state(node) is NodeState.RUNNING]
+            if all(reports[node].alive for node in running if node in reports):
+                break
+        return reports
 
     async def _restart_if_needed(self, world: World, target: TargetNode, gave_up: Sequence[str]) -> str:
         """Resume a paused target, start a dead one, or restart one that has stopped serving (`gave_up`).

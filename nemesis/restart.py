@@ -52,38 +52,38 @@ class Restart:
         self._has_other_faults = has_other_faults
         self._grace_s = grace_s
         self._fault_id = ""
-        self._pid: int | None = None
-        self._incarnation = 0
-        self._has_overrun = False  # it was killed because it did not end in time
-        self._is_changed = False
+        self._old_pid: int | None = None
+        self._old_incarnation = 0
+        self._exceeded_grace = False  # it was killed because it did not end in time
+        self._is_change_applied = False
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Move the node's leadership away if that is asked for, and shut the node down even if the handover fails."""
         self._fault_id = fault_id
         begun_ns = world.now_ns()
         handover, handover_text = await self._hand_over(world)
-        self._pid = world.processes.pid(self.node)
-        self._incarnation = world.processes.incarnation(self.node)
+        self._old_pid = world.processes.pid(self.node)
+        self._old_incarnation = world.processes.incarnation(self.node)
         world.ledger.add_nodes(fault_id, [self.node])
         signalled_ns = world.now_ns()
         grace_s = world.patience.end_s if self._grace_s is None else self._grace_s
         shutdown_text = await self._drain(world)
-        if not shutdown_text:
+        if not shutdown_text:  # it was not drained, so it gets SIGTERM
             shutdown_text = await _endings(world).terminate(self.node, grace_s, fault_id)
         elif handover is Handover.NONE:
             handover = Handover.DRAINED
         done_ns = world.now_ns()
-        self._has_overrun = done_ns - signalled_ns >= grace_s * 1e9
+        self._exceeded_grace = done_ns - signalled_ns >= grace_s * 1e9
         description = "; ".join(filter(None, (handover_text, shutdown_text)))
         return Done((self.node,), description, done_ns, self._shutdown_evidence(world, handover), t_begun_ns=begun_ns)
 
     def _shutdown_evidence(self, world: World, handover: Handover) -> dict[str, object]:
         """Return what the history records about the node's shutdown in a rolling restart."""
         roll_id, _, _step_number = self._fault_id.rpartition(".")
-        evidence: dict[str, object] = {"roll": roll_id, "pids": {self.node: self._pid}, "handover": handover.value}
+        evidence: dict[str, object] = {"roll": roll_id, "pids": {self.node: self._old_pid}, "handover": handover.value}
         if self._successors is None:  # no handover was asked for
             evidence["patient"] = False
-        if self._has_overrun and _endings(world).ending(self.node) == "SIGKILL":
+        if self._exceeded_grace and _endings(world).ending(self.node) == "SIGKILL":
             evidence["overran"] = True
         return evidence
 
@@ -110,12 +110,12 @@ class Restart:
         """Return the proof that the node has shut down: its process is gone, its port refuses connections, and it was
         not killed before the end of its grace period."""
         port = await await_port(world, self.node, PortState.REFUSES, world.patience.refuse_s)
-        is_gone = self._pid is not None and await world.processes.gone(self._pid)
+        is_gone = self._old_pid is not None and await world.processes.gone(self._old_pid)
         ending = _endings(world).ending(self.node)
         seen: dict[str, object] = {self.node: {"pid_gone": is_gone, "port": port.value, "ended_by": ending}}
         if not is_gone or port is not PortState.REFUSES:
             return Proof.of(False, **seen, reason="it has not ended")
-        if ending == "SIGKILL" and not self._has_overrun:
+        if ending == "SIGKILL" and not self._exceeded_grace:
             return Proof.of(False, **seen, reason="it was killed while it was shutting down")
         return Proof.of(True, **seen)
 
@@ -130,13 +130,18 @@ class Restart:
             if self._change:
                 restarts.change(node, self._change)
                 self.version = restarts.version(node)
-                self._is_changed = True
+                self._is_change_applied = True
             started = await world.processes.start(node)
         finally:
             world.ledger.remove_nodes(self._fault_id)
+        change_text = self._change_text()
+        return Done((node,), f"{started} with {change_text}" if change_text else started, world.now_ns())
+
+    def _change_text(self) -> str:
+        """Return the node's new version and settings, such as "9.1.0, appendfsync=always"; empty if nothing is new."""
+        version = [self.version] if self._change.version else []
         settings = [f"{key}={value}" for key, value in self._change.shown_settings.items()]
-        changed = ", ".join([*([self.version] if self._change.version else []), *settings])
-        return Done((node,), f"{started} with {changed}" if changed else started, world.now_ns())
+        return ", ".join(version + settings)
 
     async def prove_healed(self, world: World) -> Proof:
         """Return the proof that the node was restarted, answers, and reports its new version and settings.
@@ -145,9 +150,9 @@ class Restart:
         """
         restarts = _restarts(world)
         node = self.node
-        if world.processes.incarnation(node) <= self._incarnation:
+        if world.processes.incarnation(node) <= self._old_incarnation:
             return Proof.of(False, reason="it was not started again")
-        if self._change and not self._is_changed:
+        if self._change and not self._is_change_applied:
             return Proof.of(False, reason="another fault has started it without the change")
         reported = await self._await_answer(world, self._change)
         observed: dict[str, object] = {
@@ -155,15 +160,20 @@ class Restart:
             "incarnation": world.processes.incarnation(node),
         }
         if reported is None:
-            self.failure = restarts.report_failed_start(node, self._fault_id, is_final=not self._has_other_faults())
-            if self._is_changed and await self._start_as_before(world):
-                return Proof.of(True, **{node: observed}, undone=True)
-            return Proof.of(False, **{node: observed}, reason=self.failure)
+            return await self._handle_failed_start(world, restarts, observed)
         if isinstance(reported, LeverError):
             return Proof.of(
                 False, **{node: observed}, reason=f"it does not report its version and settings: {reported}"
             )
         return self._prove_change(reported, observed)
+
+    async def _handle_failed_start(self, world: World, restarts: Restarts, observed: dict[str, object]) -> Proof:
+        """Record that the node did not come up. Return a proof that holds only if it does after a rollback."""
+        self.failure = restarts.report_failed_start(self.node, self._fault_id, is_final=not self._has_other_faults())
+        evidence = {self.node: observed}
+        if self._is_change_applied and await self._roll_back_and_start(world):
+            return Proof.of(True, **evidence, undone=True)
+        return Proof.of(False, **evidence, reason=self.failure)
 
     def _prove_change(self, reported: Reported, observed: dict[str, object]) -> Proof:
         """Return the proof that the version and settings which the node reports are those that it was started with."""
@@ -211,8 +221,8 @@ class Restart:
             self.has_open_port.set()
         return port
 
-    async def _start_as_before(self, world: World) -> bool:
-        """Take the change back and start the node; return whether it answers."""
+    async def _roll_back_and_start(self, world: World) -> bool:
+        """Restart the node with its previous version and settings; return whether it answers."""
         world.ledger.add_nodes(self._fault_id, [self.node])  # so that no supervisor starts it meanwhile
         try:
             if world.processes.state(self.node) is not NodeState.DEAD:

@@ -53,7 +53,7 @@ class Restarts(Protocol):
 
     @property
     def down_s(self) -> float:
-        """How long a node must stay down so that enough sends meet its absence."""
+        """How many seconds a restarted node stays down, so that enough messages are sent during its absence."""
         ...
 
     @property
@@ -74,7 +74,7 @@ class Restarts(Protocol):
         ...
 
     async def reported(self, node: str, change: Change) -> Reported:
-        """Ask the node about what a change has set. Raises LeverError if it does not answer."""
+        """Ask a restarted node for the version and settings in `change`. Raises LeverError if it does not answer."""
         ...
 
     def why_unsupported(self, version: str, next_version: str) -> str:
@@ -141,7 +141,7 @@ class Restarts(Protocol):
         ...
 
     def complaint(self, node: str) -> str:
-        """Return the line since the node's last start that best tells what is wrong; empty if none tells."""
+        """Return the log line since the node's last start that best explains a failure; empty if there is none."""
         ...
 
     def report_crash(self, node: str, fault_id: str, *, may_read_disk: bool, call: str = "", path: str = "") -> None:

@@ -59,20 +59,18 @@ class RiskWindow:
     def __init__(
         self, request: WindowRequest, world: World, fault_id: str, nodes: Sequence[str], roles: Mapping[str, RoleReport]
     ) -> None:
+        """Prepare a short stop of the nodes' replication or fsyncs before a fault. `pairs` gets the links to cut."""
         self._request = request
         self._world = world
         self._cut_id = f"{fault_id}/window"
         self._nodes = nodes
-        self._groups = _groups_led_by(nodes, roles)
-        self.pairs = _links_to_peers(nodes, roles) if request.stopped is Stopped.REPLICATION else frozenset()
-        if request.cuts_outside:
-            inside = {roles[node].host for node in nodes}
-            self.pairs = frozenset(pair for pair in _links_to_peers(nodes, roles) if pair[1] not in inside)
+        self._led_groups = _groups_led_by(nodes, roles)
+        self.pairs = _links_to_cut(request, nodes, roles)
         self._is_cut = False
-        self._held: list[str] = []  # the nodes whose fsyncs wait
+        self._nodes_with_blocked_fsync: list[str] = []
         self._probing: asyncio.Future[Matrix] | None = None
-        self._may_be_stuck = self._has_withheld_all = False  # in the last attempt
-        self._spans: list[tuple[int, int]] = []  # of all attempts, on the clock of the history
+        self._may_be_blocked_by_older_send = self._was_nothing_acknowledged = False  # in the last attempt
+        self._attempt_spans_ns: list[tuple[int, int]] = []  # of all attempts, on the clock of the history
 
     async def run(self) -> None:
         """Stop the targets' replication or fsyncs, and return when the fault is due, with these still stopped.
@@ -81,12 +79,12 @@ class RiskWindow:
         """
         if self._request.stopped is not Stopped.FSYNC and not self.pairs:
             raise TargetError(f"window={self._request.stopped}: no other node copies from {', '.join(self._nodes)}")
-        is_conclusive = await self._attempts()
-        if is_conclusive and len(self._held) > 1 and self._has_withheld_all:
+        is_conclusive = await self._attempt_until_conclusive()
+        if is_conclusive and len(self._nodes_with_blocked_fsync) > 1 and self._was_nothing_acknowledged:
             # A follower that lags may have written an older message after its fsyncs were stopped, and so have
             # blocked every send. No client can see that, but it seldom happens twice.
-            await self._close_for_a_while()
-            await self._attempts()
+            await self._let_cluster_recover()
+            await self._attempt_until_conclusive()
 
     async def leaks(self) -> list[Pair]:
         """Return the pairs of hosts between which a probe has passed the cut."""
@@ -96,7 +94,7 @@ class RiskWindow:
         return sorted(self.pairs & (matrix.datagrams | matrix.flows))
 
     async def end_cut(self) -> None:
-        """Let the targets' packets pass again, once the probes have ended. A power cut itself ends the held fsyncs."""
+        """Restore the replication links that were cut, after the background check for leaking packets has ended."""
         if not self._is_cut:
             return
         if self._probing is not None:
@@ -109,28 +107,28 @@ class RiskWindow:
     async def abandon(self) -> None:
         """Let the targets' replication and fsyncs go on, since no fault follows."""
         await self.end_cut()
-        while self._held:
-            await self._disks().disarm(self._held.pop())
+        while self._nodes_with_blocked_fsync:
+            await self._disks().disarm(self._nodes_with_blocked_fsync.pop())
 
     def text(self) -> str:
         """Return the window in words, for the description of its fault."""
-        begin_ns, end_ns = self._spans[-1]
+        begin_ns, end_ns = self._attempt_spans_ns[-1]
         return f"after {(end_ns - begin_ns) / 1e6:.0f} ms without {self._request.stopped}"
 
     def evidence(self) -> dict[str, object]:
         """Return the window as the history records it."""
-        *earlier, (begin_ns, end_ns) = self._spans
+        *earlier, (begin_ns, end_ns) = self._attempt_spans_ns
         return {
             "stopped": self._request.stopped.value,
             "from": begin_ns,
             "to": end_ns,
-            "groups": self._groups,
+            "groups": self._led_groups,
             "cut": sorted(self.pairs),
             "earlier": earlier,
-            "may_be_stuck": self._may_be_stuck,
+            "may_be_stuck": self._may_be_blocked_by_older_send,
         }
 
-    async def _attempts(self) -> bool:
+    async def _attempt_until_conclusive(self) -> bool:
         """Repeat `_attempt` until one is conclusive, at most `ATTEMPTS` times, and return whether one was.
 
         Replication and fsyncs go on between the attempts, and stay stopped after the last one.
@@ -138,31 +136,33 @@ class RiskWindow:
         for _ in range(ATTEMPTS - 1):
             if await self._attempt():
                 return True
-            await self._close_for_a_while()
+            await self._let_cluster_recover()
         return await self._attempt()
 
-    async def _close_for_a_while(self) -> None:
+    async def _let_cluster_recover(self) -> None:
         """Let replication and fsyncs go on for a while, so that the cluster recovers before they are stopped again.
 
         If a send in flight may have blocked the last attempt, also wait until none is in flight.
         """
         await self.abandon()
         sends = self._world.sends
-        read_sends = sends.watch(self._groups) if sends is not None and self._may_be_stuck else None
+        read_sends = sends.watch(self._led_groups) if sends is not None and self._may_be_blocked_by_older_send else None
         await asyncio.sleep(2 * self._request.longest_s)  # TCP retransmits, so the failure timers start anew
         if read_sends is not None:
-            await self._await_gap(read_sends)
+            await self._await_no_send_in_flight(read_sends)
 
-    async def _await_gap(self, read_sends: Callable[[], SendsSeen]) -> None:
+    async def _await_no_send_in_flight(self, read_sends: Callable[[], SendsSeen]) -> None:
         """Wait a while for a moment at which no send is under way. With slow disks, chance seldom meets one."""
-        before = read_sends()
+        previous_sends = read_sends()
         loop = asyncio.get_running_loop()
         deadline = loop.time() + GAP_WAIT_WINDOWS * self._request.longest_s
         while loop.time() < deadline:
             await asyncio.sleep(POLL_S)
-            if (seen := read_sends()) == before and seen.acknowledged >= len(seen.begun_ns):
+            sends = read_sends()
+            all_are_acknowledged = sends.acknowledged >= len(sends.begun_ns)
+            if sends == previous_sends and all_are_acknowledged:
                 return
-            before = seen
+            previous_sends = sends
 
     async def _attempt(self) -> bool:
         """Stop replication or fsyncs, wait while the clients send, and record that time span.
@@ -171,16 +171,16 @@ class RiskWindow:
         """
         world = self._world
         sends = self._world.sends
-        read_sends_since_opening = None if sends is None else sends.watch(self._groups)
-        await self._open()
+        read_sends_since_opening = None if sends is None else sends.watch(self._led_groups)
+        await self._stop_replication_or_fsyncs()
         begin_ns = world.now_ns()
         if sends is None or read_sends_since_opening is None:
             await asyncio.sleep(self._request.longest_s)
             is_conclusive = True
         else:
-            sends_while_open = await self._await_sends(sends.watch(self._groups))
+            sends_while_open = await self._await_sends(sends.watch(self._led_groups))
             is_conclusive = self._judge_sends(sends_while_open, read_sends_since_opening())
-        self._spans.append((begin_ns, world.now_ns()))
+        self._attempt_spans_ns.append((begin_ns, world.now_ns()))
         return is_conclusive
 
     def _judge_sends(self, while_open: SendsSeen, since_opening: SendsSeen) -> bool:
@@ -190,13 +190,13 @@ class RiskWindow:
         may have synced it, and another may take no further message until its own fsync returns.
         """
         was_in_flight = since_opening.acknowledged + since_opening.acknowledged_older > 0
-        self._may_be_stuck = len(self._held) > 1 and was_in_flight
-        self._has_withheld_all = not while_open.acknowledged
+        self._may_be_blocked_by_older_send = len(self._nodes_with_blocked_fsync) > 1 and was_in_flight
+        self._was_nothing_acknowledged = not while_open.acknowledged
         if while_open.acknowledged > 0:
             return True
-        return self._conclusive_sends(while_open) > 0 and not self._may_be_stuck
+        return self._conclusive_sends(while_open) > 0 and not self._may_be_blocked_by_older_send
 
-    async def _open(self) -> None:
+    async def _stop_replication_or_fsyncs(self) -> None:
         """Stop the targets' replication, their fsyncs, or both, as requested."""
         if self.pairs:
             await self._cut()
@@ -216,8 +216,10 @@ class RiskWindow:
         """Block the fsyncs of all targets that have a process. Raises the first error after all disks have answered."""
         disks = self._disks()
         state = self._world.processes.state
-        self._held = [node for node in self._nodes if state(node) in (NodeState.RUNNING, NodeState.PAUSED)]
-        for outcome in await asyncio.gather(*map(disks.hold_syncs, self._held), return_exceptions=True):
+        nodes = [node for node in self._nodes if state(node) in (NodeState.RUNNING, NodeState.PAUSED)]
+        self._nodes_with_blocked_fsync = nodes
+        outcomes = await asyncio.gather(*map(disks.hold_syncs, nodes), return_exceptions=True)
+        for outcome in outcomes:
             if outcome is not None:  # raised only now, so that no disk is held after `abandon`
                 raise outcome
 
@@ -232,9 +234,11 @@ class RiskWindow:
                 return seen
 
     def _conclusive_sends(self, seen: SendsSeen) -> int:
-        """Return how many sends are acknowledged, or have had the time for that."""
-        due_ns = self._world.now_ns() - int(ANSWER_SHARE * self._request.longest_s * 1e9)
-        return max(seen.acknowledged, sum(begun_ns <= due_ns for begun_ns in seen.begun_ns))
+        """Return the number of acknowledged sends or, if larger, of sends old enough to have been acknowledged."""
+        time_to_answer_ns = int(ANSWER_SHARE * self._request.longest_s * 1e9)
+        cutoff_ns = self._world.now_ns() - time_to_answer_ns
+        old_enough = sum(begun_ns <= cutoff_ns for begun_ns in seen.begun_ns)
+        return max(seen.acknowledged, old_enough)
 
     def _disks(self) -> SyncHoldingDisks:
         disks: object = self._world.disks
@@ -257,6 +261,16 @@ def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> l
         else:
             led_by_others |= led_groups
     return sorted(led_by_nodes - led_by_others)
+
+
+def _links_to_cut(request: WindowRequest, nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:
+    """Return the replication links of `nodes` that the request cuts: those that lead to other nodes, all, or none."""
+    if request.cuts_outside:
+        own_hosts = {roles[node].host for node in nodes}
+        return frozenset((source, peer) for source, peer in _links_to_peers(nodes, roles) if peer not in own_hosts)
+    if request.stopped is Stopped.REPLICATION:
+        return _links_to_peers(nodes, roles)
+    return frozenset()
 
 
 def _links_to_peers(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:

@@ -74,31 +74,31 @@ class Roll:
     def __init__(self, asked: str, *, word: str, change: Change, pace: Pace) -> None:
         self.asked = asked
         self.surroundings = Surroundings()
-        self._word = word
+        self._target_selector = word
         self._change = change
         self._pace = pace
         self._nodes: tuple[str, ...] = ()
         self._steps: list[Step] = []
-        self._reason = ""  # why it has stopped before its end
+        self._abort_reason = ""  # why it has stopped before its end
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Restart all targets, or stop at the first that does not come back. Raises FaultError if none was touched."""
         if (restarts := world.restarts) is None or world.endings is None:
             raise UnsupportedError("roll: these nodes cannot be restarted in order")
         async with world.ledger.roll_lock:
-            healings: list[asyncio.Future[Record]] = []
-            versions = {node: restarts.version(node) for node in world.processes.nodes()}
+            node_starts: list[asyncio.Future[Record]] = []
+            versions_before = {node: restarts.version(node) for node in world.processes.nodes()}
             try:
-                await self._roll(world, restarts, fault_id, healings)
-                await asyncio.gather(*healings)
+                await self._roll(world, restarts, fault_id, node_starts)
+                await asyncio.gather(*node_starts)
                 self._raise_if_a_step_failed()
             except RollStoppedError as stop:
-                await asyncio.gather(*healings)
-                self._reason = str(stop)
+                await asyncio.gather(*node_starts)
+                self._abort_reason = str(stop)
             finally:
-                for healing in healings:
-                    healing.cancel()
-        return self._summary(restarts, versions)
+                for start in node_starts:
+                    start.cancel()
+        return self._summary(restarts, versions_before)
 
     def _summary(self, restarts: Restarts, versions: Mapping[str, str]) -> Done:
         """Return what the whole rolling restart did, with the times of its first shutdown.
@@ -106,7 +106,7 @@ class Roll:
         `versions` has each node's version from before. Raises MissedError if no node was stopped.
         """
         if not self._steps or (first_shutdown := self._steps[0].run.injected) is None:
-            raise MissedError(self._reason)
+            raise MissedError(self._abort_reason)
         restarted = [restart.node for restart, step in self._steps if _is_proven(step) and not restart.failure]
         evidence = {
             "nodes": list(self._nodes),
@@ -121,7 +121,7 @@ class Roll:
     async def prove_injected(self, world: World) -> Proof:
         """Every target was restarted, and each of these steps is proven."""
         del world
-        return Proof.of(False, reason=self._reason) if self._reason else Proof.of(True)
+        return Proof.of(False, reason=self._abort_reason) if self._abort_reason else Proof.of(True)
 
     async def heal(self, world: World) -> Done:
         """Nothing to heal: each step has started its node again."""
@@ -133,9 +133,9 @@ class Roll:
         return Proof.of(True)
 
     async def _roll(
-        self, world: World, restarts: Restarts, fault_id: str, healings: list[asyncio.Future[Record]]
+        self, world: World, restarts: Restarts, fault_id: str, node_starts: list[asyncio.Future[Record]]
     ) -> None:
-        """Stop and start the targets one after the other. The future of each start is appended to `healings`.
+        """Stop and start the targets one after the other. The future of each start is appended to `node_starts`.
 
         A patient roll waits for a healthy cluster after each node. Any other waits only for the node's port, so its
         futures may still be pending afterwards.
@@ -145,26 +145,46 @@ class Roll:
         while remaining:
             if self._pace.is_patient and self._steps:
                 roles = await world.roles.roles()
-            node = min(
-                reversed(remaining), key=lambda node: _restart_order(roles.get(node), self._pace.is_patient, restarts)
-            )
+            node = self._next_node(remaining, roles, restarts)
             await self._await_process(world, restarts, node)
             self._raise_if_a_step_failed()
             remaining.remove(node)
-            successors = [restart.node for restart, _ in self._steps] if self._pace.is_patient else None
-            step = self._new_step(world, restarts, fault_id, node, successors)
-            await self.surroundings.half(step.run, Action.INJECT)
+            step = await self._stop_node(world, restarts, fault_id, node)
             await asyncio.sleep(self._down_s(restarts))
-            healing = self._begin_healing(step, restarts, healings)
-            if self._pace.is_patient:
-                await healing
-                self._raise_if_a_step_failed()
-                if self._can_replicas_catch_up(restarts, remaining):
-                    await self._await_health(restarts, f"after the restart of {node} the cluster was not healthy", node)
-            else:
-                await step.restart.has_open_port.wait()
-                if remaining and self._pace.settle_s:
-                    await self._let_replicas_catch_up(restarts)
+            start = self._start_in_background(step, restarts, node_starts)
+            await self._await_recovery(step.restart, start, restarts, remaining)
+
+    def _next_node(self, remaining: Sequence[str], roles: Mapping[str, RoleReport], restarts: Restarts) -> str:
+        """Return the remaining node that comes first in the restart order; among equals, the one listed last."""
+        return min(
+            reversed(remaining), key=lambda node: _restart_order(roles.get(node), self._pace.is_patient, restarts)
+        )
+
+    async def _stop_node(self, world: World, restarts: Restarts, fault_id: str, node: str) -> Step:
+        """Shut one node down, and return its step of the rolling restart.
+
+        Unless the roll has ``wait=port``, the node first hands its leadership to those that are restarted already.
+        """
+        successors = [step.restart.node for step in self._steps] if self._pace.is_patient else None
+        step = self._new_step(world, restarts, fault_id, node, successors)
+        run_and_record = self.surroundings.half
+        await run_and_record(step.run, Action.INJECT)
+        return step
+
+    async def _await_recovery(
+        self, restart: Restart, start: Awaitable[Record], restarts: Restarts, remaining: Sequence[str]
+    ) -> None:
+        """Wait until the next node may be stopped: for a healthy cluster, or with ``wait=port`` for an open port."""
+        node = restart.node
+        if self._pace.is_patient:
+            await start
+            self._raise_if_a_step_failed()
+            if self._can_replicas_catch_up(restarts, remaining):
+                await self._await_health(restarts, f"after the restart of {node} the cluster was not healthy", node)
+        else:
+            await restart.has_open_port.wait()
+            if remaining and self._pace.settle_s:
+                await self._let_replicas_catch_up(restarts)
 
     def _can_replicas_catch_up(self, restarts: Restarts, remaining: Sequence[str]) -> bool:
         """Return False if a leader has restarted with an empty store, and some `remaining` node has yet to lose its
@@ -175,10 +195,10 @@ class Roll:
         return not any(restarts.is_ephemeral(node) for node in remaining)
 
     async def _choose_nodes(self, world: World, restarts: Restarts) -> Mapping[str, RoleReport]:
-        """Resolve the targets, and return the roles at that moment."""
+        """Wait for a healthy cluster, store the nodes to restart in `_nodes`, and return the current roles."""
         await self._await_health(restarts, "the cluster was not healthy")
-        roles = await roles_for(self._word, world)
-        self._nodes = _processes_among(world, roles, resolve(self._word, roles, world.rng))
+        roles = await roles_for(self._target_selector, world)
+        self._nodes = _processes_among(world, roles, resolve(self._target_selector, roles, world.rng))
         return roles
 
     def _new_step(
@@ -202,15 +222,15 @@ class Roll:
     def _down_s(self, restarts: Restarts) -> float:
         return restarts.down_s if self._pace.down_s is None else self._pace.down_s
 
-    def _begin_healing(
-        self, step: Step, restarts: Restarts, healings: list[asyncio.Future[Record]]
+    def _start_in_background(
+        self, step: Step, restarts: Restarts, node_starts: list[asyncio.Future[Record]]
     ) -> asyncio.Future[Record]:
-        """Start a stopped node in the background. Return the future of that start, and append it to `healings`."""
-        healing = asyncio.ensure_future(self._heal_step(step.run, restarts, step.restart.node))
-        healings.append(healing)
+        """Start a stopped node in the background. Return the future of that start, and append it to `node_starts`."""
+        start = asyncio.ensure_future(self._start_node(step.run, restarts, step.restart.node))
+        node_starts.append(start)
         # Even a failed start must wake those that wait for the port.
-        healing.add_done_callback(lambda _: step.restart.has_open_port.set())
-        return healing
+        start.add_done_callback(lambda _: step.restart.has_open_port.set())
+        return start
 
     async def _let_replicas_catch_up(self, restarts: Restarts) -> None:
         """Wait until all replicas have caught up, at most for the time of the option ``settle``."""
@@ -218,9 +238,10 @@ class Roll:
         limit_s = min(self._pace.settle_s, restarts.recover_s)
         await self._await_no_obstacles(limit_s, lambda: restarts.obstacles(target_offsets), min(STEADY_S, limit_s))
 
-    async def _heal_step(self, step: FaultRun, restarts: Restarts, node: str) -> Record:
+    async def _start_node(self, step: FaultRun, restarts: Restarts, node: str) -> Record:
         """Start a stopped node, and return the record of that. A leader that returns empty gets its topic again."""
-        record = await self.surroundings.half(step, Action.HEAL)
+        run_and_record = self.surroundings.half
+        record = await run_and_record(step, Action.HEAL)
         if record.verified is Verified.TRUE and restarts.leads_when_empty(node):
             await restarts.restore_topic(node)
         return record
@@ -231,9 +252,7 @@ class Roll:
             if restart.failure:
                 raise RollStoppedError(restart.failure)
             if step.healed is not None and not _is_proven(step):
-                records = (record for record in (step.injected, step.healed) if record is not None)
-                reasons = dict.fromkeys(str(one.evidence["reason"]) for one in records if "reason" in one.evidence)
-                raise RollStoppedError(f"the restart of {restart.node} is not proven: {'; '.join(reasons)}")
+                raise RollStoppedError(f"the restart of {restart.node} is not proven: {_failure_reasons(step)}")
 
     async def _await_health(self, restarts: Restarts, complaint: str, restarted: str = "") -> None:
         """Wait until all nodes answer and all replicas have caught up. A roll with ``wait=port`` skips this.
@@ -243,9 +262,10 @@ class Roll:
         if not self._pace.is_patient:
             return
         target_offsets: dict[str, int] = {}
-        if obstacles := await self._await_no_obstacles(
+        obstacles = await self._await_no_obstacles(
             restarts.recover_s, lambda: restarts.obstacles(target_offsets), STEADY_S
-        ):
+        )
+        if obstacles:
             line = restarts.complaint(restarted) if restarted else ""
             logged = f"; the log of {restarted} says: {line}" if line else ""
             raise RollStoppedError(f"{complaint} within {restarts.recover_s:g} s: {'; '.join(obstacles)}{logged}")
@@ -271,39 +291,54 @@ class Roll:
         now = asyncio.get_running_loop().time
         deadline = now() + limit_s
         latest_deadline = deadline + HELD_MOST_S
-        free_since = None
+        clear_since = None
         while not self.surroundings.is_stopped():
-            if not (found := await obstacles()):
-                free_since = now() if free_since is None else free_since
-                if now() - free_since >= steady_s:
+            current_obstacles = await obstacles()
+            if not current_obstacles:
+                clear_since = now() if clear_since is None else clear_since
+                if now() - clear_since >= steady_s:
                     return ()
             else:
-                free_since = None
+                clear_since = None
                 if self.surroundings.has_other_faults():
                     deadline = min(now() + limit_s, latest_deadline)
                 if now() >= deadline:
-                    return found
+                    return current_obstacles
             await asyncio.sleep(POLL_S)
         raise RollStoppedError("the load was stopped")
 
     def _change_evidence(self, restarts: Restarts, versions_before: Mapping[str, str]) -> dict[str, object]:
         """Return from which version to which the roll led, which settings it changed, and what no node reported."""
         evidence: dict[str, object] = {"settings": self._change.shown_settings} if self._change.settings else {}
-        if unreported_settings := sorted(
-            {name for restart, _ in self._steps for name in restart.untold if name != "version"}
-        ):
-            evidence["untold"] = unreported_settings
-        for restart, _ in self._steps:
-            previous = versions_before[restart.node]
-            if restart.version and restart.version != previous:  # the first changed node stands for all
-                unsupported = restarts.why_unsupported(previous, restart.version)
-                evidence |= {"unsupported": unsupported, "final_step": restarts.final_step}
-                return evidence | {"previous": previous, "version": restart.version}
-        return evidence
+        unreported_settings = {name for step in self._steps for name in step.restart.untold} - {"version"}
+        if unreported_settings:
+            evidence["untold"] = sorted(unreported_settings)
+        return evidence | self._version_evidence(restarts, versions_before)
+
+    def _version_evidence(self, restarts: Restarts, versions_before: Mapping[str, str]) -> dict[str, object]:
+        """Describe the upgrade or downgrade of the first node whose version has changed; empty if none has."""
+        for step in self._steps:
+            old_version = versions_before[step.restart.node]
+            new_version = step.restart.version
+            if new_version and new_version != old_version:
+                return {
+                    "unsupported": restarts.why_unsupported(old_version, new_version),
+                    "final_step": restarts.final_step,
+                    "previous": old_version,
+                    "version": new_version,
+                }
+        return {}
 
 
 def _is_proven(step: FaultRun) -> bool:
     return all(record is not None and record.verified is Verified.TRUE for record in (step.injected, step.healed))
+
+
+def _failure_reasons(step: FaultRun) -> str:
+    """Return the distinct reasons in the evidence of a node's shutdown and start, joined by semicolons."""
+    records = [record for record in (step.injected, step.healed) if record is not None]
+    reasons = [str(record.evidence["reason"]) for record in records if "reason" in record.evidence]
+    return "; ".join(dict.fromkeys(reasons))
 
 
 def _processes_among(world: World, roles: Mapping[str, RoleReport], names: Sequence[str]) -> tuple[str, ...]:

@@ -68,11 +68,14 @@ def _parse_roll(request: Request) -> FaultSpec:
     options = request.options
     change = _parse_change(text, options)
     pace = _parse_pace(text, options)
-    roll = FullRestart if options.get("stop") == "all" else Roll
-    if (masked := request.mask(change.settings)) != change.settings:
+    fault_class = FullRestart if options.get("stop") == "all" else Roll
+    masked = request.mask(change.settings)
+    if masked != change.settings:
         change = dataclasses.replace(change, masked=masked)
         options = {**options, "set": "+".join(f"{key}={value}" for key, value in masked.items())}
-    spec = request.spec(lambda asked: roll(asked, word=request.word, change=change, pace=pace), options)
+    spec = request.spec(
+        lambda description: fault_class(description, word=request.word, change=change, pace=pace), options
+    )
     return dataclasses.replace(spec, change=change)
 
 

@@ -32,43 +32,48 @@ class Starve(ResourceFault):
 
     def __init__(self, asked: str, share: Share, *, word: str = "", after_s: float = 0.0) -> None:
         super().__init__(asked, word=word, after_s=after_s)
-        self._share = share
+        self._requested_limits = share
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        _limits(world)  # raises before any target is affected
+        """Before the injection, raise UnsupportedError if CPU time and memory cannot be limited. No links are cut."""
+        _limits(world)
         return await super()._apply_to_all(world, targets)
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Limit a node to the strictest of this fault's and all other active limits; return what was done."""
-        description = await _limits(world).limit(target.node, _strictest([*_active_shares(world, target), self._share]))
-        world.ledger.set_condition(self._fault_id, target.node, self._share)
+        limits = _strictest([*_active_limits(world, target), self._requested_limits])
+        description = await _limits(world).limit(target.node, limits)
+        world.ledger.set_condition(self._fault_id, target.node, self._requested_limits)
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
         """Lift this fault's limits from a node and keep those of other faults; return what was done."""
         world.ledger.clear_condition(self._fault_id, target.node)
-        return await _limits(world).limit(target.node, _strictest(_active_shares(world, target)))
+        return await _limits(world).limit(target.node, _strictest(_active_limits(world, target)))
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the node's limits are set and its measured CPU time stays within them, and the evidence."""
-        cpu_limit = self._share.cpu
-        for _ in range(LOOKS):
+        cpu_limit = self._requested_limits.cpu
+        for _attempt in range(LOOKS):  # the first one may count CPU time from before the limit
             measured = await _limits(world).look(target.node)
-            if cpu_limit is None or measured.cpu <= cpu_limit * (1 + TOLERATED) + CPU_MARGIN:
-                return _has_intended_limits(world, target, measured), measured.told()
-        return False, measured.told()
+            evidence = measured.told()
+            is_within_cpu_limit = cpu_limit is None or measured.cpu <= cpu_limit * (1 + TOLERATED) + CPU_MARGIN
+            if is_within_cpu_limit:
+                return _has_intended_limits(world, target, measured), evidence
+        return False, evidence
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether only the limits of other faults remain and the node answers, and the evidence."""
         measured = await _limits(world).look(target.node)
         is_lifted = _has_intended_limits(world, target, measured)
-        if target.node in self._left_to_others:
-            return is_lifted, measured.told()
+        evidence = measured.told()
+        if target.node in self._left_to_others:  # another fault may keep it from answering
+            return is_lifted, evidence
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.start_s)
-        return is_lifted and port is PortState.ANSWERS, {**measured.told(), "port": port.value}
+        return is_lifted and port is PortState.ANSWERS, {**evidence, "port": port.value}
 
 
-def _active_shares(world: World, target: TargetNode) -> list[Share]:
+def _active_limits(world: World, target: TargetNode) -> list[Share]:
     """Return the CPU and memory limits that active faults have set for a node."""
     return world.ledger.conditions(target.node, Share)
 
@@ -82,7 +87,7 @@ def _strictest(shares: Sequence[Share]) -> Share:
 
 def _has_intended_limits(world: World, target: TargetNode, measured: LimitProbe) -> bool:
     """Whether the kernel has a limit for exactly those resources that the active faults limit."""
-    intended = _strictest(_active_shares(world, target))
+    intended = _strictest(_active_limits(world, target))
     cpu_agrees = (intended.cpu is None) == (measured.cpu_most is None)
     memory_agrees = (intended.memory is None) == (measured.memory_most is None)
     return cpu_agrees and memory_agrees

@@ -26,7 +26,7 @@ class Unplug:
 
     def __init__(self, asked: str, *, word: str, after_s: float = 0.0) -> None:
         self.asked = asked
-        self._word = word
+        self._target_selector = word
         self._after_s = after_s  # seconds after the moment of an election that the word waits for
         self._fault_id = ""
         self._unplugged: dict[str, int] = {}  # host to the number of its unplugged interface
@@ -38,23 +38,30 @@ class Unplug:
         """
         self._fault_id = fault_id
         cables = _cables(world)
-        roles = await roles_for(self._word, world)
-        self._word, election_evidence = await resolve_moments(self._word, world, self._after_s)
-        hosts = dict.fromkeys(roles[node].host for node in resolve(self._word, roles, world.rng))
+        roles = await roles_for(self._target_selector, world)
+        self._target_selector, election_evidence = await resolve_moments(self._target_selector, world, self._after_s)
+        hosts = dict.fromkeys(roles[node].host for node in resolve(self._target_selector, roles, world.rng))
         for host in hosts:
             if not await self._has_spare(world, host):
                 raise FaultError(f"{host} has only one network interface and would be cut off: use blackhole:{host}")
         async with world.ledger.network_lock:
-            # The kernel reports a lost carrier late, so the check above can miss another fault.
-            if busy_hosts := [host for host in hosts if world.ledger.conditions(host, UnpluggedInterface)]:
-                raise FaultError(f"another fault has just unplugged a network interface of {' and '.join(busy_hosts)}")
-            for host in hosts:
-                self._unplugged[host] = cables.plugged(host).index(True)  # the first one with a carrier
-                world.ledger.set_condition(fault_id, host, UnpluggedInterface())
+            self._reserve_active_interfaces(world, tuple(hosts))
             begun_ns = world.now_ns()
             descriptions = [await cables.unplug(host, interface) for host, interface in self._unplugged.items()]
             done_ns = world.now_ns()
         return Done(tuple(hosts), "; ".join(descriptions), done_ns, dict(election_evidence), t_begun_ns=begun_ns)
+
+    def _reserve_active_interfaces(self, world: World, hosts: tuple[str, ...]) -> None:
+        """Record the interface that each host uses as unplugged by this fault.
+
+        Raises FaultError if another fault has unplugged one. The kernel reports that late, so the records decide.
+        """
+        busy_hosts = [host for host in hosts if world.ledger.conditions(host, UnpluggedInterface)]
+        if busy_hosts:
+            raise FaultError(f"another fault has just unplugged a network interface of {' and '.join(busy_hosts)}")
+        for host in hosts:
+            self._unplugged[host] = _cables(world).plugged(host).index(True)  # the first one with a carrier
+            world.ledger.set_condition(self._fault_id, host, UnpluggedInterface())
 
     @staticmethod
     async def _has_spare(world: World, host: str) -> bool:
