@@ -78,16 +78,17 @@ def alerts(history: History) -> tuple[Alert, ...]:
 
 
 def notices(all_alerts: Sequence[Alert], windows: Sequence[Window], span: Phases) -> tuple[list[Notice], list[Alert]]:
-    """Return how each fault was noticed, and the alerts under load that no fault explains."""
-    noticeable = [window for window in windows if not window.has_only(*CHANGES_ROLES) and not window.is_command]
+    """Match the monitoring's alerts to the faults (`windows`). Return each fault with its first alert, and separately
+    the alerts during the load that no fault explains. Commands and planned changes of roles need no alert."""
+    noticeable = [fault for fault in windows if not fault.has_only(*CHANGES_ROLES) and not fault.is_command]
     fault_notices = []
-    for window in noticeable:
-        first = _first_alert(window, noticeable, all_alerts)
-        if window.inject_end < span.load_begin:
+    for fault in noticeable:
+        first_alert = _first_alert(fault, noticeable, all_alerts)
+        if fault.inject_end < span.load_begin:
             doubt = "it came before the monitoring began"
         else:
-            doubt = _doubt(window, first, noticeable, all_alerts)
-        fault_notices.append(Notice(window, first, doubt))
+            doubt = _doubt(fault, first_alert, noticeable, all_alerts)
+        fault_notices.append(Notice(fault, first_alert, doubt))
     under_load = [alert for alert in all_alerts if _under_load(alert, span)]
     unexplained = [alert for alert in under_load if not _is_explained(alert, windows)]
     return fault_notices, unexplained

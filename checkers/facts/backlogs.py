@@ -11,7 +11,7 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.message_order import receipts
-from checkers.history.columns import NEVER, Int
+from checkers.history.columns import NEVER, History, Int
 from checkers.risk import UNDER_WAY_NS
 
 
@@ -24,12 +24,19 @@ def backlogs(facts: Facts) -> dict[str, int]:
 def backlogs_at(facts: Facts, instants: Sequence[int]) -> Int:
     """Return for each instant how many acknowledged messages no consumer had received."""
     history = facts.history
-    time = facts.history.events.time
+    is_acknowledged = facts.promised
+    acknowledged_at = history.events.time[history.sends.returned[is_acknowledged]]
+    entered_backlog_at = acknowledged_at + UNDER_WAY_NS  # until then it may be on its way to a consumer
+    left_backlog_at = np.maximum(entered_backlog_at, _first_receipt_times(history)[is_acknowledged])
+    entered_count = np.searchsorted(np.sort(entered_backlog_at), instants, side="right")
+    left_count = np.searchsorted(np.sort(left_backlog_at), instants, side="right")
+    return entered_count - left_count
+
+
+def _first_receipt_times(history: History) -> Int:
+    """Return for each send when a consumer first received its message; NEVER if none did."""
     send_rows, read_rows = receipts(history)
-    first_received = np.full(len(history.sends), NEVER, dtype=np.int64)
-    np.minimum.at(first_received, send_rows, time[history.reads.returned[read_rows]])
-    wait_begins = time[history.sends.returned[facts.promised]] + UNDER_WAY_NS
-    wait_ends = np.maximum(wait_begins, first_received[facts.promised])
-    begun_count = np.searchsorted(np.sort(wait_begins), instants, side="right")
-    ended_count = np.searchsorted(np.sort(wait_ends), instants, side="right")
-    return begun_count - ended_count
+    received_at = history.events.time[history.reads.returned[read_rows]]
+    first_received_at = np.full(len(history.sends), NEVER, dtype=np.int64)
+    np.minimum.at(first_received_at, send_rows, received_at)
+    return first_received_at

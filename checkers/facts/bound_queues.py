@@ -44,23 +44,23 @@ def storing_queues(history: History, named: Int) -> Int:
     That is the queue that the send has `named`. If that one is no longer bound to the message's label (routing key), it
     is the first queue that is.
     """
-    queue = named
-    is_named_bound = np.zeros(len(named), dtype=bool)
+    first_bound_queue = named
+    is_named_still_bound = np.zeros(len(named), dtype=bool)
     for binding in reversed(_bindings(history)):
-        is_subscribed = subscribed_sends(history, binding.group)
-        delivering = delivering_queues(history, named, binding.group)
-        queue = np.where(is_subscribed, delivering, queue)
-        is_named_bound |= is_subscribed & (delivering == named)
-    return np.where(is_named_bound, named, queue)
+        matches_binding = subscribed_sends(history, binding.group)
+        binding_queue = delivering_queues(history, named, binding.group)
+        first_bound_queue = np.where(matches_binding, binding_queue, first_bound_queue)
+        is_named_still_bound |= matches_binding & (binding_queue == named)
+    return np.where(is_named_still_bound, named, first_bound_queue)
 
 
 def groups_sharing_sends(history: History, replica_group: str) -> list[str]:
     """Return the other replica groups that get copies of this group's messages, because their queues were at some time
     bound to the same label (routing key). Such a send is acknowledged only if all of them serve."""
-    labels: dict[str, set[str]] = {}
+    labels_by_group: dict[str, set[str]] = {}
     for binding in _bindings(history):
         periods = filter_periods(history, binding.group, binding.labels)
-        for name in history.meta.topics.get(binding.topic, ()):
-            labels[name] = set[str]().union(*(period.labels for period in periods))
-    own_labels = labels.pop(replica_group, set())
-    return [name for name in labels if labels[name] & own_labels]
+        for group in history.meta.topics.get(binding.topic, ()):
+            labels_by_group[group] = set[str]().union(*(period.labels for period in periods))
+    own_labels = labels_by_group.pop(replica_group, set())
+    return [group for group in labels_by_group if labels_by_group[group] & own_labels]

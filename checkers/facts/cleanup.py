@@ -55,22 +55,22 @@ def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[Window], statuse
 
 
 def has_only_uncopied_beginnings(statuses: Iterable[Status]) -> bool:
-    """Return whether the logs that begin late do so only because their nodes never copied the older part.
+    """Tell whether some log starts above offset 0, and yet no node has deleted anything.
 
-    That holds if each node reported an empty log just before every move of its beginning, so no node has deleted
-    anything. It is False if no log begins late.
+    That holds if a log's start offset only ever rose while the log was empty, as when a new replica copies just the
+    newest part of its leader's log.
     """
-    last: dict[str, tuple[int, int]] = {}
-    begins_late = False
+    last_bounds_by_node: dict[str, tuple[int, int]] = {}
+    has_start_risen = False
     for status in statuses:
         if status.log_bounds is None:
             continue
         begin, _ = status.log_bounds
-        former_begin, former_end = last.get(status.node, (0, None))
+        former_begin, former_end = last_bounds_by_node.get(status.node, (0, None))
         if begin > former_begin:
             was_empty = former_end == former_begin
             if not was_empty:
                 return False
-            begins_late = True
-        last[status.node] = status.log_bounds
-    return begins_late
+            has_start_risen = True
+        last_bounds_by_node[status.node] = status.log_bounds
+    return has_start_risen

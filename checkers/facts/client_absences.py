@@ -19,7 +19,7 @@ from checkers.history.columns import History, Int, Mask
 
 EVENT: Final = "client-threads"
 
-_CLIENT_WORD: Final = re.compile(r"(isolate[-:])?(producer|consumer)s?(,.*)?")  # options may follow
+_PRODUCER_OR_CONSUMER: Final = re.compile(r"(isolate[-:])?(producer|consumer)s?(,.*)?")  # options may follow
 
 
 def stops_clients(window: Window) -> bool:
@@ -28,16 +28,20 @@ def stops_clients(window: Window) -> bool:
 
 
 def spares_load(history: History, window: Window) -> bool:
-    """Tell whether a fault has hit only the process of a user's program, beside the lab's clients on the same host."""
+    """Tell whether a fault hit only a user's own program, while the lab's clients, which generate the load, ran on."""
     injection = window.evidence.get("inject")
-    return not history.meta.traits.from_programs and isinstance(injection, Mapping) and "programs" in injection
+    hit_user_program = isinstance(injection, Mapping) and "programs" in injection
+    is_load_from_lab = not history.meta.traits.from_programs
+    return hit_user_program and is_load_from_lab
 
 
 def absent_hosts(history: History, window: Window) -> list[str]:
     """Return the client hosts that a fault kills, pauses, or cuts off as producers or consumers."""
     if spares_load(history, window):
         return []
-    if stops_clients(window) or (window.has(Effect.CUTS_NETWORK) and _CLIENT_WORD.fullmatch(window.asked)):
+    requested_targets = window.asked
+    cuts_off_clients = window.has(Effect.CUTS_NETWORK) and _PRODUCER_OR_CONSUMER.fullmatch(requested_targets)
+    if stops_clients(window) or cuts_off_clients:
         return [host for host in window.targets if host in history.meta.clients]
     return []
 

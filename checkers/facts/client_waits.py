@@ -32,23 +32,29 @@ class ClientWaits:
     def __init__(self, facts: Facts) -> None:
         """Collect when each send of the load began and ended, and work out the end and the normal rate of the load."""
         history = facts.history
-        span = facts.span
-        meta = history.meta
         sends = history.sends
         time = history.events.time
-        of_load = sends.sentinel == 0
+        is_load = sends.sentinel == 0  # not an end marker of the final read
         self._facts = facts
         # A client that has not given up after all its attempts hangs, and no longer tries to reach a broker.
-        self._longest_ns = meta.operation_timeout_ns * int(sends.attempts.max(initial=1))
-        self._begun = time[sends.invoked[of_load]]
-        returned = sends.returned[of_load]
-        self._ended = np.where(returned >= 0, np.minimum(time[returned], self._begun + self._longest_ns), self._begun)
-        self._is_ok = sends.type[of_load] == OK
-        self._clients = np.unique(self._client_of(sends.process[of_load].astype(np.int64)))
-        last_send = int(self._begun.max(initial=span.load_begin))
-        limit_end = max(span.load_begin, aging_end(history)) + meta.time_limit_ns
-        self.load_end = min(span.load_end, limit_end) if meta.time_limit_ns else last_send
+        self._longest_ns = history.meta.operation_timeout_ns * int(sends.attempts.max(initial=1))
+        self._begun = time[sends.invoked[is_load]]
+        answer_events = sends.returned[is_load]  # -1 without an answer
+        waited_until = np.minimum(time[answer_events], self._begun + self._longest_ns)
+        self._ended = np.where(answer_events >= 0, waited_until, self._begun)
+        self._is_ok = sends.type[is_load] == OK
+        self._clients = np.unique(self._client_of(sends.process[is_load].astype(np.int64)))
+        self.load_end = self._last_due_time()
         self.rate = self._rate_before_faults()
+
+    def _last_due_time(self) -> int:
+        """Return until when sends were scheduled: the end of the load's time limit, or without one the last send."""
+        history = self._facts.history
+        span = self._facts.span
+        if not history.meta.time_limit_ns:
+            return int(self._begun.max(initial=span.load_begin))
+        limit_counts_from = max(span.load_begin, aging_end(history))
+        return min(span.load_end, limit_counts_from + history.meta.time_limit_ns)
 
     def _rate_before_faults(self) -> float:
         """Return the sends a second that the clients achieved before the first fault, at most the planned rate."""
@@ -81,16 +87,19 @@ class ClientWaits:
             return 0
         # A load that waits for its faults goes on beyond its time limit.
         load_end = max(self.load_end, int(self._begun.max(initial=0)))
-        spans = subtract_spans(
-            self._pauses, window.inject_end, max(window.inject_end, min(window.heal_begin, load_end))
-        )
-        return int(self.rate * sum(self._mean_wait_ns(self._sending, span) for span in spans) / SECOND)
+        fault_end = max(window.inject_end, min(window.heal_begin, load_end))
+        unpaused_spans = subtract_spans(self._pauses, window.inject_end, fault_end)
+        blocked_ns = sum(self._mean_wait_ns(self._sending, span) for span in unpaused_spans)
+        return int(self.rate * blocked_ns / SECOND)
 
     def busy_share(self, span: Span) -> float:
-        """Return the share of the load in a span during which the average sending client waited for any answer."""
-        waits = self._waits(self._facts.history.functions)
-        parts = self._facts.idle.loaded_spans(*span)
-        return sum(self._mean_wait_ns(waits, part) for part in parts) / max(self._facts.idle.loaded_ns(*span), 1)
+        """Return the share of a span, without its idle time, in which the average sending client waited for any
+        answer."""
+        idle = self._facts.idle
+        all_operations = self._facts.history.functions
+        waits = self._waits(all_operations)
+        waited_ns = sum(self._mean_wait_ns(waits, part) for part in idle.loaded_spans(*span))
+        return waited_ns / max(idle.loaded_ns(*span), 1)
 
     @cached_property
     def _pauses(self) -> tuple[Span, ...]:
@@ -112,12 +121,14 @@ class ClientWaits:
         """Return when the sending clients began and ended operations of some kinds, if their end is recorded."""
         history = self._facts.history
         events = history.events
-        numbers = [number for number, name in enumerate(history.functions) if name in operations]
-        rows = np.flatnonzero(
-            (events.type == INVOKE) & (events.process >= 0) & (events.partner >= 0) & np.isin(events.f, numbers)
-        )
-        rows = rows[np.isin(self._client_of(events.process[rows].astype(np.int64)), self._clients)]
-        return events.time[rows], events.time[events.partner[rows]]
+        operation_numbers = [number for number, name in enumerate(history.functions) if name in operations]
+        is_client_invocation = (events.type == INVOKE) & (events.process >= 0)
+        has_completion = events.partner >= 0
+        invocations = np.flatnonzero(is_client_invocation & has_completion & np.isin(events.f, operation_numbers))
+        clients = self._client_of(events.process[invocations].astype(np.int64))
+        invocations = invocations[np.isin(clients, self._clients)]
+        completions = events.partner[invocations]
+        return events.time[invocations], events.time[completions]
 
     def _mean_wait_ns(self, waits: tuple[Int, Int], span: Span) -> float:
         """Return how long the average sending client spent in these waits within a span."""

@@ -44,15 +44,20 @@ def command_effects(facts: Facts) -> list[CommandEffect]:
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     effects = []
     for change in (*_leader_changes(facts), *_exits(facts), *_deletions(facts)):
-        if _has_rival(facts, change):
+        if _may_be_caused_by_fault(facts, change):
             continue
         for command in commands:
             if command.inject_begin <= change.time <= command.inject_end + ONSET_NS:
-                end = min(command.inject_end, change.time)
-                begin = max(command.inject_begin, end - grace_ns)
-                narrowed = replace(command, inject_begin=begin, inject_end=end, heal_begin=end, heal_end=end)
+                narrowed = _narrowed(command, change.time, grace_ns)
                 effects.append(CommandEffect(narrowed, change.index, change.is_deletion))
     return effects
+
+
+def _narrowed(command: Window, until: int, longest_ns: int) -> Window:
+    """Return a copy of a command whose times cover only the last `longest_ns` in which it ran before `until`."""
+    end = min(command.inject_end, until)
+    begin = max(command.inject_begin, end - longest_ns)
+    return replace(command, inject_begin=begin, inject_end=end, heal_begin=end, heal_end=end)
 
 
 def disturbing_steps(facts: Facts) -> list[Window]:
@@ -62,7 +67,7 @@ def disturbing_steps(facts: Facts) -> list[Window]:
     return [*faults, *(effect.command for effect in command_effects(facts))]
 
 
-def _has_rival(facts: Facts, change: _Change) -> bool:
+def _may_be_caused_by_fault(facts: Facts, change: _Change) -> bool:
     """Tell whether a fault can have caused a change."""
     faults = faults_in_reach(facts.cluster_windows, change.time, change.time)
     disturbing = [fault for fault in faults if not fault.has_only(*TOLERATED)]
@@ -77,7 +82,7 @@ def _leader_changes(facts: Facts) -> Iterator[_Change]:
             if not status.answered:
                 continue
             led_term = (status.term or 0) if status.leads else None
-            if led_terms.get(status.node, led_term) != led_term:
+            if status.node in led_terms and led_terms[status.node] != led_term:
                 yield _Change(status.index, status.time)
             led_terms[status.node] = led_term
 

@@ -13,9 +13,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Any, Final
 
-from checkers.claims import Repair
+from checkers.claims import Claims, Repair
 from checkers.facts.commands import removing_commands
 from checkers.facts.crashes import (
     Crash,
@@ -140,8 +140,7 @@ def _has_damaged_store(facts: Facts, failure: FailedStart) -> bool:
     node_faults = [fault for fault in _faults_begun_by(facts, failure.time) if failure.node in fault.targets]
     if any(fault.has(Effect.CORRUPTS_STORE, Effect.FAILS_DISK, Effect.REMOVES_MEMBER) for fault in node_faults):
         return True
-    statuses = facts.answers.statuses(failure.node, -1, failure.time)
-    last_served = max((status.asked for status in statuses if status.ready), default=-1)
+    last_served = max(_ready_times(facts, failure.node, before=failure.time), default=-1)
     return any(fault.has(Effect.LOSES_STORE) and last_served <= fault.inject_end for fault in node_faults)
 
 
@@ -156,14 +155,22 @@ def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: Failed
     if not node_crashes or failure.fault not in ("", node_crashes[-1].fault):
         return []
     last_crash = node_crashes[-1]
-    ready_times = [status.asked for status in facts.answers.statuses(failure.node, -1, failure.time) if status.ready]
-    has_failed = any(
-        (start.node, start.fault) == (last_crash.node, last_crash.fault) for start in failed_starts(facts.history)
-    )
-    if not has_failed and any(asked > last_crash.time for asked in ready_times):
+    ready_times = _ready_times(facts, failure.node, before=failure.time)
+    was_ready_again = any(ready_at > last_crash.time for ready_at in ready_times)
+    if was_ready_again and not _has_restart_failed(facts, last_crash):
         return []
-    last_ready = max((asked for asked in ready_times if asked < last_crash.time), default=-1)
+    last_ready = max((ready_at for ready_at in ready_times if ready_at < last_crash.time), default=-1)
     return [crash for crash in node_crashes if crash.time > last_ready]
+
+
+def _ready_times(facts: Facts, node: str, before: int) -> list[int]:
+    """Return the times of all status requests before an instant to which a node answered that it was ready."""
+    return [status.asked for status in facts.answers.statuses(node, after=-1, before=before) if status.ready]
+
+
+def _has_restart_failed(facts: Facts, crash: Crash) -> bool:
+    """Tell whether a node failed to start when the fault that had crashed it was healed."""
+    return any(start.node == crash.node and start.fault == crash.fault for start in failed_starts(facts.history))
 
 
 def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
@@ -196,19 +203,25 @@ def _lacking_since(facts: Facts, vanished: Vanished) -> int:
     The search goes back through the node's statuses, and stops at one in which it was ready and did not lack it.
     """
     since = vanished.time
-    meta = facts.history.meta
-    of_other_topics = meta.groups.keys() - meta.topics.get(vanished.name, meta.groups).keys()
-    for status in reversed(facts.history.lab("status")):
-        value = status.value if isinstance(status.value, dict) else {}
-        if status.time > vanished.time or value.get("node") != vanished.node or not value.get("answered"):
-            continue
-        if value.get("group") in of_other_topics:
-            continue
-        if vanished.missing in as_strings(value.get("lacks")):
-            since = status.time
-        elif value.get("ready"):
+    for time, answer in _status_answers_newest_first(facts, vanished):
+        if vanished.missing in as_strings(answer.get("lacks")):
+            since = time
+        elif answer.get("ready"):
             break
     return since
+
+
+def _status_answers_newest_first(facts: Facts, vanished: Vanished) -> Iterator[tuple[int, dict[str, Any]]]:
+    """Yield the times and contents of a node's status answers until a topic or consumer group was found to have
+    vanished from it. Answers about the replica groups of other topics are left out."""
+    meta = facts.history.meta
+    own_groups = meta.topics.get(vanished.name, meta.groups)
+    other_groups = meta.groups.keys() - own_groups.keys()
+    for event in reversed(facts.history.lab("status")):
+        status = event.value if isinstance(event.value, dict) else {}
+        is_answer_of_node = status.get("node") == vanished.node and status.get("answered")
+        if is_answer_of_node and event.time <= vanished.time and status.get("group") not in other_groups:
+            yield event.time, status
 
 
 def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashOutcome]:
@@ -221,18 +234,14 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
     blamed: set[Crash] = set()
     creations = group_creations(history)
     for creation in creations:
-        last_existed = _last_known_to_exist(facts, creation, creations)
-        # The first creation of a group shows no loss.
-        if last_existed < 0:
-            continue
-        faults = {fault.id for fault in _faults_begun_by(facts, creation.time)}
-        suspects = [crash for crash in broker_crashes if crash.time > last_existed and crash.fault in faults]
+        suspects = _crashes_since_group_existed(facts, broker_crashes, creation, creations)
         if not suspects or suspects[-1] in blamed:
             continue
         blamed.add(suspects[-1])
+        during_file_operation = [crash for crash in suspects if crash.operation]  # the likelier causes
         yield CrashOutcome(
             finding=Missing.GROUP,
-            crash=next((crash for crash in reversed(suspects) if crash.operation), suspects[-1]),
+            crash=(during_file_operation or suspects)[-1],
             index=creation.index,
             time=creation.time,
             name=creation.group,
@@ -242,16 +251,31 @@ def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashO
         )
 
 
+def _crashes_since_group_existed(
+    facts: Facts, crashes: Sequence[Crash], creation: GroupCreation, creations: Sequence[GroupCreation]
+) -> list[Crash]:
+    """Return the crashes between the last sign that a consumer group existed and its new `creation`."""
+    last_existed = _last_known_to_exist(facts, creation, creations)
+    if last_existed < 0:  # this is the group's first creation
+        return []
+    earlier_fault_ids = {fault.id for fault in _faults_begun_by(facts, creation.time)}
+    return [crash for crash in crashes if crash.time > last_existed and crash.fault in earlier_fault_ids]
+
+
 def _last_known_to_exist(facts: Facts, creation: GroupCreation, creations: Sequence[GroupCreation]) -> int:
     """Return the last time before a `creation` at which its consumer group existed, as a successful poll or an earlier
     creation shows; -1 if it never had."""
     reads = facts.history.reads
     time = facts.history.events.time
-    earlier = [other.t_asked for other in creations if other.time < creation.t_asked and other.group == creation.group]
-    polls = (reads.kind == POLL) & (reads.type == OK) & (reads.group >= 0) & reads_of(facts.history, creation.group)
-    asked = time[reads.invoked[polls]]
-    answered = time[reads.returned[polls]]
-    return int(asked[answered < creation.t_asked].max(initial=max(earlier, default=-1)))
+    creation_began = creation.t_asked
+    earlier_creations = [other for other in creations if other.time < creation_began and other.group == creation.group]
+    last_created_at = max((other.t_asked for other in earlier_creations), default=-1)
+
+    is_by_group = (reads.group >= 0) & reads_of(facts.history, creation.group)
+    is_successful_poll = is_by_group & (reads.kind == POLL) & (reads.type == OK)
+    poll_began = time[reads.invoked[is_successful_poll]]
+    poll_ended = time[reads.returned[is_successful_poll]]
+    return int(poll_began[poll_ended < creation_began].max(initial=last_created_at))
 
 
 def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], time: int) -> Excuse | None:
@@ -265,17 +289,24 @@ def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], ti
     is_group = missing is Missing.GROUP
     if any(fault.has(*DAMAGES_STORE, *MOVES_TOPICS) for fault in faults):
         return Excuse.PLAN
-    may_be_dropped = claims.idle_limit is not None or bool(claims.to_stop_eviction)
-    may_be_uncopied = claims.replicas > 1 and claims.copies == 1 and claims.metadata_synced is None
-    if may_be_dropped or may_be_uncopied or (is_group and claims.groups_expire):
-        return Excuse.NOT_DURABLE
-    if not claims.written and claims.metadata_synced is None:
+    if _is_topic_volatile(claims) or (is_group and claims.groups_expire):
         return Excuse.NOT_DURABLE
     is_synced = claims.synced if claims.metadata_synced is None else claims.metadata_synced
     if not is_synced and _has_lost_power(facts, crashes):
         return Excuse.NO_SYNC
     commands = [fault for fault in faults if fault.is_command] if is_group else removing_commands(faults)
     return Excuse.COMMAND if commands else None
+
+
+def _is_topic_volatile(claims: Claims) -> bool:
+    """Tell whether a system's settings allow it to lose a whole topic, even without a power cut."""
+    may_expire = claims.idle_limit is not None
+    may_be_evicted = bool(claims.to_stop_eviction)
+    is_stored_like_messages = claims.metadata_synced is None
+    failover_loses_messages = claims.replicas > 1 and claims.copies == 1
+    kill_loses_messages = not claims.written
+    may_be_lost = is_stored_like_messages and (failover_loses_messages or kill_loses_messages)
+    return may_expire or may_be_evicted or may_be_lost
 
 
 def _faults_begun_by(facts: Facts, time: int) -> list[Window]:

@@ -3,12 +3,13 @@ library held, but it shows when they can have held a message no longer."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
 
 import numpy as np
 
-from checkers.facts.client_absences import EVENT, runs_on, spares_load
+from checkers.facts.client_absences import EVENT as CLIENT_THREADS_EVENT
+from checkers.facts.client_absences import runs_on, spares_load
 from checkers.facts.deployments import member_changes
 from checkers.facts.fault_effects import TOLERATED, Effect
 from checkers.facts.fault_windows import Window
@@ -22,13 +23,15 @@ UNDER_WAY_NS: Final = 1_000_000_000
 def hit_processes(history: History, fault: Window, processes: Int) -> Mask:
     """Mark the processes on the client hosts that a fault hit; all if the history does not say where they run."""
     hosts = [host for host in fault.targets if host in history.meta.clients and not spares_load(history, fault)]
-    return runs_on(history, processes, hosts) if history.lab(EVENT) else np.full(len(processes), bool(hosts))
+    if not history.lab(CLIENT_THREADS_EVENT):
+        return np.full(len(processes), bool(hosts))
+    return runs_on(history, processes, hosts)
 
 
 def hits_consumer(history: History, fault: Window) -> bool:
     """Tell whether a fault hit the host of a member of a consumer group. A thread without any operation may be a member
     that never got a message."""
-    if not history.lab(EVENT):
+    if not history.lab(CLIENT_THREADS_EVENT):
         return not set(fault.targets).isdisjoint(history.meta.clients)
     reads = history.reads
     thread_count = max(history.meta.threads, 1)
@@ -43,32 +46,63 @@ def under_way(
 ) -> list[Mask]:
     """Mark for each fault the sends in `rows` whose messages may have been on their way to a consumer while it lasted.
 
-    Such a message was sent before the healing, and the group had not gone on past it when the fault began. If other
-    members had, it may still have waited at one that the fault hit: for a moment, or for as long as that member worked
-    on older messages. A fault of the cluster hits the connections of all members.
+    Such a message was sent before the healing. When the fault began, either no consumer of the `group` had got a later
+    message (overtaken it), or it may have waited at a consumer that the fault hit. `queue` has every send's queue.
     """
-    time = history.events.time
-    reads = history.reads
+    sent_at = history.events.time[history.sends.invoked[rows]]
     overtaken_at = passed_by_consumers(history, queue, rows, group)
-    sent, read = receipts(history, group)
-    received_at = time[reads.returned[read]]
-    process = reads.process[read]
-    handling_ns = UNDER_WAY_NS + (history.meta.handling_ns or 0)
+    received = _group_receipts(history, group)
     masks = []
     for fault in faults:
-        begin = fault.inject_begin
-        hits_cluster = set(fault.targets).isdisjoint(history.meta.clients)
-        is_hit = hit_processes(history, fault, process) | hits_cluster
-        caught = overtaken_at >= begin
-        for member in np.unique(process[is_hit & (received_at <= begin)]).tolist():
-            own_receipts = (process == member) & (received_at <= begin)
-            is_behind = first_of_later(history, queue, rows, sent[own_receipts], received_at[own_receipts]) >= begin
-            is_working = np.isin(queue[rows], queue[sent[own_receipts & (received_at >= begin - handling_ns)]])
-            is_sharing = np.isin(queue[rows], queue[sent[own_receipts]])
-            caught |= is_behind & (is_working | (is_sharing & (overtaken_at >= begin - UNDER_WAY_NS)))
-        caught &= time[history.sends.invoked[rows]] <= _catches_until(history, fault)
-        masks.append(caught & fault.injected.holds)
+        is_pending = overtaken_at >= fault.inject_begin
+        for member_receipts in _receipts_of_hit_members(history, fault, received):
+            is_pending |= _may_wait_at_member(history, queue, rows, overtaken_at, member_receipts, fault.inject_begin)
+        was_sent = sent_at <= _catches_until(history, fault)
+        masks.append(is_pending & was_sent & fault.injected.holds)
     return masks
+
+
+class _Receipts(NamedTuple):
+    """For each time that a consumer got a message: the row of its send, the time, and the consumer's process."""
+
+    send: Int
+    time: Int
+    process: Int
+
+
+def _group_receipts(history: History, group: str | None) -> _Receipts:
+    """Return which messages the consumers of a group (None: of any group) got, when, and in which process."""
+    send_rows, read_rows = receipts(history, group)
+    received_at = history.events.time[history.reads.returned[read_rows]]
+    return _Receipts(send_rows, received_at, history.reads.process[read_rows])
+
+
+def _receipts_of_hit_members(history: History, fault: Window, received: _Receipts) -> Iterator[_Receipts]:
+    """Yield for each consumer that a fault hit what it had received before. A fault of the cluster hits them all."""
+    hits_cluster = set(fault.targets).isdisjoint(history.meta.clients)
+    is_hit = hit_processes(history, fault, received.process) | hits_cluster
+    is_before_fault = received.time <= fault.inject_begin
+    for member in np.unique(received.process[is_hit & is_before_fault]).tolist():
+        is_own = (received.process == member) & is_before_fault
+        yield _Receipts(received.send[is_own], received.time[is_own], received.process[is_own])
+
+
+def _may_wait_at_member(
+    history: History, queue: Int, rows: Int, overtaken_at: Int, received: _Receipts, instant: int
+) -> Mask:
+    """Mark the sends in `rows` whose messages may have been in one consumer's prefetch buffer at an instant.
+
+    The consumer had `received` no later message of that queue. Either it was still handling an older one, or it reads
+    that queue and the others had got a later message (at `overtaken_at`) only a moment ago.
+    """
+    handling_ns = UNDER_WAY_NS + (history.meta.handling_ns or 0)
+    sends_being_handled = received.send[received.time >= instant - handling_ns]
+    has_no_later_message = first_of_later(history, queue, rows, received.send, received.time) >= instant
+    is_busy_with_queue = np.isin(queue[rows], queue[sends_being_handled])
+    reads_queue = np.isin(queue[rows], queue[received.send])
+    is_just_overtaken = overtaken_at >= instant - UNDER_WAY_NS
+    may_wait: Mask = has_no_later_message & (is_busy_with_queue | (reads_queue & is_just_overtaken))
+    return may_wait
 
 
 def _catches_until(history: History, fault: Window) -> int:
@@ -78,8 +112,10 @@ def _catches_until(history: History, fault: Window) -> int:
     """
     if not fault.has(Effect.CHANGES_CONSUMERS):
         return fault.heal_end
-    leaves = (change.time for change in member_changes(history) if not change.consumes and fault.covers(change.time))
-    return -1 if history.meta.claims.pops_singly else max(leaves, default=-1)
+    has_prefetch = not history.meta.claims.pops_singly
+    leave_times = [change.time for change in member_changes(history) if not change.consumes]
+    last_leave = max((time for time in leave_times if fault.covers(time)), default=-1)
+    return last_leave if has_prefetch else -1
 
 
 def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queue: Int, rows: Int) -> Mask:
@@ -96,7 +132,8 @@ def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queu
         hits_cluster = not fault.targets or not clients.issuperset(fault.targets)
         if hits_cluster:
             breaks_connections = not fault.has_only(Effect.RUNS_COMMAND, Effect.ADDS_PARTITIONS, *TOLERATED)
-            by_cluster_fault |= is_under_way & (breaks_connections | (overtaken_at >= fault.inject_begin))
+            may_be_in_queue = overtaken_at >= fault.inject_begin
+            by_cluster_fault |= is_under_way & (breaks_connections | may_be_in_queue)
         elif hits_consumer(history, fault):
             by_consumer_fault |= is_under_way
     return by_consumer_fault & ~by_cluster_fault

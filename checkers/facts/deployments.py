@@ -60,12 +60,12 @@ def filter_periods(history: History, group: str, first_labels: Sequence[str]) ->
     """Return the successive sets of labels (tags) to which any member of a consumer group subscribed in the load's
     first topic, each with the time until which it held. A stopped member still counts."""
     labels = frozenset(first_labels)
-    by_thread = _first_filters(history, group)
+    labels_by_member = _first_filters(history, group)
     periods = []
     for change in member_changes(history, group):
         if change.consumes or not change.labels:
-            by_thread[change.thread] = change.labels
-        next_labels = frozenset[str]().union(*by_thread.values())
+            labels_by_member[change.thread] = change.labels
+        next_labels = frozenset[str]().union(*labels_by_member.values())
         if next_labels != labels:
             periods.append(FilterPeriod(labels, _end_of_step(history, change)))
             labels = next_labels
@@ -83,14 +83,14 @@ def first_filter_change(history: History, group: str, first_labels: Sequence[str
 def disputed_labels(history: History, group: str) -> dict[str, int]:
     """Return the labels to which only some members of a group subscribed at the end, each with the time of the first
     change that made it so."""
-    by_thread = _first_filters(history, group)
-    since: dict[str, int] = {}
+    labels_by_member = _first_filters(history, group)
+    disputed_since: dict[str, int] = {}
     for change in member_changes(history, group):
-        by_thread[change.thread] = change.labels
-        filters = [set(labels) for labels in by_thread.values() if labels] or [set()]
+        labels_by_member[change.thread] = change.labels
+        filters = [set(labels) for labels in labels_by_member.values() if labels] or [set()]
         disputed = set.union(*filters) - set.intersection(*filters)
-        since = {label: since.get(label, change.time) for label in disputed}
-    return since
+        disputed_since = {label: disputed_since.get(label, change.time) for label in disputed}
+    return disputed_since
 
 
 def _first_filters(history: History, group: str) -> dict[int, tuple[str, ...]]:
@@ -100,29 +100,36 @@ def _first_filters(history: History, group: str) -> dict[int, tuple[str, ...]]:
 
 
 def _end_of_step(history: History, change: MemberChange) -> int:
-    """Return by when the brokers knew of a change: when the step that ordered it had seen all its members join. NEVER
-    if it has not seen that."""
+    """Return when the deployment step that started or stopped a consumer (`change`) reported that all its consumers had
+    joined, so that the brokers knew of the change; NEVER if the step's report does not confirm that."""
     for event in history.nemesis:
         evidence = event.value.get("evidence") if isinstance(event.value, dict) else None
         if event.time >= change.time and isinstance(evidence, dict) and "all_answered" in evidence:
-            if evidence["all_answered"] is True:
-                return event.time
-            break
+            return event.time if evidence["all_answered"] is True else int(NEVER)
     return int(NEVER)
 
 
 def work_of_absent_member(history: History, step: Window) -> int | None:
-    """Return the first invocation by a member that had left its group during a step; None if there is none."""
+    """Return the event index of the first operation that a consumer began after a deployment `step` had stopped it, and
+    before it was started again; None if there is none."""
     events = history.events
     changes = member_changes(history)
-    invoking_thread = np.where(
-        (events.process >= 0) & (events.type == INVOKE), events.process % history.meta.threads, -1
-    )
-    for leave in changes:
-        if leave.consumes or not step.inject_begin <= leave.time <= step.inject_end:
-            continue
-        starts = (one.index for one in changes if one.thread == leave.thread and one.consumes)
-        rejoin_index = next((index for index in starts if index > leave.index), len(invoking_thread))
-        if len(rows := np.flatnonzero(invoking_thread[leave.index : rejoin_index] == leave.thread)):
-            return leave.index + int(rows[0])
+    is_invocation = (events.process >= 0) & (events.type == INVOKE)
+    thread_of_event = events.process % history.meta.threads
+    stops = [
+        change for change in changes if not change.consumes and step.inject_begin <= change.time <= step.inject_end
+    ]
+    for stop in stops:
+        absence = slice(stop.index, _next_start_event(changes, stop))
+        is_own_invocation = is_invocation[absence] & (thread_of_event[absence] == stop.thread)
+        if is_own_invocation.any():
+            return stop.index + int(np.flatnonzero(is_own_invocation)[0])
+    return None
+
+
+def _next_start_event(changes: Sequence[MemberChange], stop: MemberChange) -> int | None:
+    """Return the index of the event at which a stopped consumer began to consume again; None if it never did."""
+    for change in changes:
+        if change.thread == stop.thread and change.consumes and change.index > stop.index:
+            return change.index
     return None

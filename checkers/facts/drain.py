@@ -174,39 +174,76 @@ def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, 
     The result has for each queue what was read, and either that a missing message is proven lost (`decided`) or the
     reasons why not (`doubts`). `gone_from` has for each value the time from which retention may have removed it.
     """
-    reads = history.reads
-    sends = history.sends
-    count = len(history.queues)
     steps = read_steps(history)
     excluded = excluded_nodes(history)
-    run_wide = _fault_doubts(windows, excluded)
-    last_change = _last_change(windows, load_end)
-    final, rounds = _final_reads(reads)
-    final_rows = np.flatnonzero(final)
-    sentinel_sends = _last_acknowledged_sentinels(history)
+    is_final_read, rounds = _final_reads(history.reads)
+    evidence = _DrainEvidence(
+        steps=steps,
+        run_wide_doubts=_fault_doubts(windows, excluded),
+        last_change=_last_change(windows, load_end),
+        final_reads=np.flatnonzero(is_final_read),
+        rounds=rounds,
+        sentinel_by_queue=_last_acknowledged_sentinels(history),
+    )
+    queues = [_judge_queue(history, number, evidence, gone_from) for number in range(len(history.queues))]
+    return Drain(
+        steps=steps,
+        decided=np.array([not queue.doubts for queue in queues], dtype=bool),
+        doubts={number: queue.doubts for number, queue in enumerate(queues) if queue.doubts},
+        entries={number: queue.entries for number, queue in enumerate(queues)},
+        sentinel=np.array([queue.sentinel_offset for queue in queues], dtype=np.int64),
+        asked=np.array([queue.sentinel_event for queue in queues], dtype=np.int64),
+        unstable=tuple(queue.difference for queue in queues if queue.difference is not None),
+        excluded=excluded,
+        final=is_final_read,
+    )
 
-    decided = np.zeros(count, dtype=bool)
-    sentinel_offset = np.full(count, -1, dtype=np.int64)
-    sentinel_sent = np.full(count, -1, dtype=np.int64)
-    entries: dict[int, Int] = {}
-    doubts: dict[int, tuple[Doubt, ...]] = {}
-    unstable: list[Unstable] = []
-    for queue, name in enumerate(history.queues):
-        sentinel = sentinel_sends.get(queue)
-        rows = final_rows[reads.queue[final_rows] == queue]
-        first, second = (_drain_round(history, rows, number, sentinel) for number in rounds)
-        reasons = [*run_wide, *_rule_doubts(steps, name), *_sentinel_doubts(history, sentinel, last_change)]
-        reasons += [one.doubt for one in (first, second) if one.doubt]
-        if difference := _difference(history, queue, first, second, gone_from):
-            unstable.append(difference)
-            reasons.append(Doubt(DrainRule.READ_BACK, "the two drains differ"))
-        entries[queue] = _entry_rows(reads, rows)
-        sentinel_offset[queue] = max(-1, first.sentinel_offset, second.sentinel_offset)
-        sentinel_sent[queue] = -1 if sentinel is None else sends.invoked[sentinel]
-        decided[queue] = not reasons
-        if reasons:
-            doubts[queue] = tuple(reasons)
-    return Drain(steps, decided, doubts, entries, sentinel_offset, sentinel_sent, tuple(unstable), excluded, final)
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _DrainEvidence:
+    """What is collected once to judge all queues."""
+
+    steps: Mapping[tuple[str, str], Step]
+    run_wide_doubts: Sequence[Doubt]
+    last_change: tuple[int, str]
+    final_reads: Int  # rows of `Reads`
+    rounds: tuple[int, int]
+    sentinel_by_queue: Mapping[int, int]  # rows of `Sends`
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _QueueDrain:
+    """One queue's part of a `Drain`."""
+
+    doubts: tuple[Doubt, ...]
+    entries: Int
+    sentinel_offset: int
+    sentinel_event: int
+    difference: Unstable | None
+
+
+def _judge_queue(history: History, queue: int, evidence: _DrainEvidence, gone_from: Int | None) -> _QueueDrain:
+    """Compare the two final readings of one queue up to its end marker (sentinel). Return what they read, and all
+    reasons (doubts) why a message that they lack is not proven lost."""
+    sentinel = evidence.sentinel_by_queue.get(queue)
+    queue_reads = evidence.final_reads[history.reads.queue[evidence.final_reads] == queue]
+    first, second = (_drain_round(history, queue_reads, number, sentinel) for number in evidence.rounds)
+    doubts = [
+        *evidence.run_wide_doubts,
+        *_rule_doubts(evidence.steps, history.queues[queue]),
+        *_sentinel_doubts(history, sentinel, evidence.last_change),
+        *(reading.doubt for reading in (first, second) if reading.doubt),
+    ]
+    difference = _difference(history, queue, first, second, gone_from)
+    if difference is not None:
+        doubts.append(Doubt(DrainRule.READ_BACK, "the two drains differ"))
+    return _QueueDrain(
+        doubts=tuple(doubts),
+        entries=_entry_rows(history.reads, queue_reads),
+        sentinel_offset=max(-1, first.sentinel_offset, second.sentinel_offset),
+        sentinel_event=-1 if sentinel is None else int(history.sends.invoked[sentinel]),
+        difference=difference,
+    )
 
 
 def _fault_doubts(windows: Sequence[Window], excluded: frozenset[str]) -> list[Doubt]:
@@ -216,8 +253,9 @@ def _fault_doubts(windows: Sequence[Window], excluded: frozenset[str]) -> list[D
     if open_faults := unhealed(windows, excluded):
         names = ", ".join(f"{window.kind} ({window.id})" for window in open_faults)
         doubts.append(Doubt(DrainRule.HEALED, f"the healing of {names} is not proven"))
-    removers = [window for window in windows if window.has(*TAKES_STORE)]
-    destroyed = {name for window in removers if window.permanent or not window.heal_seen for name in window.targets}
+    store_removals = [fault for fault in windows if fault.has(*TAKES_STORE)]
+    lasting_removals = [fault for fault in store_removals if fault.permanent or not fault.heal_seen]
+    destroyed = {node for fault in lasting_removals for node in fault.targets}
     if stray := sorted(excluded - destroyed):
         doubts.append(
             Doubt(DrainRule.ALL_RUNNING, f"{', '.join(stray)} left out, though no fault destroyed it permanently")
@@ -293,22 +331,26 @@ def _drain_round(history: History, rows: Int, number: int, sentinel: int | None)
     `rows` are the queue's final reads, `number` selects the reading, and `sentinel` is the end marker's row in `Sends`.
     """
     reads = history.reads
-    entries = history.entries
-    sends = history.sends
     attempts = rows[reads.round[rows] == number]
     complete = attempts[(reads.complete[attempts] == 1) & (reads.type[attempts] == OK)]
+    marker_offset = None if sentinel is None else _highest_offset_read(history, complete, sentinel)
     if not len(complete):
-        return _Round(attempts, complete, Doubt(DrainRule.READ_BACK, f"drain {number} did not run to its end"))
-    entry_rows = _entry_rows(reads, complete)
-    if sentinel is None or not len(markers := entry_rows[entries.value[entry_rows] == sends.value[sentinel]]):
-        return _Round(attempts, complete, Doubt(DrainRule.READ_BACK, f"drain {number} never saw the end marker"))
-    if reads.begin[complete].max() < sends.end[sentinel]:
-        return _Round(
-            attempts,
-            complete,
-            Doubt(DrainRule.READ_BACK, f"drain {number} had begun before the end marker was answered"),
-        )
-    return _Round(attempts, complete, sentinel_offset=int(entries.offset[markers].max()))
+        problem = "did not run to its end"
+    elif sentinel is None or marker_offset is None:
+        problem = "never saw the end marker"
+    elif reads.begin[complete].max() < history.sends.end[sentinel]:
+        problem = "had begun before the end marker was answered"
+    else:
+        return _Round(attempts, complete, sentinel_offset=marker_offset)
+    return _Round(attempts, complete, Doubt(DrainRule.READ_BACK, f"drain {number} {problem}"))
+
+
+def _highest_offset_read(history: History, read_rows: Int, send_row: int) -> int | None:
+    """Return the highest offset at which some reads returned the message of a send; None if they did not return it."""
+    entries = history.entries
+    returned = _entry_rows(history.reads, read_rows)
+    matching = returned[entries.value[returned] == history.sends.value[send_row]]
+    return int(entries.offset[matching].max()) if len(matching) else None
 
 
 def _difference(history: History, queue: int, first: _Round, second: _Round, gone_from: Int | None) -> Unstable | None:
@@ -320,13 +362,14 @@ def _difference(history: History, queue: int, first: _Round, second: _Round, gon
     is_relevant = offsets <= max(-1, first.sentinel_offset, second.sentinel_offset)
     if gone_from is not None:
         reading_end = history.events.time[history.reads.returned[second.complete]].max()
-        is_relevant &= (values < 0) | (gone_from[values] > reading_end)
+        may_have_expired = (values >= 0) & (gone_from[values] <= reading_end)
+        is_relevant &= ~may_have_expired
     differing = np.flatnonzero(is_relevant)
     if not len(differing):
         return None
-    examples = tuple(int(value) for value in values[differing][:8])
-    read_by = tuple(int(history.reads.returned[row]) for row in (*first.attempts, *second.attempts))
-    return Unstable(queue, int(offsets[differing[0]]), examples, read_by)
+    example_values = tuple(int(value) for value in values[differing][:8])
+    read_events = tuple(int(history.reads.returned[row]) for row in (*first.attempts, *second.attempts))
+    return Unstable(queue, int(offsets[differing[0]]), example_values, read_events)
 
 
 def _differing_entries(history: History, first: _Round, second: _Round) -> tuple[Int, Int]:

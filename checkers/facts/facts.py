@@ -41,8 +41,9 @@ def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -
     for queue in drain.doubts:
         name = history.queues[queue]
         scopes = queue_scopes(name)
-        healed = drain.broken_rules(queue).isdisjoint((DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.RETAINED))
-        if not healed or drain.step(DrainRule.REPLICAS_READ, scopes) is not True:
+        required_rules = (DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.RETAINED)
+        is_healed_and_untrimmed = drain.broken_rules(queue).isdisjoint(required_rules)
+        if not is_healed_and_untrimmed or drain.step(DrainRule.REPLICAS_READ, scopes) is not True:
             continue
         group = split_queue(name)[1]
         if group not in held_by_group:
@@ -64,11 +65,13 @@ def _handed_over(history: History, faults: Sequence[Window], queue_of_send: Int,
     claims = history.meta.claims
     if not claims.consuming_removes:
         return np.zeros(len(sends), dtype=bool)
-    handed: Mask = np.isin(sends.value, entries.value[history.reads.group[entries.read] >= 0])
-    rows = np.flatnonzero(answered & ~handed & (sends.sentinel == 0))
-    if claims.to_acknowledge_late and len(rows):
-        handed[rows] = caught_by_fault_of_consumer(history, faults, queue_of_send, rows)
-    return handed
+    is_read_by_consumer = history.reads.group[entries.read] >= 0  # for each message that a read returned
+    is_consumed: Mask = np.isin(sends.value, entries.value[is_read_by_consumer])
+    unreceived = np.flatnonzero(answered & ~is_consumed & (sends.sentinel == 0))
+    delivery_acknowledges = bool(claims.to_acknowledge_late)
+    if delivery_acknowledges and len(unreceived):
+        is_consumed[unreceived] = caught_by_fault_of_consumer(history, faults, queue_of_send, unreceived)
+    return is_consumed
 
 
 def _beyond_cleanup(history: History, drain: Drain, queue_of_send: Int) -> Mask:
@@ -106,19 +109,24 @@ def _overwritten(history: History, drain: Drain, queue_of_send: Int) -> Mask:
 
 def _decided_by_drain(history: History, drain: Drain, queue_of_send: Int) -> Mask:
     """Mark the sends whose messages are proven to be gone if the final read (drain) has not found them."""
-    sends = history.sends
     has_queue = queue_of_send >= 0
-    is_queue_decided = np.full(len(sends), drain.decided.all())  # a send without a known queue may be in any
-    is_queue_decided[has_queue] = drain.decided[queue_of_send[has_queue]]
-    sentinel_sent = np.full(len(sends), -1)
-    sentinel_sent[has_queue] = drain.asked[queue_of_send[has_queue]]
-    decided = (
-        is_queue_decided | _beyond_cleanup(history, drain, queue_of_send) | _overwritten(history, drain, queue_of_send)
-    )
-    # A send that was answered after the sentinel was sent may lie behind it, where the drain stops reading.
-    is_late = (sends.sentinel == 0) & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
-    in_time: Mask = decided & ~is_late
-    return in_time
+    is_queue_conclusive = np.full(len(history.sends), drain.decided.all())  # a send without a queue may be in any
+    is_queue_conclusive[has_queue] = drain.decided[queue_of_send[has_queue]]
+    is_too_new_for_retention = _beyond_cleanup(history, drain, queue_of_send)
+    is_overwritten = _overwritten(history, drain, queue_of_send)
+    is_provable: Mask = is_queue_conclusive | is_too_new_for_retention | is_overwritten
+    return is_provable & ~_answered_after_end_marker(history.sends, drain, queue_of_send)
+
+
+def _answered_after_end_marker(sends: Sends, drain: Drain, queue_of_send: Int) -> Mask:
+    """Mark the sends that were answered after their queue's end marker (sentinel) was sent. They may lie behind it,
+    where the final read stops."""
+    marker_event_by_queue = drain.asked
+    has_queue = queue_of_send >= 0
+    marker_event = np.full(len(sends), -1)  # for each send; -1 without a marker
+    marker_event[has_queue] = marker_event_by_queue[queue_of_send[has_queue]]
+    is_late: Mask = (sends.sentinel == 0) & (marker_event >= 0) & (sends.returned > marker_event)
+    return is_late
 
 
 def _decided_by_dumps(history: History, drain: Drain, replicas: Replicas, queue_of_send: Int) -> tuple[Mask, Mask]:
@@ -149,32 +157,34 @@ def _losses(
     promised: Mask,
     handed_over: Mask,
 ) -> Lost:
-    """Sort the acknowledged sends that the drain has not read into lost, undecided and removed by a limit.
+    """Classify the acknowledged sends that the final read (drain) did not find: proven lost (`vanished` if somebody had
+    read them before), undecided, or removed by retention.
 
-    `queue` and the masks have a row for each send.
+    The arrays are indexed by send. `promised` marks the acknowledgements that promise durability, and the others are
+    `weak`. `handed_over` marks the messages that consuming may have removed.
     """
     if history.meta.traits.model is not None:  # this workload sends no messages
         none = np.zeros(0, dtype=np.int64)
         return Lost(lost=none, vanished=none, undecided=none, weak=none, weak_undecided=none, removed=none)
     values = history.sends.value
     weak = (history.sends.type == OK) & ~promised
-    seen = logs.seen[values]
-    drained = logs.drained[values]
-    missing = ~drained & ~handed_over
+    ever_read = logs.seen[values]
+    in_final_read = logs.drained[values]
+    missing = ~in_final_read & ~handed_over
 
     decided_by_drain = _decided_by_drain(history, drain, queue)
     decided_by_dumps, on_no_replica = _decided_by_dumps(history, drain, replicas, queue)
-    gone = missing & (decided_by_drain | on_no_replica) & retention.beyond_limits(values)
+    proven_gone = missing & (decided_by_drain | on_no_replica) & retention.beyond_limits(values)
 
-    removed = ~drained & retention.removed[values]
+    removed = ~in_final_read & retention.removed[values]
     expired = removed & ~retention.by_commands.excused[values]
     decided = (decided_by_drain | decided_by_dumps) & ~retention.doubtful[values]
     undecided = missing & ~decided & ~removed
     return Lost(
-        lost=np.flatnonzero(promised & gone & ~seen),
-        vanished=np.flatnonzero(promised & gone & seen),
+        lost=np.flatnonzero(promised & proven_gone & ~ever_read),
+        vanished=np.flatnonzero(promised & proven_gone & ever_read),
         undecided=np.flatnonzero(promised & undecided),
-        weak=np.flatnonzero(weak & gone),
+        weak=np.flatnonzero(weak & proven_gone),
         weak_undecided=np.flatnonzero(weak & undecided),
         removed=np.flatnonzero(promised & expired),
     )
@@ -188,11 +198,10 @@ def _with_explained_trimming(drain: Drain, queue_of_send: Int, removed: Mask, un
     """
     decided = drain.decided.copy()
     doubts = dict(drain.doubts)
-    for queue_number in drain.doubts if removed.any() else ():
-        if (
-            drain.broken_rules(queue_number) == {DrainRule.RETAINED}
-            and not unexplained[queue_of_send == queue_number].any()
-        ):
+    trimmed_queues = [queue for queue in drain.doubts if drain.broken_rules(queue) == {DrainRule.RETAINED}]
+    has_limit_acted = removed.any()
+    for queue_number in trimmed_queues:
+        if has_limit_acted and not unexplained[queue_of_send == queue_number].any():
             decided[queue_number] = True
             del doubts[queue_number]
     return replace(drain, decided=decided, doubts=doubts)
@@ -203,19 +212,28 @@ def _without_impossible_cleanup(history: History, faults: Sequence[Window], drai
     brokers cannot have deleted any. A queue with no other objection (`doubts`) becomes conclusive."""
     decided = drain.decided.copy()
     doubts = dict(drain.doubts)
-    seemingly_trimmed = [n for n in doubts if drain.step(DrainRule.RETAINED, queue_scopes(history.queues[n])) is False]
-    group_of_queue = {number: split_queue(history.queues[number])[1] for number in seemingly_trimmed}
-    intact_groups = {
-        group
-        for group in set(group_of_queue.values())
-        if not possible_cleanup(history, faults, observed.of_group(group))
-    }
-    for number in (number for number in seemingly_trimmed if group_of_queue[number] in intact_groups):
-        doubts[number] = tuple(doubt for doubt in doubts[number] if doubt.rule != DrainRule.RETAINED)
-        if not doubts[number]:
-            decided[number] = True
-            del doubts[number]
+    for queue in _queues_wrongly_reported_trimmed(history, faults, drain, observed):
+        doubts[queue] = tuple(doubt for doubt in doubts[queue] if doubt.rule != DrainRule.RETAINED)
+        if not doubts[queue]:
+            decided[queue] = True
+            del doubts[queue]
     return replace(drain, decided=decided, doubts=doubts)
+
+
+def _queues_wrongly_reported_trimmed(
+    history: History, faults: Sequence[Window], drain: Drain, observed: Observed
+) -> list[int]:
+    """Return the queues that seemed trimmed by retention at the final read (drain), although the brokers of their group
+    cannot have deleted anything."""
+    group_by_trimmed_queue: dict[int, str] = {}
+    for queue in drain.doubts:
+        name = history.queues[queue]
+        if drain.step(DrainRule.RETAINED, queue_scopes(name)) is False:
+            _, group, _ = split_queue(name)
+            group_by_trimmed_queue[queue] = group
+    groups = set(group_by_trimmed_queue.values())
+    intact_groups = {group for group in groups if not possible_cleanup(history, faults, observed.of_group(group))}
+    return [queue for queue, group in group_by_trimmed_queue.items() if group in intact_groups]
 
 
 def _with_doubts_of_limits(
@@ -225,25 +243,29 @@ def _with_doubts_of_limits(
     messages, or has removed messages in a run without a consumer group."""
     decided = drain.decided.copy()
     doubts = dict(drain.doubts)
-    values = history.sends.value
-    may_be_removed = retention.doubtful & ~retention.contested
-    rows = lost.undecided[may_be_removed[values[lost.undecided]]]
-    if not history.meta.consumer_groups:
-        rows = np.union1d(rows, lost.removed)
-    for queue_number in np.unique(queue_of_send[rows]).tolist():
-        settings = ", ".join(retention.settings(history, values[rows[queue_of_send[rows] == queue_number]]))
+    sends = _sends_hidden_by_retention(history, retention, lost)
+    for queue_number in np.unique(queue_of_send[sends]).tolist():
+        sends_to_queue = sends[queue_of_send[sends] == queue_number]
+        settings = ", ".join(retention.settings(history, history.sends.value[sends_to_queue]))
         decided[queue_number] = False
         doubts.setdefault(queue_number, (Doubt(DrainRule.RETAINED, f"{settings} removes old messages"),))
     return replace(drain, decided=decided, doubts=doubts)
 
 
-def _send_terms(history: History, replicas: Replicas) -> Int:
-    """Return for each send the term in which it was answered: from the answer, or else from its record in the replicas'
-    logs.
+def _sends_hidden_by_retention(history: History, retention: Retention, lost: Lost) -> Int:
+    """Return the rows of the missing sends that a retention limit may have removed. Without a consumer group, which
+    would show that they had arrived, those that it certainly removed are included."""
+    may_be_removed_by_value = retention.doubtful & ~retention.contested
+    undecided_values = history.sends.value[lost.undecided]
+    perhaps_removed: Int = lost.undecided[may_be_removed_by_value[undecided_values]]
+    return perhaps_removed if history.meta.consumer_groups else np.union1d(perhaps_removed, lost.removed)
 
-    The term of the record is right because the leader of a Raft group acknowledges only what it appended in its own
-    term (Raft, section 5.3). The same holds for a master that a controller appointed, by its table of epochs and log
-    offsets. If the replicas know a record under several terms, or under none, the term stays unknown (-1).
+
+def _send_terms(history: History, replicas: Replicas) -> Int:
+    """Return for each send the leader's term in which it was answered; -1 if that is unknown or the replicas disagree.
+
+    If the answer names no term, that of the message's record in the replicas' logs is taken. A Raft leader (section
+    5.3) or an appointed master acknowledges only what it appended in its own term.
     """
     sends = history.sends
     term = sends.epoch.astype(np.int64)
@@ -253,11 +275,13 @@ def _send_terms(history: History, replicas: Replicas) -> Int:
     lowest_term = 0 if abilities.commits_by_majority else 1  # 0 marks records before the table's first epoch
     lacks_term = (sends.type == OK) & (term < 0)
     if history.meta.brokers_store_copies:
-        is_held = lacks_term & (sends.offset < 0) & (sends.node >= 0) & (sends.attempts <= 1)
-        term[is_held] = _terms_of_first_records(history, replicas, lowest_term)[sends.value[is_held]]
-    rows = np.flatnonzero(lacks_term & (sends.queue >= 0) & (sends.offset >= 0))
-    if len(rows):
-        term[rows] = _terms_at_offsets(sends, rows, replicas, lowest_term)
+        # A delayed or transactional message is acknowledged without an offset, so it is looked up by its value.
+        lacks_offset = lacks_term & (sends.offset < 0) & (sends.node >= 0) & (sends.attempts <= 1)
+        term_by_value = _terms_of_first_records(history, replicas, lowest_term)
+        term[lacks_offset] = term_by_value[sends.value[lacks_offset]]
+    sends_with_offset = np.flatnonzero(lacks_term & (sends.queue >= 0) & (sends.offset >= 0))
+    if len(sends_with_offset):
+        term[sends_with_offset] = _terms_at_offsets(sends, sends_with_offset, replicas, lowest_term)
     return term
 
 
@@ -283,25 +307,33 @@ def _terms_in_dump(dump: Dump, keys: Int, values: Int) -> Int:
     if not len(records):
         return np.full(len(keys), -1, dtype=np.int64)
     record_keys = _offset_keys(dump.queue[records], dump.queue_offset[records])
-    order = np.argsort(record_keys, kind="stable")
-    positions = np.searchsorted(record_keys[order], keys)
-    nearest = order[np.minimum(positions, len(records) - 1)]
+    nearest = _search_unsorted(record_keys, keys)
     candidates = records[nearest]
     is_match = (record_keys[nearest] == keys) & (dump.value[candidates] == values)
     return np.where(is_match, dump.epoch[candidates], -1)
 
 
+def _search_unsorted(keys: Int, wanted: Int) -> Int:
+    """Return for each wanted key its first index in `keys`, or the index of another key if it does not occur."""
+    order = np.argsort(keys, kind="stable")
+    sorted_positions = np.searchsorted(keys[order], wanted)
+    indices: Int = order[np.minimum(sorted_positions, len(keys) - 1)]
+    return indices
+
+
 def _terms_of_first_records(history: History, replicas: Replicas, lowest_term: int) -> Int:
-    """Return for each value the term of its first record, which for a delayed or half message is the acknowledged one.
-    It is -1 unless all logs that have the value and their beginning agree."""
+    """Return for each message (by value number) the term of its first record in the replicas' logs; -1 if none has it
+    or they disagree. A delayed or transactional message has several records, and the first was acknowledged."""
     terms = np.full(len(history.values), -1, dtype=np.int64)
     disputed = np.zeros(len(terms), dtype=bool)
-    for dump in (dump for dumps in replicas.final.values() for dump in dumps if dump.begin == 0):
-        values, rows = np.unique(dump.value, return_index=True)
-        rows = rows[(values >= 0) & (dump.epoch[rows] >= lowest_term)]
-        values = dump.value[rows]
-        disputed[values] |= (terms[values] >= 0) & (terms[values] != dump.epoch[rows])
-        terms[values] = dump.epoch[rows]
+    untrimmed_dumps = [dump for dump in chain.from_iterable(replicas.final.values()) if dump.begin == 0]
+    for dump in untrimmed_dumps:
+        distinct_values, first_records = np.unique(dump.value, return_index=True)
+        is_known = (distinct_values >= 0) & (dump.epoch[first_records] >= lowest_term)
+        values = distinct_values[is_known]
+        dump_terms = dump.epoch[first_records[is_known]]
+        disputed[values] |= (terms[values] >= 0) & (terms[values] != dump_terms)
+        terms[values] = dump_terms
     terms[disputed] = -1
     return terms
 
@@ -330,28 +362,32 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     drain = judge_readings(history) if history.meta.traits.from_programs else judge_drain(history, faults, load_end)
     logs = queue_logs(history, cluster_faults(history, faults), drain)
     replicas = load_replicas(history, dumps)
-    promised = promises(history)
+    is_acknowledged = promises(history)
     sends = history.sends
-    queue = storing_queues(history, named_queues(history))
+    queue_of_send = storing_queues(history, named_queues(history))
     retention = judge_retention(history, faults, drain, logs)
-    handed_over = _handed_over(history, faults, queue, sends.type == OK)
+    is_consumed = _handed_over(history, faults, queue_of_send, sends.type == OK)
+
+    # Retention was judged by the final read. Now correct that read's result by what retention can have removed.
     if drain.unstable and history.meta.claims.limits:  # messages may have expired between the two reads
         drain = judge_drain(history, faults, load_end, retention.perhaps_gone)
     removed = retention.removed[sends.value]
-    drain = _with_explained_trimming(drain, queue, removed, promised & ~logs.drained[sends.value] & ~removed)
+    missing_otherwise = is_acknowledged & ~logs.drained[sends.value] & ~removed
+    drain = _with_explained_trimming(drain, queue_of_send, removed, missing_otherwise)
     observed = observe(history)
     drain = _without_impossible_cleanup(history, faults, drain, observed)
-    lost = _losses(history, drain, logs, replicas, retention, queue, promised, handed_over)
+
+    lost = _losses(history, drain, logs, replicas, retention, queue_of_send, is_acknowledged, is_consumed)
     return Facts(
         history=history,
         span=span,
         windows=faults,
-        drain=_with_doubts_of_limits(history, drain, retention, queue, lost),
+        drain=_with_doubts_of_limits(history, drain, retention, queue_of_send, lost),
         logs=logs,
         replicas=replicas,
-        promised=promised,
-        weak=(sends.type == OK) & ~promised,
-        send_queue=queue,
+        promised=is_acknowledged,
+        weak=(sends.type == OK) & ~is_acknowledged,
+        send_queue=queue_of_send,
         send_term=_send_terms(history, replicas),
         lost=lost,
         observed=observed,

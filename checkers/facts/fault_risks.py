@@ -68,7 +68,7 @@ class _Run:
         of_broker_roles = (nodes for nodes in meta.roles.values() if not self._replicas.isdisjoint(nodes))
         self._brokers = self._replicas.union(*of_broker_roles)
         self._sends = fault_sends(facts)
-        self._untested = untested_windows(facts)
+        self._untested_risk_windows = untested_windows(facts)
         self._first_send_ns = int(history.events.time[history.sends.invoked].min(initial=NEVER))
 
     def risk_of(self, window: Window) -> FaultRisk:
@@ -77,48 +77,54 @@ class _Run:
         if hits_only_clients(self._history, window):
             return FaultRisk(name, Hit.CLIENTS, RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
         if not _disturbs_nodes(window):
-            return FaultRisk(name, Hit.NO_NODE, self._gap_of_cluster(window))
+            return FaultRisk(name, Hit.NO_NODE, self._why_nothing_at_risk(window))
         hits_brokers = (window.loses_packets or window.touches(self._brokers)) and not window.has_only(Effect.PROMOTES)
-        return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._gap_of_cluster(window))
+        return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._why_nothing_at_risk(window))
 
-    def _gap_of_cluster(self, window: Window) -> RiskGap | None:
+    def _why_nothing_at_risk(self, fault: Window) -> RiskGap | None:
         """Return the first reason why a fault of the cluster put no message at risk; None if it did put one at risk."""
-        sends = self._sends[window.id]
+        sends = self._sends[fault.id]
         # A fault before the load's first message tests whether the cluster takes and keeps the later ones.
-        precedes_load = window.inject_end < self._facts.idle.first_load < self._facts.span.load_end
-        if self._first_send_ns > window.heal_end and not precedes_load:
+        precedes_load = fault.inject_end < self._facts.idle.first_load < self._facts.span.load_end
+        if self._first_send_ns > fault.heal_end and not precedes_load:
             return RiskGap.NOTHING_SENT
-        if self._is_all_excused(window):
+        if self._is_all_deleted_by_commands(fault):
             return RiskGap.ALL_EXCUSED
-        if not window.is_command and self._is_all_expired(window):
+        if not fault.is_command and self._is_all_expired(fault):
             return RiskGap.ALL_EXPIRED
-        if not window.is_command and self._misses_replicas(window):
+        if not fault.is_command and self._misses_replicas(fault):
             return RiskGap.NO_REPLICA
-        if (untested := self._untested.get(window.id)) is not None:
+        untested = self._untested_risk_windows.get(fault.id)
+        if untested is not None:  # no send waited or was acknowledged while the lab blocked replication or fsync
             return RiskGap.STUCK_WINDOW if untested.may_be_stuck else RiskGap.IDLE_WINDOW
-        if sends.held == 0:
+        if sends.held == 0:  # None unless the fault stalls the producers' connections
             return RiskGap.NO_SEND_HELD
-        if _refused_writes(window) == 0 and not self._has_disturbed_sends(window):
+        if _refused_writes(fault) == 0 and not self._has_disturbed_sends(fault):
             return RiskGap.NO_SPACE_NEEDED
         if not self._meta.claims.consuming_removes or precedes_load:
             return None
-        return self._gap_of_work_queue(window)
+        return self._why_queue_had_nothing(fault)
 
-    def _gap_of_work_queue(self, window: Window) -> RiskGap | None:
+    def _why_queue_had_nothing(self, window: Window) -> RiskGap | None:
         """For a queue that deletes consumed messages, return why it had none for a fault to lose; None if it had."""
         claims = self._meta.claims
-        if claims.to_acknowledge_late and not claims.pops_singly:  # the backlog may be in the buffer of a library
-            return None if _disturbs_nodes(window) and self._has_unhandled() else RiskGap.REMOVED_BY_DELIVERY
+        delivery_acknowledges = bool(claims.to_acknowledge_late)
+        has_prefetch = not claims.pops_singly
+        if delivery_acknowledges and has_prefetch:  # the backlog may have left the queue for a client's buffer
+            may_have_lost_delivery = _disturbs_nodes(window) and self._has_unhandled()
+            return None if may_have_lost_delivery else RiskGap.REMOVED_BY_DELIVERY
         return None if self._least_backlogs[window.id] else RiskGap.EMPTY_QUEUE
 
-    def _is_all_excused(self, window: Window) -> bool:
+    def _is_all_deleted_by_commands(self, window: Window) -> bool:
         """Tell whether an operator's commands deleted every acknowledged message that a fault could have lost, before
         the consumers had handled it. If the fault is itself a command, the messages sent after it count too."""
         sends = self._history.sends
-        removals = self._facts.retention.by_commands
+        is_deleted_by_value = self._facts.retention.by_commands.unverified
         until = self._facts.span.load_end if window.is_command else window.heal_end
-        at_stake = self._facts.promised & (sends.sentinel == 0) & (self._history.events.time[sends.invoked] <= until)
-        return bool(at_stake.any() and removals.unverified[sends.value[at_stake]].all())
+        is_acknowledged = self._facts.promised & (sends.sentinel == 0)
+        sent_at = self._history.events.time[sends.invoked]
+        values_at_risk = sends.value[is_acknowledged & (sent_at <= until)]
+        return len(values_at_risk) > 0 and bool(is_deleted_by_value[values_at_risk].all())
 
     def _is_all_expired(self, window: Window) -> bool:
         """Tell whether retention limits deleted every acknowledged message that a fault could have lost, and none of
@@ -132,17 +138,17 @@ class _Run:
             return False
         return facts.retention.last_sighting(sends.value[at_stake]) < window.inject_end
 
-    def _has_disturbed_sends(self, window: Window) -> bool:
+    def _has_disturbed_sends(self, fault: Window) -> bool:
         """Tell whether a send that began during a fault was repeated, or failed or had to wait at a group that the
         fault hit. A repeated send names only its last queue."""
         facts = self._facts
         sends = self._history.sends
-        rows = self._disturbed_sends
-        begins = self._history.events.time[sends.invoked[rows]]
-        during = rows[(window.inject_end <= begins) & (begins < window.heal_begin)]
-        spared = {name for name, group in self._meta.groups.items() if not window.touches(group.nodes)}
-        groups = {facts.group_of(queue) for queue in np.unique(facts.send_queue[during]).tolist()}
-        return bool(groups - spared) or bool((sends.attempts[during] > 1).any())
+        failed_slow_or_retried = self._disturbed_sends
+        sent_at = self._history.events.time[sends.invoked[failed_slow_or_retried]]
+        during_fault = failed_slow_or_retried[(fault.inject_end <= sent_at) & (sent_at < fault.heal_begin)]
+        groups_not_hit = {name for name, group in self._meta.groups.items() if not fault.touches(group.nodes)}
+        addressed_groups = {facts.group_of(queue) for queue in np.unique(facts.send_queue[during_fault]).tolist()}
+        return bool(addressed_groups - groups_not_hit) or bool((sends.attempts[during_fault] > 1).any())
 
     @cached_property
     def _disturbed_sends(self) -> Int:
@@ -186,8 +192,10 @@ class _Run:
         history = self._history
         if not (window.only_kills and self._meta.consumer_groups and hits_consumer(history, window)):
             return False
-        is_earlier = self._facts.promised & (history.events.time[history.sends.invoked] < window.inject_end)
-        return bool((self._last_handled_ns[history.sends.value[is_earlier]] < window.inject_begin).all())
+        is_acknowledged = self._facts.promised
+        sent_at = history.events.time[history.sends.invoked]
+        earlier_values = history.sends.value[is_acknowledged & (sent_at < window.inject_end)]
+        return bool((self._last_handled_ns[earlier_values] < window.inject_begin).all())
 
     @cached_property
     def _last_handled_ns(self) -> Int:

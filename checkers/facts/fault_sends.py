@@ -56,14 +56,14 @@ def untested_windows(facts: Facts) -> dict[str, RiskWindow]:
 
     A risk window is the time just before a fault in which the lab blocks replication or fsync.
     """
-    windows = [(fault, window) for fault in facts.windows if (window := _countable_window(facts, fault))]
+    windows = [(fault, window) for fault in facts.windows if (window := _proven_risk_window(facts, fault))]
     if not windows:
         return {}
     counter = _Counter(facts)
     return {fault.id: window for fault, window in windows if not counter.in_window(fault, window).has_tested}
 
 
-def _countable_window(facts: Facts, fault: Window) -> RiskWindow | None:
+def _proven_risk_window(facts: Facts, fault: Window) -> RiskWindow | None:
     """Return the time just before a fault in which the lab blocked replication or fsync.
 
     Return None if there was none, if the fault is not proven, or if the history does not show when sends began.
@@ -93,14 +93,16 @@ class _Counter:
         self._sorted_acknowledgements = np.sort(self._acknowledged_at)
 
     def of(self, fault: Window) -> FaultSends:
-        """Count the sends before and during a fault."""
+        """Count the sends that were acknowledged before a fault, and those that began and were acknowledged during it.
+        If the fault first blocked replication or fsync (its risk window), or stalled connections, count those sends
+        too."""
         window_sends = None
-        window = _countable_window(self._facts, fault)
-        if window is not None and window.groups:
-            window_sends = self.in_window(fault, window)
-        held = None
+        risk_window = _proven_risk_window(self._facts, fault)
+        if risk_window is not None and risk_window.groups:
+            window_sends = self.in_window(fault, risk_window)
+        stalled_count = None
         if _knows_beginnings(self._facts) and _holds_producers(fault):
-            held = self._held(fault)
+            stalled_count = self._count_stalled(fault)
         acknowledged_before = int(np.searchsorted(self._sorted_acknowledgements, fault.inject_end))
         during_fault = self._begun_in(fault.inject_end, fault.heal_begin)
         is_acknowledged = self._acknowledged_at[during_fault] <= fault.heal_begin
@@ -109,7 +111,7 @@ class _Counter:
             begun=len(is_acknowledged),
             acknowledged=_count(is_acknowledged),
             window=window_sends,
-            held=held,
+            held=stalled_count,
         )
 
     def _begun_in(self, begin: int, end: int) -> slice:
@@ -127,7 +129,7 @@ class _Counter:
         if window.groups:
             is_to_targets &= self._may_go_to(window.groups, inside, is_acknowledged)
             is_to_targets &= ~(is_acknowledged & self._is_answered_by_others(fault, inside))
-        had_time = self._begin[inside] + self._usual_ns(window.begin) < window.end
+        had_time = self._begin[inside] + self._median_latency_ns(window.begin) < window.end
         is_withheld = is_to_targets & had_time & ~is_acknowledged
         return WindowSends(
             window.stopped,
@@ -160,12 +162,12 @@ class _Counter:
         numbers = [number for number, address in enumerate(history.nodes) if history.meta.node_at(address) in others]
         return np.isin(history.sends.node[self._rows[part]], numbers)
 
-    def _usual_ns(self, before: int) -> int:
+    def _median_latency_ns(self, before: int) -> int:
         """Return the median latency of the last sends that were acknowledged before an instant; 0 without any."""
         recent = np.flatnonzero(self._acknowledged_at[self._begun_in(0, before)] < before)[-RECENT_SENDS:]
         return int(np.median(self._end[recent] - self._begin[recent])) if len(recent) else 0
 
-    def _held(self, fault: Window) -> int:
+    def _count_stalled(self, fault: Window) -> int:
         """Count the sends that a fault held up by stalling the producers' connections: they ended with an unknown
         outcome during it, or waited so long that their library may have given up the first attempt."""
         outcome = self._facts.history.sends.type[self._rows]

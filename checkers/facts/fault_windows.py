@@ -125,7 +125,8 @@ class Window:
 
     @property
     def disturbs_from(self) -> int:
-        """Return from when on the fault, or the window before it, may have delayed an operation."""
+        """Return the earliest time at which the fault may have delayed an operation: its injection, or when the lab
+        first blocked replication or fsync in preparation for it (`risk_window`)."""
         if (window := self.risk_window) is None:
             return self.inject_begin
         return min(self.inject_begin, window.begin, *(begin for begin, _ in window.earlier))
@@ -269,25 +270,26 @@ def _correct_proofs(window: Window, windows: Iterable[Window], probed_by: int) -
     An injection is not proven if packets still passed between hosts that the fault separates. Healing is not proven if
     such packets were still lost when the probes ran (by `probed_by`), unless another cut was active.
     """
-    cut = window.cut or frozenset()
-
-    def has_marked_pair(action: str, mark: str) -> bool:
-        """Tell whether the probes after an injection or a healing found this mark for a link that the fault cuts."""
-        evidence = window.evidence.get(action)
-        return any(not cut.isdisjoint(_marked_pairs(evidence, name, mark)) for name in FLOWS)
-
-    if window.injected is Proof.TRUE and has_marked_pair("inject", _PACKETS_PASS):
+    if window.injected is Proof.TRUE and _probes_found(window, "inject", _PACKETS_PASS):
         window = replace(window, injected=Proof.FALSE)
-    overlapped = any(
-        other.id != window.id
-        and other.loses_packets
-        and other.inject_begin <= probed_by
-        and other.heal_end >= window.heal_begin
-        for other in windows
-    )
-    if window.healed is Proof.TRUE and not overlapped and has_marked_pair("heal", _PACKETS_LOST):
+    has_other_cut = _is_other_cut_active(window, windows, window.heal_begin, probed_by)
+    if window.healed is Proof.TRUE and not has_other_cut and _probes_found(window, "heal", _PACKETS_LOST):
         window = replace(window, healed=Proof.FALSE)
     return window
+
+
+def _probes_found(fault: Window, action: str, link_state: str) -> bool:
+    """Tell whether the connectivity probes after an `action` ("inject" or "heal") found any link that the fault cuts in
+    this state: `_PACKETS_PASS` or `_PACKETS_LOST`."""
+    cut_links = fault.cut or frozenset()
+    evidence = fault.evidence.get(action)
+    return any(cut_links.intersection(_marked_pairs(evidence, matrix, link_state)) for matrix in FLOWS)
+
+
+def _is_other_cut_active(fault: Window, faults: Iterable[Window], begin: int, end: int) -> bool:
+    """Tell whether another fault than this one may have dropped packets at some time from `begin` to `end`."""
+    other_cuts = (other for other in faults if other.id != fault.id and other.loses_packets)
+    return any(cut.inject_begin <= end and cut.heal_end >= begin for cut in other_cuts)
 
 
 def _value(event: Event) -> dict[str, Any]:
@@ -301,7 +303,8 @@ def _is_end(event: Event) -> bool:
 
 
 def _is_skip(history: History, event: Event) -> bool:
-    """Tell whether an event ends a fault that touched nothing, in a run that allows this."""
+    """Tell whether an event reports an injection as skipped without having done anything, for example for lack of a
+    target. That counts only in a run that allows it (`skip_missed`)."""
     value = _value(event)
     has_acted = value.get("targets") or value.get("cut") or _proof(value.get("verified")) is not Proof.FALSE
     is_injection = value.get("action", "inject") == "inject"
@@ -434,23 +437,24 @@ def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
 
 
 def _injected_window(window_id: str, first_event: Event, event: Event, span: Phases) -> Window:
-    """Return the window of a fault that is not healed yet, from the first and the latest event of its injection."""
+    """Build the record (`Window`) of a fault from the first and the latest event of its injection.
+
+    Until a healing is added, it lasts to the end of the load. A command or a lasting change of consumers ends at once.
+    """
     value = _value(event)
     end_time, proof = _end_and_proof(event, span)
     kind = str(value.get("kind", event.f))
-    asked = str(value.get("asked", ""))
+    requested_targets = str(value.get("asked", ""))
     recorded_effects = _recorded_effects(value)
-    effects = effects_by_name(kind, asked) if recorded_effects is None else recorded_effects
-    is_declared_permanent = bool(value.get("permanent", family(kind) in PERMANENT_KINDS))
-    permanent = is_declared_permanent and effects.isdisjoint(NEEDS_HEALING)
-    changes_consumers_permanently = permanent and Effect.CHANGES_CONSUMERS in effects
-    ends_at_once = Effect.RUNS_COMMAND in effects or changes_consumers_permanently
+    effects = effects_by_name(kind, requested_targets) if recorded_effects is None else recorded_effects
+    permanent = _is_permanent(value, kind, effects)
+    ends_at_once = Effect.RUNS_COMMAND in effects or (permanent and Effect.CHANGES_CONSUMERS in effects)
     inject_end = max(end_time, first_event.time)
     fault_end = inject_end if ends_at_once else max(span.load_end, first_event.time)
     return Window(
         id=window_id,
         kind=kind,
-        asked=asked,
+        asked=requested_targets,
         targets=_flat_names(value.get("targets", ())),
         done=str(value.get("done", "")),
         inject_begin=_effect_begin(value, first_event.time, end_time),
@@ -466,6 +470,13 @@ def _injected_window(window_id: str, first_event: Event, event: Event, span: Pha
         cut=_cut(effects, value),
         recorded_effects=recorded_effects,
     )
+
+
+def _is_permanent(injection: Mapping[str, Any], kind: str, effects: frozenset[Effect]) -> bool:
+    """Tell whether a fault is never healed, as its event says or else its kind implies. A network cut or a pause always
+    needs healing."""
+    is_declared_permanent = bool(injection.get("permanent", family(kind) in PERMANENT_KINDS))
+    return is_declared_permanent and effects.isdisjoint(NEEDS_HEALING)
 
 
 def _with_healing(window: Window, first_event: Event, event: Event, span: Phases) -> Window:
@@ -486,13 +497,7 @@ def _with_healing(window: Window, first_event: Event, event: Event, span: Phases
 def _drop_ambiguous_cut(window: Window, windows: Iterable[Window]) -> Window:
     """Return the window with an unknown cut (None) if another network fault overlaps it, for a connectivity matrix
     shows what all active faults cut together."""
-    overlapped = any(
-        other.id != window.id
-        and other.loses_packets
-        and other.inject_begin <= window.heal_end
-        and other.heal_end >= window.inject_begin
-        for other in windows
-    )
+    overlapped = _is_other_cut_active(window, windows, window.inject_begin, window.heal_end)
     return replace(window, cut=None) if overlapped else window
 
 

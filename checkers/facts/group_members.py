@@ -52,25 +52,42 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
     reads = history.reads
     if "poll" not in history.functions:
         return Members()
-    thread = events.process % history.meta.threads if history.meta.threads else events.process
-    polls = np.flatnonzero((events.f == history.functions.index("poll")) & (events.type == INVOKE))
-    polls = polls[events.partner[polls] >= 0]
+    thread_of_event = events.process % history.meta.threads if history.meta.threads else events.process
+    polls = _completed_polls(history)  # here, an operation is the event index of its invocation
     if threads is not None:
-        polls = polls[np.isin(thread[polls], list(threads))]
+        polls = polls[np.isin(thread_of_event[polls], list(threads))]
     successful_polls = polls[events.type[events.partner[polls]] == OK]
     empty_polls = np.setdiff1d(successful_polls, reads.invoked[reads.stop > reads.start])
-    vain_polls = np.setdiff1d(successful_polls, _polls_with_older_messages(history))
+    fruitless_polls = np.setdiff1d(successful_polls, _polls_with_older_messages(history))
     handlings = reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]
-    occupied = []
-    in_vain = []
-    for member in np.unique(thread[polls]).tolist():
-        own_handlings = np.unique(handlings[thread[handlings] == member])
-        operations = np.union1d(polls[thread[polls] == member], own_handlings)
-        work_begin, work_end = _handling_spans(history, operations, own_handlings)
-        pause_begin, pause_end = _pause_spans(history, operations, empty_polls[thread[empty_polls] == member])
-        occupied.append((np.append(work_begin, pause_begin), np.append(work_end, pause_end)))
-        in_vain.append(events.time[vain_polls[thread[vain_polls] == member]])
-    return Members(tuple(occupied), tuple(in_vain))
+
+    spans_without_polling = []
+    fruitless_poll_times = []
+    for member in np.unique(thread_of_event[polls]).tolist():
+        own_polls = polls[thread_of_event[polls] == member]
+        own_empty_polls = empty_polls[thread_of_event[empty_polls] == member]
+        own_handlings = np.unique(handlings[thread_of_event[handlings] == member])
+        spans_without_polling.append(_spans_without_polling(history, own_polls, own_empty_polls, own_handlings))
+        own_fruitless_polls = fruitless_polls[thread_of_event[fruitless_polls] == member]
+        fruitless_poll_times.append(events.time[own_fruitless_polls])
+    return Members(tuple(spans_without_polling), tuple(fruitless_poll_times))
+
+
+def _completed_polls(history: History) -> Int:
+    """Return the event indices of the invocations of all polls whose end is recorded."""
+    events = history.events
+    is_poll = events.f == history.functions.index("poll")
+    has_completion = events.partner >= 0
+    return np.flatnonzero(is_poll & (events.type == INVOKE) & has_completion)
+
+
+def _spans_without_polling(history: History, polls: Int, empty_polls: Int, handlings: Int) -> tuple[Int, Int]:
+    """Return the begin and end times of the spans in which one consumer handled messages, or paused after an empty
+    poll. Its operations are given as the event indices of their invocations."""
+    operations = np.union1d(polls, handlings)
+    work_begin, work_end = _handling_spans(history, operations, handlings)
+    pause_begin, pause_end = _pause_spans(history, operations, empty_polls)
+    return np.append(work_begin, pause_begin), np.append(work_end, pause_end)
 
 
 def _next_operations(history: History, operations: Int, after: Int) -> Int:

@@ -55,21 +55,37 @@ def group_outages(
     group, `in_service` the time in which it owed service, and `last_send` is when the load's last send ended."""
     found = []
     idle = all_sends.idle
+    other_group_count = max(1, len(by_group) - 1)
     for group, sends in by_group.items():
         added_at, removed_at = in_service[group]
         if period.end < added_at or removed_at <= period.begin:
             continue
-        begin, end = sends.longest_gap(
-            max(period.begin, added_at), min(period.end, removed_at), min(last_send, removed_at)
-        )
-        by_others = int(np.searchsorted(all_sends.done, end) - np.searchsorted(all_sends.done, begin, side="right"))
-        silent_ns = idle.loaded_ns(begin, end)
-        if silent_ns < SHORTEST_NS or by_others < SENDS_PER_GROUP * max(1, len(by_group) - 1):
-            continue
-        if _has_cluster_served(all_sends, begin, end, period, last_send):
-            until_healed = fault.heal_seen and begin < fault.heal_begin < end and not idle.covers(fault.heal_begin)
-            found.append(GroupOutage(group, round(silent_ns / 1e9, 3), by_others, until_healed, round(begin / 1e9, 3)))
+        search_from = max(period.begin, added_at)
+        search_until = min(period.end, removed_at)
+        begin, end = sends.longest_gap(search_from, search_until, min(last_send, removed_at))
+        is_long = idle.loaded_ns(begin, end) >= SHORTEST_NS
+        were_others_busy = _acknowledged_between(all_sends, begin, end) >= SENDS_PER_GROUP * other_group_count
+        if is_long and were_others_busy and _has_cluster_served(all_sends, begin, end, period, last_send):
+            found.append(_outage(all_sends, group, fault, begin, end))
     return found
+
+
+def _acknowledged_between(sends: Scope, begin: int, end: int) -> int:
+    """Count the sends that were acknowledged after `begin` and before `end`."""
+    sorted_times = sends.done
+    return int(np.searchsorted(sorted_times, end) - np.searchsorted(sorted_times, begin, side="right"))
+
+
+def _outage(all_sends: Scope, group: str, fault: Window, begin: int, end: int) -> GroupOutage:
+    """Return the record of a group that acknowledged nothing from `begin` to `end`. Idle time does not count."""
+    idle = all_sends.idle
+    return GroupOutage(
+        group=group,
+        seconds=round(idle.loaded_ns(begin, end) / 1e9, 3),
+        acknowledged_by_others=_acknowledged_between(all_sends, begin, end),
+        until_healed=fault.heal_seen and begin < fault.heal_begin < end and not idle.covers(fault.heal_begin),
+        since_s=round(begin / 1e9, 3),
+    )
 
 
 def _has_cluster_served(all_sends: Scope, begin: int, end: int, period: FaultPeriod, last_send: int) -> bool:

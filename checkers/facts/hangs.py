@@ -67,14 +67,14 @@ def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> 
     in which each loss that the restart itself may have caused becomes undecided. It is `before` if `after` decides
     less, or lacks a loss that `before` has proven.
     """
-    is_doubtful = ~_unaffected_by_restart(before, after, hangs[0].index)
-    doubtful_count = int(np.count_nonzero(is_doubtful[_lost_rows(after)]))
-    cured = frozenset(hang.group for hang in hangs if _serves(after, hang.group))
-    restart = OperatorRestart(hangs, cured, doubtful_count)
+    may_be_lost_by_restart = ~_unaffected_by_restart(before, after, hangs[0].index)
+    doubtful_count = int(np.count_nonzero(may_be_lost_by_restart[_lost_rows(after)]))
+    recovered_groups = frozenset(hang.group for hang in hangs if _serves(after, hang.group))
+    restart = OperatorRestart(hangs, recovered_groups, doubtful_count)
     before = replace(before, restart=restart)
     if _decides_less(after, before):
         return before
-    return replace(after, lost=_with_undecided(after, is_doubtful), restart=restart, before_restart=before)
+    return replace(after, lost=_with_undecided(after, may_be_lost_by_restart), restart=restart, before_restart=before)
 
 
 def _decides_less(after: Facts, before: Facts) -> bool:
@@ -132,13 +132,22 @@ def _not_truncated_by_restart(facts: Facts, index: int) -> Mask:
     message of their queue has survived it, or every replica still holds them."""
     sends = facts.history.sends
     is_kept = np.zeros(len(sends), dtype=bool)
-    survives = facts.promised & facts.logs.drained[sends.value] & (sends.invoked < index)
+    is_acknowledged = facts.promised
+    is_in_final_read = facts.logs.drained[sends.value]
+    survives = is_acknowledged & (sends.invoked < index) & is_in_final_read
     for queue in np.unique(facts.send_queue[survives]).tolist():
         in_queue = facts.send_queue == queue
         last_survivor = sends.invoked[survives & in_queue].max()
         is_kept |= in_queue & (sends.returned < last_survivor)
+    return is_kept | _on_all_replicas_after(facts, index)
+
+
+def _on_all_replicas_after(facts: Facts, index: int) -> Mask:
+    """Mark the sends whose messages are in the logs of all replicas of a group, as dumped after the event `index`."""
+    sends = facts.history.sends
+    is_on_all = np.zeros(len(sends), dtype=bool)
     for group, dumps in facts.replicas.final.items():
         if all(dump.index > index for dump in dumps):
-            is_on_all_replicas = facts.replicas.holders(group, len(facts.history.values)) == len(dumps)
-            is_kept |= is_on_all_replicas[sends.value]
-    return is_kept
+            replica_count_by_value = facts.replicas.holders(group, len(facts.history.values))
+            is_on_all |= replica_count_by_value[sends.value] == len(dumps)
+    return is_on_all

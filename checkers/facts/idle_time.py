@@ -104,14 +104,14 @@ class IdleTime:
         producers were told.
         """
         spans: list[Span] = []
-        for since, until in self.spans:
-            inside = (begins < until) & (ends > since)
-            for begin, end in sorted(zip(begins[inside].tolist(), ends[inside].tolist(), strict=True)):
-                if since < begin:
-                    spans.append((since, begin))
-                since = max(since, end)
-            if since < until:
-                spans.append((since, until))
+        for idle_from, idle_until in self.spans:
+            overlaps = (begins < idle_until) & (ends > idle_from)
+            for wait_begin, wait_end in sorted(zip(begins[overlaps].tolist(), ends[overlaps].tolist(), strict=True)):
+                if idle_from < wait_begin:
+                    spans.append((idle_from, wait_begin))
+                idle_from = max(idle_from, wait_end)
+            if idle_from < idle_until:
+                spans.append((idle_from, idle_until))
         return replace(self, spans=tuple(spans))
 
     def idle_ns(self, begin: int, end: int) -> int:
@@ -148,12 +148,13 @@ def idle_time(history: History, span: Phases) -> IdleTime:
     A step counts only if the history proves that it took effect. `span` has the beginning and the end of the load.
     """
     steps = idle_steps(history, span)
-    spans = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.injected.holds]
-    first_stop = min((begin for begin, _ in spans), default=0)
+    step_spans = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.injected.holds]
+    first_step_begin = min((begin for begin, _ in step_spans), default=0)
     # If nothing was sent before the first idle step, the time up to that step is idle as well.
-    begins_idle = first_stop <= _load_send_times(history).min(initial=NEVER)
-    opening = (0, min(max(span.load_begin, first_stop if begins_idle else 0), span.load_end))
-    return IdleTime(steps, _merge_spans([opening, *spans]))
+    begins_idle = first_step_begin <= _load_send_times(history).min(initial=NEVER)
+    load_begin = max(span.load_begin, first_step_begin if begins_idle else 0)
+    before_load = (0, min(load_begin, span.load_end))
+    return IdleTime(steps, _merge_spans([before_load, *step_spans]))
 
 
 def _load_send_times(history: History) -> Int:
@@ -181,9 +182,9 @@ def sends_during_idle_step(history: History, step: Window) -> Int:
     for example as a part of a transaction.
     """
     sends = history.sends
-    reports = (history.time_of(index) for index in step.ops)
-    confirmed = min((time for time in reports if time >= step.inject_end), default=step.inject_end)
-    is_due_later = history.intended_times() > confirmed + UNDER_WAY_NS
+    step_event_times = (history.time_of(index) for index in step.ops)
+    confirmed_at = min((time for time in step_event_times if time >= step.inject_end), default=step.inject_end)
+    is_due_later = history.intended_times() > confirmed_at + UNDER_WAY_NS
     is_inside = is_due_later & (history.events.time[sends.invoked] < step.heal_begin)
     invoked: Int = sends.invoked[is_inside & (sends.sentinel == 0)]
     return invoked

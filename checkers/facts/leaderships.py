@@ -29,24 +29,25 @@ class Leadership:
 def leaderships(facts: Facts, group: str) -> list[Leadership]:
     """Return the periods in which a node reported itself as the leader of a group, in the order of their beginnings.
     They overlap where a deposed leader does not know of its successor."""
-    found: list[Leadership] = []
-    current: dict[str, int] = {}  # for each node that leads, the index in `found`
-    last_asked: dict[str, int] = {}
+    periods: list[Leadership] = []
+    open_periods: dict[str, int] = {}  # for each node that leads, the index in `periods`
+    last_polled_at: dict[str, int] = {}
     for status in facts.observed.of_group(group):
         node = status.node
-        index = current.pop(status.node, None)
-        if index is not None and status.leads and status.term == found[index].term:
-            found[index] = replace(found[index], last=status.time)
-            current[node] = index
-        else:
-            if index is not None:
-                found[index] = replace(found[index], before=status.time)
-            if status.leads:
-                current[node] = len(found)
-                after = last_asked.get(node, 0)
-                found.append(Leadership(node, status.term or 0, first=status.time, last=status.time, after=after))
-        last_asked[node] = status.asked
-    return found
+        if node in open_periods:
+            index = open_periods[node]
+            still_leads = status.leads and status.term == periods[index].term
+            if still_leads:
+                periods[index] = replace(periods[index], last=status.time)
+            else:
+                periods[index] = replace(periods[index], before=status.time)
+                del open_periods[node]
+        if status.leads and node not in open_periods:
+            open_periods[node] = len(periods)
+            previous_poll = last_polled_at.get(node, 0)
+            periods.append(Leadership(node, status.term or 0, first=status.time, last=status.time, after=previous_poll))
+        last_polled_at[node] = status.asked
+    return periods
 
 
 def failovers_s(facts: Facts) -> dict[str, float]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from enum import Enum
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -77,26 +77,32 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     from which on something else held them back. Idle time ends the measurement, too.
     """
     history = facts.history
-    rate = history.meta.rate
-    if rate is None or rate <= 0 or history.meta.traits.from_programs:
+    requested = history.meta.rate
+    if requested is None or requested <= 0 or history.meta.traits.from_programs:
         return None
-    begun = _start_times(history)
-    first_load = facts.idle.first_load
-    measured_until = _undisturbed_until(facts, last_operation=int(begun.max(initial=0)))
+    start_times = _start_times(history)
+    load_begin = facts.idle.first_load
+    measured_until = _undisturbed_until(facts, last_operation=int(start_times.max(initial=0)))
     if until is not None:
         measured_until = min(measured_until, until)
-    seconds = (measured_until - first_load) // SECOND
-    if seconds < MIN_CALM_S:
-        return None
-    managed = np.count_nonzero((begun >= first_load) & (begun < first_load + seconds * SECOND)) / seconds
-    if managed >= MIN_SHARE * rate or _waited_for_silence(facts, measured_until):
+    managed = _rate_in_whole_seconds(start_times, load_begin, measured_until)
+    if managed is None or managed >= MIN_SHARE * requested or _were_clients_blocked_by_timeouts(facts, measured_until):
         return None
     has_calls = history.meta.traits.model is not None
-    if has_calls and _are_calls_on_time(history, rate, measured_until):
+    if has_calls and _are_calls_on_time(history, requested, measured_until):
         return None
-    bottleneck = _bottleneck(facts, first_load + SECOND, measured_until - SECOND)
+    bottleneck = _bottleneck(facts, load_begin + SECOND, measured_until - SECOND)
     unit = "operations" if has_calls or history.meta.traits.senders_read else "sends"
-    return Shortfall(rate, float(managed), bottleneck, unit)
+    return Shortfall(requested, managed, bottleneck, unit)
+
+
+def _rate_in_whole_seconds(times: Int, begin: int, end: int) -> float | None:
+    """Return the operations a second, given their `times`, in the whole seconds from `begin` to `end`; None if those
+    are too few for a measurement."""
+    seconds = (end - begin) // SECOND
+    if seconds < MIN_CALM_S:
+        return None
+    return float(np.count_nonzero((times >= begin) & (times < begin + seconds * SECOND)) / seconds)
 
 
 def _undisturbed_until(facts: Facts, last_operation: int) -> int:
@@ -117,47 +123,68 @@ def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
 
 def _start_times(history: History) -> Int:
     """Return when each operation of the schedule began: the sends, the rollbacks, and the reads of the senders."""
-    if history.meta.traits.model is not None:  # a turn that a client left out on purpose counts as made
-        calls = calls_of_load(history)
-        turns = np.array([1 + min(call.paused or 0, PAUSED_MAX) for call in calls], dtype=np.int64)
-        times: Int = np.repeat(np.array([call.time for call in calls], dtype=np.int64), turns)
-        return times
+    if history.meta.traits.model is not None:
+        return _call_start_times(history)
     events = history.events
-    sends = history.sends.invoked[history.sends.sentinel == 0]
+    send_events = history.sends.invoked[history.sends.sentinel == 0]
     if history.meta.traits.senders_read:
-        threads = events.process % history.meta.threads if history.meta.threads else events.process
-        is_of_sender = (events.process >= 0) & np.isin(threads, threads[sends])
+        thread_of_event = events.process % history.meta.threads if history.meta.threads else events.process
+        is_of_sender = (events.process >= 0) & np.isin(thread_of_event, thread_of_event[send_events])
         return events.time[np.flatnonzero(is_of_sender & (events.type == INVOKE))]
     rollbacks = [event.index for event in history.lab("rollback") if event.type == "invoke"]
-    return np.concatenate([events.time[sends], events.time[rollbacks]])
+    return np.concatenate([events.time[send_events], events.time[rollbacks]])
+
+
+def _call_start_times(history: History) -> Int:
+    """Return when each call of a workload without messages began. Its time is repeated for each scheduled call that its
+    client skipped on purpose (`paused`), so that these do not lower the measured rate."""
+    calls = calls_of_load(history)
+    repeats = np.array([1 + min(call.paused or 0, PAUSED_MAX) for call in calls], dtype=np.int64)
+    times: Int = np.repeat(np.array([call.time for call in calls], dtype=np.int64), repeats)
+    return times
 
 
 def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
     """Return what limited the load from `begin` to `end`, judging by the CPU time of the clients' processes and of the
     nodes; None if no client was sampled."""
+    cpu = _cpu_use(facts.history, begin, end)
+    if not cpu.client_demands:
+        return None
+    if max(cpu.client_demands) < BUSY:  # the clients mostly waited for answers
+        return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.model is None else Bottleneck.CALL_LATENCY
+    if max(cpu.clients, cpu.servers) < BUSY:  # the clients wanted CPU time, and other programs got it
+        return Bottleneck.MACHINE
+    are_clients_saturated = cpu.clients >= BUSY * len(cpu.client_demands)
+    return Bottleneck.CLIENTS if are_clients_saturated or cpu.clients >= cpu.servers else Bottleneck.SERVER_CPU
+
+
+class _CpuUse(NamedTuple):
+    """How many CPUs all clients and all servers used on average."""
+
+    clients: float
+    servers: float
+    client_demands: list[float]  # for each client process, the share of the time in which it ran or waited for a CPU
+
+
+def _cpu_use(history: History, begin: int, end: int) -> _CpuUse:
+    """Add up the CPUs that the sampled client and server processes used from `begin` to `end`."""
     client_cpus = server_cpus = 0.0
-    busy_shares = []  # for each client process, the share of the time in which it ran or waited for a CPU
-    samples_by_process, _ = all_samples(facts.history)
+    client_demands = []
+    samples_by_process, _ = all_samples(history)
     for samples in samples_by_process:
         if len(samples.time) < 2 or samples.time[0] > end:
             continue
         cpus = samples.rate("cpu_s", begin, end) * SECOND
-        if samples.node in facts.history.meta.clients:
+        if samples.node in history.meta.clients:
             client_cpus += cpus
-            busy_shares.append(cpus + samples.rate("delayed_ns", begin, end))
+            share_waiting_for_cpu = samples.rate("delayed_ns", begin, end)
+            client_demands.append(cpus + share_waiting_for_cpu)
         else:
             server_cpus += cpus
-    if not busy_shares:
-        return None
-    if max(busy_shares) < BUSY:
-        return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.model is None else Bottleneck.CALL_LATENCY
-    if max(client_cpus, server_cpus) < BUSY:
-        return Bottleneck.MACHINE
-    is_one_saturated = client_cpus >= BUSY * len(busy_shares)
-    return Bottleneck.CLIENTS if is_one_saturated or client_cpus >= server_cpus else Bottleneck.SERVER_CPU
+    return _CpuUse(client_cpus, server_cpus, client_demands)
 
 
-def _waited_for_silence(facts: Facts, until: int) -> bool:
+def _were_clients_blocked_by_timeouts(facts: Facts, until: int) -> bool:
     """Tell whether, before `until`, many sends got no answer while the answered ones were quick. That is no sign of
     overload, which would first make the answers slow."""
     history = facts.history

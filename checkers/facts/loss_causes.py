@@ -35,24 +35,21 @@ class Cause:
 
 
 def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
-    """Return for each lost send the cause of the loss, by the first rule that applies.
+    """Return for each lost send in `rows` the fault to blame, if any.
 
-    1. The next term replaced the log of the send's term: the fault that overlaps this change of term, or the last one
-       before it.
-    2. The first fault that was still active when the send was acknowledged, or had healed just before. A fault that
-       stayed within other groups does not count.
-    3. No fault explains the loss.
+    That is the fault that ended the leader's term in which the send was acknowledged. If the terms do not show it, it
+    is the first fault of the send's group that was not yet over at the acknowledgement, or had healed just before.
     """
     if not len(rows):
         return []
-    if facts not in _CHANGES:
-        _CHANGES[facts] = _changes(facts)
+    if facts not in _TERM_STARTS_CACHE:
+        _TERM_STARTS_CACHE[facts] = _term_starts(facts)
     causes = []
     suspects_by_group: dict[str, _Suspects] = {}
     for row in rows.tolist():
         group = facts.group_of(int(facts.send_queue[row]))
         if group not in suspects_by_group:
-            suspects_by_group[group] = _Suspects(facts, group, _CHANGES[facts].get(group, []))
+            suspects_by_group[group] = _Suspects(facts, group, _TERM_STARTS_CACHE[facts].get(group, []))
         suspects = suspects_by_group[group]
         causes.append(suspects.cause_by_term(row) or suspects.cause_by_time(row))
     return causes
@@ -61,10 +58,10 @@ def loss_causes(facts: Facts, rows: Int) -> list[Cause]:
 class _Suspects:
     """The faults that may have caused the losses of one group. Commands are left to the explanation of a loss."""
 
-    def __init__(self, facts: Facts, group: str, changes: Sequence[_Change]) -> None:
+    def __init__(self, facts: Facts, group: str, term_starts: Sequence[_TermStart]) -> None:
         self._facts = facts
         self._group = group
-        self._changes = changes
+        self._term_starts = term_starts
         self._direct_faults = _direct_faults(facts, group)
         self._faults = self._direct_faults or _indirect_faults(facts, group)
         self._causes_by_term: dict[int, Cause | None] = {}
@@ -73,7 +70,7 @@ class _Suspects:
         """Return the fault that ended the term in which a send was acknowledged, or None if that is not known."""
         term = int(self._facts.send_term[row])
         if term not in self._causes_by_term:
-            self._causes_by_term[term] = _cause_by_next_term(self._direct_faults, self._changes, term)
+            self._causes_by_term[term] = _cause_by_next_term(self._direct_faults, self._term_starts, term)
         return self._causes_by_term[term]
 
     def cause_by_time(self, row: int) -> Cause:
@@ -107,7 +104,7 @@ def _indirect_faults(facts: Facts, group: str) -> list[Window]:
 
 
 @dataclass(frozen=True, slots=True)
-class _Change:
+class _TermStart:
     """The beginning of a term, which lies between the instants `earliest` and `latest`."""
 
     group: str
@@ -116,55 +113,60 @@ class _Change:
     latest: int
 
 
-_CHANGES: Final[WeakKeyDictionary[Facts, dict[str, list[_Change]]]] = WeakKeyDictionary()
+_TERM_STARTS_CACHE: Final[WeakKeyDictionary[Facts, dict[str, list[_TermStart]]]] = WeakKeyDictionary()
 
 
-def _changes(facts: Facts) -> dict[str, list[_Change]]:
+def _term_starts(facts: Facts) -> dict[str, list[_TermStart]]:
     """Return for each group the beginnings of its terms, in order.
 
     They follow from all evidence for who led which term. Where the replicas' logs have a table of terms, only the terms
     in it count, since a term without a record has replaced nothing. For groups without known leaders, the first
     acknowledgement of each term counts as its beginning.
     """
-    changes: dict[str, list[_Change]] = {}
-    for group, terms in timeline(claims(facts, acknowledgements(facts))).items():
-        logged = {term.number for term in terms if LOG in term.kinds}
-        changes[group] = [_change(term) for term in terms if not logged or term.number in logged]
-    for group, starts in _first_acks(facts).items():
-        changes.setdefault(group, [_Change(group, term, at, at) for term, at in starts])
-    return changes
+    starts_by_group: dict[str, list[_TermStart]] = {}
+    leadership_evidence = claims(facts, acknowledgements(facts))
+    for group, terms in timeline(leadership_evidence).items():
+        terms_in_logs = {term.number for term in terms if LOG in term.kinds}
+        starts_by_group[group] = [
+            _term_start(term) for term in terms if not terms_in_logs or term.number in terms_in_logs
+        ]
+    for group, first_acks in _first_acks(facts).items():
+        starts_by_group.setdefault(group, [_TermStart(group, term, at, at) for term, at in first_acks])
+    return starts_by_group
 
 
-def _change(term: Term) -> _Change:
+def _term_start(term: Term) -> _TermStart:
     """Return the interval in which a term began. Its lower end is -1 if that is not known."""
     certainly_led_at = [instant for instant in (term.served, term.first) if instant is not None]
     earliest = -1 if term.begun is None else term.begun
-    return _Change(term.group, term.number, earliest, min(certainly_led_at, default=earliest))
+    return _TermStart(term.group, term.number, earliest, min(certainly_led_at, default=earliest))
 
 
 def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
     """Return for each group its terms, each with the time of its first acknowledgement."""
     sends = facts.history.sends
     time = facts.history.events.time
-    known = np.flatnonzero((facts.send_term >= 0) & (facts.promised | facts.weak) & (facts.send_queue >= 0))
+    is_acknowledged = facts.promised | facts.weak
+    rows = np.flatnonzero(is_acknowledged & (facts.send_term >= 0) & (facts.send_queue >= 0))
+    acknowledged_at = time[sends.returned[rows]]
     starts: dict[str, dict[int, int]] = {}
     # Queue and term are packed into one integer, so that np.unique finds the distinct pairs.
-    pairs = facts.send_queue[known] * (2**31) + facts.send_term[known]
+    pairs = facts.send_queue[rows] * (2**31) + facts.send_term[rows]
     for pair in np.unique(pairs).tolist():
         queue, term = divmod(pair, 2**31)
-        first = int(time[sends.returned[known[pairs == pair]]].min())
+        first = int(acknowledged_at[pairs == pair].min())
         time_by_term = starts.setdefault(facts.group_of(queue), {})
         time_by_term[term] = min(first, time_by_term.get(term, first))
     return {group: sorted(terms.items()) for group, terms in starts.items()}
 
 
-def _cause_by_next_term(windows: Sequence[Window], changes: Sequence[_Change], term: int) -> Cause | None:
+def _cause_by_next_term(faults: Sequence[Window], term_starts: Sequence[_TermStart], term: int) -> Cause | None:
     """Return the fault to blame for messages lost from a leader's `term`: the last one that was active when the next
     term began, or else the last before that. None without such a fault or a known beginning of a next term."""
-    change = next((later for later in changes if later.term > term >= 0), None)
-    if change is None or change.earliest < 0:
+    start = next((later for later in term_starts if later.term > term >= 0), None)
+    if start is None or start.earliest < 0:
         return None
-    begun = [window for window in windows if window.inject_begin <= change.latest]
-    still_active = [window for window in begun if window.heal_end >= change.earliest]
-    chosen = max(still_active or begun, key=lambda window: window.inject_begin, default=None)
-    return None if chosen is None else Cause(chosen.id, change.group, change.term, (change.earliest, change.latest))
+    begun = [fault for fault in faults if fault.inject_begin <= start.latest]
+    still_active = [fault for fault in begun if fault.heal_end >= start.earliest]
+    chosen = max(still_active or begun, key=lambda fault: fault.inject_begin, default=None)
+    return None if chosen is None else Cause(chosen.id, start.group, start.term, (start.earliest, start.latest))

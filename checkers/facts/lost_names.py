@@ -8,7 +8,8 @@ UNSYNCED_FOLDER: Final = "nothing: its folder was not synced"
 
 
 def lost_names(evidence: Mapping[str, object]) -> dict[str, tuple[str, ...]]:
-    """Return these paths by node, relative to its store, from the evidence of a fault. Only POSIX allows their loss."""
+    """Return by node the paths in its store that a power cut removed because their folder was not synced, from the
+    fault's recorded `evidence`. Only POSIX allows that loss, so other nodes than those marked "posix" are left out."""
     of_injection = evidence.get("inject")
     if not isinstance(of_injection, Mapping):
         return {}

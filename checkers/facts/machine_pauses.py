@@ -53,19 +53,25 @@ def machine_pauses(facts: Facts) -> tuple[Span, ...]:
     if facts.history.meta.simulated:
         return ()
     observed = facts.observed
-    server_polls = _poll_schedules(
+    name_server_polls = _poll_schedules(
         (f"{answer.ns} {answer.source}", answer.asked, answer.time) for answer in observed.routes
     )
     broker_polls = _poll_schedules(
         (answer.node, answer.asked, answer.time) for answer in (*observed.statuses, *observed.appointed)
     )
-    if not server_polls and not broker_polls:
+    if not name_server_polls and not broker_polls:
         return ()
-    activity = np.concatenate([facts.history.events.time, *(polls.asked for polls in (*server_polls, *broker_polls))])
-    activity.sort(kind="stable")  # takes linear time, since the events are almost sorted
-    gaps = np.flatnonzero(np.diff(activity) > MIN_PAUSE_NS)
-    spans = [(int(activity[place]), int(activity[place + 1])) for place in gaps]
-    return tuple(span for span in spans if _lab_was_late(server_polls, broker_polls, span))
+    poll_times = [polls.asked for polls in (*name_server_polls, *broker_polls)]
+    silences = _silences([facts.history.events.time, *poll_times])
+    return tuple(span for span in silences if _lab_was_late(name_server_polls, broker_polls, span))
+
+
+def _silences(activity_times: list[Int]) -> list[Span]:
+    """Merge some arrays of times, and return the gaps in them that are longer than `MIN_PAUSE_NS`."""
+    times = np.concatenate(activity_times)
+    times.sort(kind="stable")  # takes linear time, since the events are almost sorted
+    gap_starts = np.flatnonzero(np.diff(times) > MIN_PAUSE_NS)
+    return [(int(times[index]), int(times[index + 1])) for index in gap_starts]
 
 
 def total_seconds(spans: Iterable[Span]) -> float:

@@ -12,7 +12,7 @@ import numpy as np
 from checkers.facts.observations import Observed, Status
 from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, OK, History, Int
 
-_ASKED: Final = attrgetter("asked")
+_REQUEST_TIME: Final = attrgetter("asked")
 
 
 class NodeAnswers:
@@ -28,9 +28,11 @@ class NodeAnswers:
         """Return the node's answers to status requests that were sent between two instants, in that order."""
         if node not in self._statuses:
             statuses = (*self._observed.statuses, *self._observed.appointed)
-            self._statuses[node] = sorted((s for s in statuses if s.node == node and s.answered), key=_ASKED)
+            self._statuses[node] = sorted((s for s in statuses if s.node == node and s.answered), key=_REQUEST_TIME)
         ordered = self._statuses[node]
-        return ordered[bisect_right(ordered, after, key=_ASKED) : bisect_left(ordered, before, key=_ASKED)]
+        start = bisect_right(ordered, after, key=_REQUEST_TIME)
+        stop = bisect_left(ordered, before, key=_REQUEST_TIME)
+        return ordered[start:stop]
 
     def operations(self, node: str, after: int, before: int) -> list[tuple[int, int]]:
         """Return the two events of each operation that began and was answered ok by the node between two instants.

@@ -422,16 +422,22 @@ def _group_problems(
     watched = [node for node in voters if node not in excluded]
     for node, since, until in sampling_gaps(statuses, watched, begin, end):
         yield f"{node} was not asked for its status between {since / 1e9:.3f} s and {until / 1e9:.3f} s"
-    later_voters: set[str] = set()
     for change in changes:
-        later_voters.update(change.voters)
         if not _is_majority(change.quorum, change.voters):
             yield f"a configuration counts {change.quorum} of {len(change.voters)} voters as a quorum"
-    joined = sorted(later_voters.difference(voters, excluded))
-    answering = {status.node for status in statuses if status.answered}
-    silent = [node for node in watched + joined if node not in answering]
-    if silent:
+    if silent := _voters_without_answer(voters, changes, statuses, excluded):
         yield f"{', '.join(silent)} never reported a status"
+
+
+def _voters_without_answer(
+    first_voters: Sequence[str], changes: Sequence[Membership], statuses: Sequence[Status], excluded: frozenset[str]
+) -> list[str]:
+    """Return the voters, including those that joined later, that never answered a status request and are not
+    `excluded`."""
+    later_voters = {node for change in changes for node in change.voters}
+    all_voters = [*first_voters, *sorted(later_voters.difference(first_voters))]
+    answering = {status.node for status in statuses if status.answered}
+    return [node for node in all_voters if node not in excluded and node not in answering]
 
 
 def _is_majority(votes: int, voters: Sequence[str]) -> bool:
@@ -445,12 +451,12 @@ def sampling_gaps(
 
     A question without an answer counts, too. For a node that was never asked, the gap is the whole span.
     """
-    asked: dict[str, list[int]] = {node: [] for node in wanted}
+    poll_times_by_node: dict[str, list[int]] = {node: [] for node in wanted}
     for status in statuses:
-        if status.node in asked:
-            asked[status.node].append(status.time)
+        if status.node in poll_times_by_node:
+            poll_times_by_node[status.node].append(status.time)
     gaps = []
-    for node, times in asked.items():
+    for node, times in poll_times_by_node.items():
         instants = [begin, *(time for time in sorted(times) if begin <= time <= end), end]
         longest_gap = max(pairwise(instants), key=lambda pair: pair[1] - pair[0], default=(begin, end))
         if not times or longest_gap[1] - longest_gap[0] > MAX_STATUS_GAP_NS:
