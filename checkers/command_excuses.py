@@ -28,8 +28,8 @@ _ABOUT_POSITIONS: Final = (CheckCode.READ_AS_WRITTEN, CheckCode.LOG_FOLLOWS_TIME
 
 
 def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Record:
-    """Run a check, and return its record. If it passes only because operators' commands count as faults, add an excuse
-    (a justification) to the record. That has evidence only if the commands' observed effects suffice for the pass."""
+    """Run a check, and return its record. Checks demand less around an operator's command, so a check that passes is
+    repeated without the commands. If it then fails, the record gets an excuse (a justification) that names them."""
     record = check(facts)
     commands = [window for window in facts.windows if window.is_command]
     if not commands or record.valid is not Validity.VALID or record.checker in _ABOUT_THE_RUN:
@@ -39,19 +39,31 @@ def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Recor
     without_commands = check(_with_commands(facts, ()))
     if without_commands.valid:
         return record
+    return record.with_excuse(_excuse_by_effects(check, facts, commands, without_commands))
+
+
+def _excuse_by_effects(
+    check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], without_commands: Record
+) -> Excuse:
+    """Return the justification for a check that passes only if operators' `commands` count as faults.
+
+    The check is repeated with only the commands that had an observed effect, such as a new leader. If it passes, those
+    effects are the evidence. Otherwise there is no evidence, which leaves the run unknown.
+    """
     effects = command_effects(facts)
     commands_with_effects = [effect.command for effect in effects]
     with_effects = check(_with_commands(facts, commands_with_effects)) if effects else without_commands
     if not with_effects.valid:
-        return record.with_excuse(_excuse(facts, with_effects, commands, evidence=()))
+        return _excuse(facts, with_effects, commands, evidence=())
     evidence = sorted({effect.evidence for effect in effects})
-    return record.with_excuse(_excuse(facts, without_commands, commands_with_effects, evidence))
+    return _excuse(facts, without_commands, commands_with_effects, evidence)
 
 
 def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> Record | None:
-    """Return the record of a check that fails on the history before a deletion of the topic. The facts of the whole run
-    leave out the positions of that time."""
-    for index in sorted({recreation.command.ops[0] for recreation in facts.logs.recreations}):
+    """Run a check on the history up to each command that deleted the topic. Return the first record that is invalid, or
+    None. The whole run would not show such a failure, since the new topic uses the offsets again."""
+    deletion_events = {recreation.command.ops[0] for recreation in facts.logs.recreations}
+    for index in sorted(deletion_events):
         record = check(gather(history_before(facts.history, index)))
         if record.valid is Validity.INVALID:
             return record
@@ -72,13 +84,7 @@ def _excuse(facts: Facts, failed: Record, commands: Sequence[Window], evidence: 
 
     Without `evidence`, it lists the faults at the time of the worst finding as `rivals`: other possible causes.
     """
-    worst_finding = next((anomaly for anomaly in failed.anomalies if anomaly.severity is not Severity.NOTE), None)
-    if worst_finding:
-        harm = f"the finding {worst_finding.type}"
-        finding_times = [facts.history.time_of(index) for index in worst_finding.ops]
-    else:
-        harm = f"a doubt of {failed.name} ({'; '.join(failed.reasons[:1])})"
-        finding_times = []
+    harm, finding_times = _worst_finding(facts, failed)
     rivals: Sequence[Window] = []
     if finding_times and not evidence:
         rivals = faults_in_reach(facts.cluster_windows, min(finding_times), max(finding_times))
@@ -94,3 +100,12 @@ def _excuse(facts: Facts, failed: Record, commands: Sequence[Window], evidence: 
         span_s=span_s(begin_ns, end_ns),
         rivals=tuple(fault.id for fault in rivals),
     )
+
+
+def _worst_finding(facts: Facts, failed: Record) -> tuple[str, list[int]]:
+    """Return a phrase that names a failed check's first finding that is more than a note, and the times of its events.
+    Without one, the phrase gives the reason why the check is undecided."""
+    for anomaly in failed.anomalies:
+        if anomaly.severity is not Severity.NOTE:
+            return f"the finding {anomaly.type}", [facts.history.time_of(index) for index in anomaly.ops]
+    return f"a doubt of {failed.name} ({'; '.join(failed.reasons[:1])})", []

@@ -12,7 +12,8 @@ from checkers.workload_traits import ModelTraits
 
 
 def call_sentences(traits: ModelTraits, records: Sequence[Record], valid: Validity) -> list[Sentence]:
-    """Return the result, followed by the description of a counter-example and by the limits of the result."""
+    """Return the opening sentences of a verdict on linearizability: the counter-example if there is one, the success if
+    the whole run is `valid`, and otherwise that no violation is known."""
     record = next((record for record in records if record.checker == CheckCode.OPERATIONS_LINEARIZABLE), None)
     result = call_result_of(record)
     if record is None or result is None:

@@ -48,15 +48,16 @@ def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sen
     `unhandled` is the number of messages that no consumer has handled.
     """
     acknowledged = int(np.count_nonzero(facts.promised))
-    already_proven = proven_lost_count(facts, records) + unhandled
-    found = _largest_count(records, LOST_MESSAGES)
-    # Consumers cannot handle what the log has lost, so the loss is the result if it accounts for all unhandled ones.
-    explains_unhandled = unhandled > 0 and _largest_count(records, _LOST_WRITES).violations == already_proven
-    if found.violations > already_proven or explains_unhandled:
-        verb = "is" if found.violations == 1 else "are"
-        text = f"At least {found.violations:,} of {acknowledged:,} acknowledged messages {verb} lost to readers."
-        return Sentence(SentenceKind.RESULT, text, found.check, found.finding)
-    return None if already_proven else _possible_loss(facts, records, acknowledged)
+    known_missing = proven_lost_count(facts, records) + unhandled
+    other_check = _largest_count(records, LOST_MESSAGES)
+    lost_writes = _largest_count(records, _LOST_WRITES).violations
+    # An equal count is reported too if it explains why messages were not handled: the log had lost them.
+    explains_unhandled = unhandled > 0 and lost_writes == known_missing
+    if other_check.violations > known_missing or explains_unhandled:
+        verb = "is" if other_check.violations == 1 else "are"
+        text = f"At least {other_check.violations:,} of {acknowledged:,} acknowledged messages {verb} lost to readers."
+        return Sentence(SentenceKind.RESULT, text, other_check.check, other_check.finding)
+    return None if known_missing else _possible_loss(facts, records, acknowledged)
 
 
 def _possible_loss(facts: Facts, records: Sequence[Record], acknowledged: int) -> Sentence | None:
@@ -88,6 +89,8 @@ def _largest_count(records: Sequence[Record], findings: Mapping[str, tuple[str, 
 
 def _unread_count(facts: Facts) -> int:
     """Return how many acknowledged messages an incomplete final read lacks, even if some replica has them."""
-    is_unread = facts.promised & ~facts.logs.drained[facts.history.sends.value]
-    is_in_incomplete_queue = np.isin(facts.send_queue, list(facts.drain.doubts))
-    return int(np.count_nonzero(is_unread & is_in_incomplete_queue))
+    is_acknowledged = facts.promised  # all masks are indexed by send
+    is_in_final_read = facts.logs.drained[facts.history.sends.value]
+    incompletely_read_queues = list(facts.drain.doubts)
+    is_in_incomplete_queue = np.isin(facts.send_queue, incompletely_read_queues)
+    return int(np.count_nonzero(is_acknowledged & ~is_in_final_read & is_in_incomplete_queue))

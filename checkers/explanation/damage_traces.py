@@ -28,16 +28,26 @@ def damage_traces(facts: Facts) -> Iterator[LossTrace]:
     taken from one replica."""
     damaged = damaged_sends(facts)[:DAMAGED_MAX]
     for group in facts.history.meta.groups:
-        _, faults = members_and_faults(facts, group)
-        of_group = [row for row in damaged if facts.group_of(int(facts.send_queue[row])) == group]
-        if torn := [row for row in of_group if any(_is_torn_by(facts, row, fault) for fault in faults)]:
-            yield _trace(facts, DAMAGED, TORN_WRITE, torn, faults)
-        flips = [fault for fault in faults if fault.has(Effect.CORRUPTS_STORE)]
-        changed = [row for row in of_group if any(_is_changed_by(facts, row, flip, group) for flip in flips)]
-        if 0 < len(changed) <= len(flips):
-            yield _trace(facts, DAMAGED, FLIPPED_BIT, changed, faults)
-        if lacked := _taken_by_flips(facts, group, faults):
-            yield _trace(facts, DIVERGED, FLIPPED_BIT, lacked, faults)
+        in_group = [row for row in damaged if facts.group_of(int(facts.send_queue[row])) == group]
+        yield from _traces_of_group(facts, group, in_group)
+
+
+def _traces_of_group(facts: Facts, group: str, damaged: list[int]) -> Iterator[LossTrace]:
+    """Yield the evidence of up to three kinds of damage in a replica group: torn writes, bodies changed by bit flips,
+    and records that a replica lacks after bit flips. `damaged` are the sends that were read with a wrong body."""
+    _, faults = members_and_faults(facts, group)
+    torn = [send for send in damaged if any(_is_torn_by(facts, send, fault) for fault in faults)]
+    if torn:
+        yield _trace(facts, DAMAGED, TORN_WRITE, torn, faults)
+
+    bit_flips = [fault for fault in faults if fault.has(Effect.CORRUPTS_STORE)]
+    changed = [send for send in damaged if any(_is_changed_by(facts, send, flip, group) for flip in bit_flips)]
+    if 0 < len(changed) <= len(bit_flips):  # one flip explains only one message
+        yield _trace(facts, DAMAGED, FLIPPED_BIT, changed, faults)
+
+    missing_on_replica = _taken_by_flips(facts, group, faults)
+    if missing_on_replica:
+        yield _trace(facts, DIVERGED, FLIPPED_BIT, missing_on_replica, faults)
 
 
 def damaged_sends(facts: Facts) -> list[int]:
@@ -83,7 +93,9 @@ def _is_torn_by(facts: Facts, row: int, fault: Window) -> bool:
     time = facts.history.events.time
     if not _met_unsynced_bytes(fault) or not _lies_between_send_and_damage(facts, row, fault):
         return False
-    if sends.type[row] in (OK, FAIL) or facts.logs.seen[sends.value[row]]:
+    was_answered = sends.type[row] in (OK, FAIL)
+    was_read_intact = facts.logs.seen[sends.value[row]]
+    if was_answered or was_read_intact:
         return False
     is_same_queue = facts.send_queue == facts.send_queue[row]
     is_later = sends.invoked > sends.returned[row]
@@ -111,18 +123,19 @@ def _lies_between_send_and_damage(facts: Facts, row: int, fault: Window) -> bool
 
 
 def _met_unsynced_bytes(fault: Window) -> bool:
-    """Tell whether a power cut may have kept a part of unsynced writes. A plain one drops them, and counts none."""
+    """Tell whether a fault is a power cut that recorded unsynced bytes on some node, and so may have torn a write. A
+    power cut that drops all unsynced data records none."""
     evidence = fault.evidence.get("inject")
     if not fault.has(Effect.LOSES_UNSYNCED) or not isinstance(evidence, Mapping):
         return False
-    return any(isinstance(seen, Mapping) and seen.get("unsynced_bytes") for seen in evidence.values())
+    return any(isinstance(node_proof, Mapping) and node_proof.get("unsynced_bytes") for node_proof in evidence.values())
 
 
 def _taken_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[int]:
-    """Return the rows of the sends whose messages one replica lacks or has damaged, if its flipped bits explain that.
+    """Return the rows of the sends that one replica's final log lacks or has damaged because of injected bit flips.
 
-    No other replica had a flip, and all others are equal. The replica has at most one gap for each flip, which begins
-    with a message from before it. No other fault can have taken what it had promised to keep.
+    The list is empty unless flips are the only explanation: they hit just this replica, no other fault can have
+    destroyed its data, and all other replicas are equal.
     """
     flips = [fault for fault in faults if fault.has(Effect.CORRUPTS_STORE)]
     dumps = facts.replicas.final.get(group, ())
@@ -131,26 +144,34 @@ def _taken_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[
     if len(flipped) != 1 or not intact or any(dump.problem is not None for dump in dumps):
         return []
     (replica,) = flipped
-    whole = intact[0]
-    if _may_have_lost_data(facts, replica.node, faults) or not _is_part_of(replica, whole):
+    reference = intact[0]
+    if _may_have_lost_data(facts, replica.node, faults) or not _is_part_of(replica, reference):
         return []
-    if not all(np.array_equal(dump.digest, whole.digest) for dump in intact):
+    if not all(np.array_equal(dump.digest, reference.digest) for dump in intact):
         return []
-    return _sends_in_gaps(facts, replica, whole, flips)
+    return _sends_in_gaps(facts, replica, reference, flips)
 
 
 def _sends_in_gaps(facts: Facts, replica: Dump, whole: Dump, flips: Sequence[Window]) -> list[int]:
     """Return the rows of the sends that the log `whole` has and `replica` lacks, if each gap can be paired with its own
     bit flip that came after the gap's first message was sent; otherwise an empty list."""
-    is_lacked = ~np.isin(whole.digest, replica.digest) & (whole.value >= 0)
-    begins_gap = np.diff(is_lacked.astype(int), prepend=0) > 0
-    values = facts.history.sends.value
-    is_first_send_of_gap = np.isin(values, whole.value[begins_gap])
-    gap_times = sorted(_times_of_sends(facts)[is_first_send_of_gap], reverse=True)
-    flip_times = sorted((flip.inject_end for flip in flips), reverse=True)
-    if len(gap_times) > len(flips) or any(gap > flipped for gap, flipped in zip(gap_times, flip_times, strict=False)):
+    sent_values = facts.history.sends.value
+    is_missing = ~np.isin(whole.digest, replica.digest) & (whole.value >= 0)  # for each record of `whole`
+    begins_gap = np.diff(is_missing.astype(int), prepend=0) > 0
+    is_first_send_of_gap = np.isin(sent_values, whole.value[begins_gap])
+    if not _each_has_later_fault(_times_of_sends(facts)[is_first_send_of_gap], flips):
         return []
-    return [int(row) for row in np.flatnonzero(np.isin(values, whole.value[is_lacked]))]
+    is_missing_send = np.isin(sent_values, whole.value[is_missing])
+    return [int(row) for row in np.flatnonzero(is_missing_send)]
+
+
+def _each_has_later_fault(times: Int, faults: Sequence[Window]) -> bool:
+    """Tell whether each of the times can be paired with a fault of its own that was injected then or later."""
+    if len(times) > len(faults):
+        return False
+    latest_times = sorted(times, reverse=True)
+    latest_injections = sorted((fault.inject_end for fault in faults), reverse=True)
+    return all(time <= injected_at for time, injected_at in zip(latest_times, latest_injections, strict=False))
 
 
 def _may_have_lost_data(facts: Facts, node: str, faults: Sequence[Window]) -> bool:

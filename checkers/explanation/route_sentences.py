@@ -24,21 +24,28 @@ def routes_sentence(facts: Facts) -> str:
     if routes.groups:
         has_filters = any(subscription.labels for subscription in routes.subscriptions)
         text += f" and {many(len(routes.groups), 'consumer group')} {'with' if has_filters else 'without'} filters"
-    lost_queues = facts.send_queue[np.concatenate([facts.lost.lost, facts.lost.vanished])]
-    lost = Counter(split_queue(facts.queue_name(queue))[0] for queue in lost_queues.tolist())
-    harms = [f"{topic} lost {count:,}" for topic, count in lost.items()]
-    harms += [f"the group {group} missed {len(missed):,}" for group, missed in never_handled(facts).items() if missed]
-    return f"{text}; {joined(harms)}." if harms else f"{text}."
+    losses = [f"{topic} lost {count:,}" for topic, count in _lost_counts_by_topic(facts).items()]
+    losses += [f"the group {group} missed {len(missed):,}" for group, missed in never_handled(facts).items() if missed]
+    return f"{text}; {joined(losses)}." if losses else f"{text}."
+
+
+def _lost_counts_by_topic(facts: Facts) -> Counter[str]:
+    """Count the acknowledged messages that each topic has lost, including those that vanished after being read."""
+    lost_sends = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    queue_names = [facts.queue_name(queue) for queue in facts.send_queue[lost_sends].tolist()]
+    return Counter(topic for topic, _, _ in map(split_queue, queue_names))
 
 
 def unclaimed_count(facts: Facts) -> int:
-    """Return how many acknowledged messages are still stored and reached no consumer, since no group kept their
-    label."""
+    """Return how many acknowledged messages are still stored and reached no consumer, since they match the subscription
+    of no consumer group."""
     history = facts.history
     if history.meta.traits.routes is None:
         return 0
-    is_unclaimed = facts.promised & facts.logs.drained[history.sends.value]
-    received_sends = receipts(history)[0]
+    is_acknowledged = facts.promised  # all masks are indexed by send
+    is_still_stored = facts.logs.drained[history.sends.value]
+    is_unclaimed = is_acknowledged & is_still_stored
+    received_sends, _ = receipts(history)
     is_unclaimed[received_sends] = False
     for group in history.meta.consumer_groups:
         is_unclaimed &= ~subscribed_sends(history, group)

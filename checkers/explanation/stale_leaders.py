@@ -17,6 +17,7 @@ from checkers.explanation.loss_story import LossExplanation
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
+from checkers.facts.observations import Status
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at, capitalized
 
@@ -29,19 +30,23 @@ def stale_leader(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation 
     leader = reported_successor(facts, loss) if loss.is_anonymous else successor(facts, loss)
     if leader is None or leader.node not in group.nodes:
         return None
-    others = [node for node in group.nodes if node != loss.holder]
-    store_faults = proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], others, loss.first_ack)
-    if any(loss.first_ack < damage.inject_begin <= leader.since for damage in store_faults):
-        return None  # another replica may have had the messages, and have lost them
+    if _may_have_lost_copies(facts, loss, group, until=leader.since):
+        return None
     old_leader_stop = fatal_fault(facts, loss)
     if old_leader_stop is not None and old_leader_stop.inject_begin > leader.since:
-        old_leader_stop = None
-    absence = next(
-        (fault for fault in reversed(facts.windows) if _kept_away(facts, loss, leader, fault, old_leader_stop)), None
-    )
-    if absence is None:
-        return None
-    return _explanation(loss, leader, absence, old_leader_stop)
+        old_leader_stop = None  # it came after the takeover, so it did not cause it
+    for fault in reversed(facts.windows):
+        if _kept_away(facts, loss, leader, fault, old_leader_stop):
+            return _explanation(loss, leader, fault, old_leader_stop)
+    return None
+
+
+def _may_have_lost_copies(facts: Facts, loss: Loss, group: GroupMeta, until: int) -> bool:
+    """Tell whether a follower may have had the lost messages, and have lost them to a fault of its store between their
+    first acknowledgement and `until`."""
+    followers = [node for node in group.nodes if node != loss.holder]
+    store_faults = proven_faults(facts, [*TAKES_COPIES, Effect.CORRUPTS_STORE], followers, loss.first_ack)
+    return any(loss.first_ack < fault.inject_begin <= until for fault in store_faults)
 
 
 def _explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | None) -> LossExplanation:
@@ -60,16 +65,21 @@ def _explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | 
 def _kept_away(facts: Facts, loss: Loss, leader: Successor, fault: Window, stop: Window | None) -> bool:
     """Tell whether `fault` kept the next `leader` down or paused, so that it could not copy the lost messages before it
     took over. `stop` is the fault that stopped the old leader, which held them."""
-    if not fault.injected.holds or fault.inject_begin > loss.first_ack:
+    stopped_next_leader = fault.injected.holds and fault.has(*SILENCES) and leader.node in fault.targets
+    if not stopped_next_leader or fault.inject_begin > loss.first_ack or fault.heal_begin > leader.since:
         return False
-    if not fault.has(*SILENCES) or leader.node not in fault.targets or fault.heal_begin > leader.since:
+    statuses_until_takeover = facts.answers.statuses(leader.node, fault.inject_end, leader.since + 1)
+    statuses = [status for status in statuses_until_takeover if status.group == loss.group]
+    if any(_could_copy(status, loss, stop) for status in statuses):
         return False
-    statuses = facts.answers.statuses(leader.node, fault.inject_end, leader.since + 1)
-    answers = [status for status in statuses if status.group == loss.group]
-    for status in answers:
-        is_holder_down = stop is not None and stop.covers(status.time)
-        if not is_holder_down and (not status.leads or status.time < loss.first_ack):
-            return False  # it was back, and may have copied
-    if stop is None or stop.inject_begin > fault.heal_end:  # both ran for a while, unless it led at its first answer
-        return bool(answers) and answers[0].leads
-    return True
+    old_leader_stopped_before_return = stop is not None and stop.inject_begin <= fault.heal_end
+    led_as_soon_as_back = bool(statuses) and statuses[0].leads
+    return old_leader_stopped_before_return or led_as_soon_as_back
+
+
+def _could_copy(status: Status, loss: Loss, old_leader_stop: Window | None) -> bool:
+    """Tell whether a replica's status answer shows that it had a chance to copy the lost messages: the old leader was
+    running, and the replica was a follower or was up before they were acknowledged."""
+    if old_leader_stop is not None and old_leader_stop.covers(status.time):
+        return False
+    return not status.leads or status.time < loss.first_ack

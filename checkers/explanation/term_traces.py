@@ -24,10 +24,12 @@ def term_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) ->
     `read_logs` returns the log of the node with a given name.
     """
     for group, dumps in facts.replicas.final.items():
-        if len({dump.epochs for dump in dumps}) < 2:
+        distinct_term_tables = {dump.epochs for dump in dumps}
+        if len(distinct_term_tables) < 2:
             continue
-        earlier = (facts.before_restart or facts).replicas.final.get(group, ())
-        if not all(_have_same_records(left, right) for left, right in (*pairwise(earlier), *pairwise(dumps))):
+        dumps_before_restart = (facts.before_restart or facts).replicas.final.get(group, ())
+        replica_pairs = [*pairwise(dumps_before_restart), *pairwise(dumps)]
+        if not all(_have_same_records(left, right) for left, right in replica_pairs):
             continue
         yield LossTrace(
             outcome=TERMS_DIFFER,

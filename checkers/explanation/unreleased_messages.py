@@ -14,6 +14,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import STOPS_WORK
 from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import leaderships
+from checkers.history.columns import Int
 from checkers.history.meta import GroupMeta
 from checkers.text.formatting import at, joined
 
@@ -25,16 +26,28 @@ def _other_topics_holding(facts: Facts, loss: Loss) -> list[str] | None:
     them, and only outside the topics to which they were sent."""
     lost_values = facts.history.sends.value[loss.rows]
     dumps = facts.replicas.final.get(loss.group, ())
-    held = [(dump, np.isin(dump.value, lost_values)) for dump in dumps]
-    if not held or not all(np.isin(lost_values, dump.value[is_lost]).all() for dump, is_lost in held):
+    if not dumps:
         return None
-    queues = np.unique(np.concatenate([dump.queue[is_lost] for dump, is_lost in held])).tolist()
-    topics = sorted({split_queue(facts.queue_name(queue))[0] for queue in queues})
-    sent_to = {split_queue(facts.queue_name(queue))[0] for queue in np.unique(facts.send_queue[loss.rows]).tolist()}
-    has_unknown_queue = min(queues) < 0
-    if has_unknown_queue or sent_to.intersection(topics):
+    queues_by_replica = []
+    for dump in dumps:
+        is_lost_record = np.isin(dump.value, lost_values)
+        has_all = np.isin(lost_values, dump.value[is_lost_record]).all()
+        if not has_all:
+            return None
+        queues_by_replica.append(dump.queue[is_lost_record])
+    holding_queues = np.concatenate(queues_by_replica)
+    holding_topics = _topics_of(facts, holding_queues)
+    addressed_topics = _topics_of(facts, facts.send_queue[loss.rows])
+    has_unknown_queue = holding_queues.min() < 0
+    if has_unknown_queue or holding_topics & addressed_topics:
         return None
-    return topics
+    return sorted(holding_topics)
+
+
+def _topics_of(facts: Facts, queues: Int) -> set[str]:
+    """Return the names of the topics to which the queues with these numbers belong."""
+    queue_names = [facts.queue_name(queue) for queue in np.unique(queues).tolist()]
+    return {topic for topic, _, _ in map(split_queue, queue_names)}
 
 
 def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
@@ -58,11 +71,15 @@ def _failover_after_release(facts: Facts, loss: Loss) -> Window | None:
 
     Return None unless it is the only such fault and led to the only change of leader, since the cause is then unclear.
     """
-    if not facts.logs.seen[facts.history.sends.value[loss.rows]].all():
+    lost_values = facts.history.sends.value[loss.rows]
+    if not facts.logs.seen[lost_values].all():
         return None
     leaders = [leader for leader in leaderships(facts, loss.group) if leader.last > loss.sent]
     successors = [leader for leader in leaders if leader.node != loss.holder]
     faults = proven_faults(facts, STOPS_WORK, [loss.holder], max(loss.last_ack, loss.last_read))
-    if len(successors) != 1 or len(faults) != 1 or successors[0].first < faults[0].inject_begin:
+    if len(successors) != 1 or len(faults) != 1:
         return None
-    return faults[0] if first_leader_after(facts, loss.group, faults[0]) == successors[0].node else None
+    (successor,) = successors
+    (fault,) = faults
+    led_only_afterwards = successor.first >= fault.inject_begin
+    return fault if led_only_afterwards and first_leader_after(facts, loss.group, fault) == successor.node else None

@@ -20,26 +20,33 @@ SETTING_CHANGED: Final = "setting-changed"
 def setting_changed(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """Return an explanation of the loss if a step had turned off a safeguard of the node, such as fsync, and a fault
     against which it protects followed; otherwise None."""
-    changes = [change for change in changed_settings(facts.history) if change.node == loss.holder]
-    if not changes:
+    last_change = _last_change_before(facts, loss.holder, loss.first_ack)
+    if last_change is None:
         return None
-    # The node's own report is the evidence, so it also counts when a check is repeated without the commands.
-    steps = {window.id: window for window in windows(facts.history, facts.span)}
-    earlier = [
-        one for one in changes if one.fault in steps and _earliest_change_time(steps[one.fault]) <= loss.first_ack
-    ]
-    if not earlier:
-        return None
-    change = earlier[-1]
+    change, step = last_change
     fault = _unprotected_fault(facts, loss, change)
     if fault is None:
         return None
-    step = steps[change.fault]
     story = (
         f"{sent_text(loss)}, and {loss.holder} {struck_text(fault)} at {at(fault.inject_end)}.",
         f"After {step.title} at {at(step.inject_end)}, {change.clause}.",
     )
     return LossExplanation(SETTING_CHANGED, story, faults=(step, fault), unpromised=change.clause)
+
+
+def _last_change_before(facts: Facts, node: str, time: int) -> tuple[ChangedSettings, Window] | None:
+    """Return the last change of a node's settings that may have been made by `time`, with the plan's step that made it;
+    None if there is none."""
+    changes = [change for change in changed_settings(facts.history) if change.node == node]
+    if not changes:
+        return None
+    # The steps are read again, since `facts.windows` lacks the commands when a check is repeated without them.
+    step_by_id = {step.id: step for step in windows(facts.history, facts.span)}
+    for change in reversed(changes):
+        step = step_by_id.get(change.fault)
+        if step is not None and _earliest_change_time(step) <= time:
+            return change, step
+    return None
 
 
 def _earliest_change_time(step: Window) -> int:

@@ -70,9 +70,12 @@ def is_broken(history: History) -> bool:
 
 def unknown_operations(history: History) -> list[str]:
     """Return the operations of clients that no check knows. They may explain what a check takes for a defect."""
-    count = np.bincount(history.events.f[history.events.process >= 0], minlength=len(history.functions))
-    known = OPERATIONS if history.meta.traits.model is None else {CALL}
-    return [name for name, times in zip(history.functions, count, strict=True) if times and name not in known]
+    is_client_event = history.events.process >= 0
+    event_counts = np.bincount(history.events.f[is_client_event], minlength=len(history.functions))
+    performed = [name for name, count in zip(history.functions, event_counts, strict=True) if count]
+    sends_messages = history.meta.traits.model is None
+    known = OPERATIONS if sends_messages else {CALL}
+    return [name for name in performed if name not in known]
 
 
 def check_history_sound(facts: Facts) -> Record:
@@ -150,15 +153,23 @@ def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
     A restart, after a fault or by a supervisor, lasts until the node is ready and listed in the routes again.
     """
     inside = np.zeros(len(begin), dtype=bool)
-    for window in disturbing_steps(facts):
-        inside |= (begin <= window.heal_end) & (end > window.disturbs_from)
-    supervised = facts.history.meta.supervised
-    starts = [(node, since, ready) for node, since, ready in restarts(facts) if node not in facts.history.meta.clients]
-    if supervised:
-        starts += [(node, since, ready) for node, since, ready in exits(facts) if node in supervised and ready < NEVER]
-    for since, until in merge_spans((since, registered_at(facts, node, since, ready)) for node, since, ready in starts):
+    for fault in disturbing_steps(facts):
+        inside |= (begin <= fault.heal_end) & (end > fault.disturbs_from)
+    for since, until in merge_spans(_restart_spans(facts)):
         inside |= (begin <= until) & (end > since)
     return inside
+
+
+def _restart_spans(facts: Facts) -> list[tuple[int, int]]:
+    """Return for each restart of a server, by the lab or by a supervisor after an exit, when it began and when the node
+    was listed in the routes again."""
+    meta = facts.history.meta
+    starts = [(node, since, ready_at) for node, since, ready_at in restarts(facts) if node not in meta.clients]
+    if meta.supervised:
+        for node, exited_at, ready_at in exits(facts):
+            if node in meta.supervised and ready_at < NEVER:
+                starts.append((node, exited_at, ready_at))
+    return [(since, registered_at(facts, node, since, ready_at)) for node, since, ready_at in starts]
 
 
 def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
@@ -169,25 +180,44 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     """
     history = facts.history
     invoked, outcome, _ = operations(history)
-    time = history.events.time
-    partner = history.events.partner[invoked]
-    end = np.where(partner >= 0, time[partner], NEVER)
+    completions = history.events.partner[invoked]
+    ended_at = np.where(completions >= 0, history.events.time[completions], NEVER)
     is_send = np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0])
-    outside = _is_outside_faults(facts, invoked, end, is_send)
-    reads = history.reads
+    is_undisturbed = _is_outside_faults(facts, invoked, ended_at, is_send)
     if not history.meta.abilities.has_positions:
-        outside &= ~np.isin(invoked, _repeated_drains(reads))
-    # A drain that returned messages and not its sentinel has an unknown outcome, but it was answered.
-    was_answered = np.isin(invoked, reads.invoked[(reads.kind == DRAIN) & (reads.stop > reads.start)])
-    unanswered = outside & (outcome == INFO) & ~was_answered
-    # The first sends may wait for connections and routes.
-    first_answer = time[history.sends.returned[facts.promised]].min(initial=NEVER)
-    first_fault = min((window.inject_begin for window in disturbing_steps(facts)), default=int(NEVER))
-    normal_sends = outside & is_send & (time[invoked] > first_answer)
-    sends_before_faults = normal_sends & (end < first_fault)
-    parts = [part for part in (sends_before_faults, normal_sends) if (unanswered & part).sum() >= UNANSWERED_LEAST]
-    worst = max([outside, *parts], key=lambda part: (unanswered & part).sum() / max(part.sum(), 1))
-    return invoked[unanswered & worst], int(np.count_nonzero(worst))
+        is_undisturbed &= ~np.isin(invoked, _repeated_drains(history.reads))
+    is_unanswered = is_undisturbed & _got_no_answer(history.reads, invoked, outcome)
+
+    first_fault = min((fault.inject_begin for fault in disturbing_steps(facts)), default=int(NEVER))
+    sends = is_undisturbed & is_send & _began_after_first_acknowledgement(facts, invoked)
+    sends_before_faults = sends & (ended_at < first_fault)
+    worst_set = _set_with_most_unanswered(is_unanswered, is_undisturbed, subsets=[sends_before_faults, sends])
+    return invoked[is_unanswered & worst_set], int(np.count_nonzero(worst_set))
+
+
+def _got_no_answer(reads: Reads, invoked: Int, outcome: Int) -> Mask:
+    """Mark the operations, given by their invocation events, whose outcome is unknown (INFO). Final reads (drains) that
+    returned messages are left out: they were answered, even if they missed their end marker."""
+    has_messages = reads.stop > reads.start
+    answered_drains = reads.invoked[(reads.kind == DRAIN) & has_messages]
+    is_unanswered: Mask = (outcome == INFO) & ~np.isin(invoked, answered_drains)
+    return is_unanswered
+
+
+def _began_after_first_acknowledgement(facts: Facts, invoked: Int) -> Mask:
+    """Mark the invocation events that came after the run's first acknowledgement of a send. Earlier operations may
+    have waited for connections and routes."""
+    time = facts.history.events.time
+    acknowledgements = facts.history.sends.returned[facts.promised]
+    is_later: Mask = time[invoked] > time[acknowledgements].min(initial=NEVER)
+    return is_later
+
+
+def _set_with_most_unanswered(is_unanswered: Mask, whole: Mask, subsets: list[Mask]) -> Mask:
+    """Return the set with the highest share of unanswered operations: the `whole`, or one of the `subsets` that has at
+    least `UNANSWERED_LEAST` of them. Each set is a mask over the operations."""
+    significant = [subset for subset in subsets if (is_unanswered & subset).sum() >= UNANSWERED_LEAST]
+    return max([whole, *significant], key=lambda members: (is_unanswered & members).sum() / max(members.sum(), 1))
 
 
 def _is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> Mask:
@@ -196,18 +226,21 @@ def _is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> M
     history = facts.history
     idle = facts.idle
     invoked_at = history.events.time[invoked]
+    # Moving an operation's beginning back by the recovery time has the same effect as extending every fault by it.
     begin = invoked_at - history.meta.recovery_ns
-    # Producers may learn of a fault in idle time only by sending, so their time to recover counts under load.
-    loaded_begin = idle.history_times(idle.load_times(invoked_at) - history.meta.recovery_ns)
-    begin = np.where(is_send, np.minimum(begin, loaded_begin), begin)
-    outside = ~inside_windows(facts, begin, end)
-    outside &= ~disturbed(history, facts.windows, history.events.process[invoked], begin, end)
-    return outside
+    # Producers learn of a fault only by sending, so time in which they were idle does not count as recovery time.
+    begin_skipping_idle = idle.history_times(idle.load_times(invoked_at) - history.meta.recovery_ns)
+    begin = np.where(is_send, np.minimum(begin, begin_skipping_idle), begin)
+    meets_cluster_fault = inside_windows(facts, begin, end)
+    meets_client_fault = disturbed(history, facts.windows, history.events.process[invoked], begin, end)
+    return ~(meets_cluster_fault | meets_client_fault)
 
 
 def _repeated_drains(reads: Reads) -> Int:
-    """Return the invocations of the drains that failed before one of the same queue and round succeeded. A queue
-    without positions cannot be read until it has taken back the messages of the reader before."""
+    """Return the invocation events of the final reads (drains) that got no answer (INFO), but succeeded on a retry.
+
+    That is normal for a queue without offsets, which must first take back the messages of the previous reader.
+    """
     attempt = reads.queue.astype(np.int64) * 256 + reads.round  # one key for each pair of queue and round
     is_drain = reads.kind == DRAIN
     has_succeeded = np.isin(attempt, attempt[is_drain & (reads.type == OK)])
@@ -294,36 +327,43 @@ def _check_load_marks(facts: Facts, findings: Findings) -> None:
         text = f"the history does not mark {' and '.join(missing)}, so nobody knows what belongs to the load"
         findings.doubt(text, ReasonKind.NOT_READ_BACK if missing == ["load-end"] else ReasonKind.UNDECIDED)
         return
-    begun = facts.history.events.time[sends.invoked[sends.sentinel == 0]]
-    early = begun < span.load_begin - EARLY_NS
-    if outside := int(np.count_nonzero(early | (begun > span.load_end))):
-        findings.doubt(f"{outside} sends began outside the load as the history marks it")
+    sent_at = facts.history.events.time[sends.invoked[sends.sentinel == 0]]
+    is_outside = (sent_at < span.load_begin - EARLY_NS) | (sent_at > span.load_end)
+    if is_outside.any():
+        findings.doubt(f"{np.count_nonzero(is_outside)} sends began outside the load as the history marks it")
+    _check_final_silence(facts, sent_at, findings)
+
+
+def _check_final_silence(facts: Facts, sent_at: Int, findings: Findings) -> None:
+    """Leave the check undecided if the last send began longer before the end of the load than timeouts can explain.
+    Planned idle time does not count."""
     meta = facts.history.meta
-    silent = facts.idle.loaded_ns(int(begun.max(initial=0)), span.load_end)
-    if len(begun) and meta.gate_values().send_ok > 0 and silent > 2 * meta.operation_timeout_ns + SILENT_NS:
-        findings.doubt(f"nobody sent anything in the last {silent / 1e9:.1f} s of the load")
+    last_sent_at = int(sent_at.max(initial=0))
+    silent_ns = facts.idle.loaded_ns(last_sent_at, facts.span.load_end)
+    expects_sends = len(sent_at) > 0 and meta.gate_values().send_ok > 0
+    if expects_sends and silent_ns > 2 * meta.operation_timeout_ns + SILENT_NS:
+        findings.doubt(f"nobody sent anything in the last {silent_ns / 1e9:.1f} s of the load")
 
 
 def _count_failure_reasons(facts: Facts, findings: Findings) -> None:
     """Record the 16 most frequent errors of failed sends, and of sends with an unknown outcome, with their counts."""
     sends = facts.history.sends
-    for kind in (FAIL, INFO):
-        numbers = sends.error[(sends.type == kind) & (sends.returned >= 0)]
-        names, counts = np.unique(numbers[numbers >= 0], return_counts=True)
-        if len(names):
-            causes = sorted(
-                ((int(count), facts.history.errors[int(name)]) for name, count in zip(names, counts, strict=True)),
-                key=lambda pair: (-pair[0], pair[1]),
-            )
-            findings.details[f"send {TYPES[kind]} causes"] = [[name, count] for count, name in causes[:16]]
+    has_error = (sends.returned >= 0) & (sends.error >= 0)
+    for outcome in (FAIL, INFO):
+        error_numbers, counts = np.unique(sends.error[has_error & (sends.type == outcome)], return_counts=True)
+        names = [facts.history.errors[int(number)] for number in error_numbers]
+        by_frequency = sorted(zip(names, counts.tolist(), strict=True), key=lambda pair: (-pair[1], pair[0]))
+        if by_frequency:
+            findings.details[f"send {TYPES[outcome]} causes"] = [[name, count] for name, count in by_frequency[:16]]
 
 
 def _deliveries(history: History) -> int:
-    """Count the distinct messages that ordinary reads and handlers were given."""
+    """Count the distinct messages that readers and consumers got, apart from the final read (drain)."""
     entries = history.entries
     reads = history.reads
-    ordinary = (reads.kind[entries.read] != DRAIN) & (entries.value >= 0)
-    return int(np.count_nonzero(mask_of(entries.value[ordinary], len(history.values))))
+    is_from_drain = reads.kind[entries.read] == DRAIN  # for each message that a read returned
+    delivered_values = entries.value[~is_from_drain & (entries.value >= 0)]
+    return int(np.count_nonzero(mask_of(delivered_values, len(history.values))))
 
 
 def last_change(facts: Facts) -> int | None:
@@ -342,12 +382,12 @@ def last_change(facts: Facts) -> int | None:
 def send_groups(facts: Facts) -> Int:
     """Return for each send the number of its broker group in the sorted list of configured groups (-1: none)."""
     names = sorted(facts.history.meta.groups)
-    numbers = {name: number for number, name in enumerate(names)}
-    groups = [split_queue(queue)[1] for queue in facts.history.queues]
-    of_queue = np.array([numbers.get(group, -1) for group in groups], dtype=np.int64)
-    if not len(of_queue):
+    number_by_name = {name: number for number, name in enumerate(names)}
+    group_name_by_queue = [split_queue(queue)[1] for queue in facts.history.queues]
+    group_number_by_queue = np.array([number_by_name.get(group, -1) for group in group_name_by_queue], dtype=np.int64)
+    if not len(group_number_by_queue):
         return np.full(len(facts.send_queue), -1, dtype=np.int64)
-    return np.where(facts.send_queue >= 0, of_queue[facts.send_queue], -1)
+    return np.where(facts.send_queue >= 0, group_number_by_queue[facts.send_queue], -1)
 
 
 def warm_up_end(facts: Facts) -> int:
@@ -355,11 +395,11 @@ def warm_up_end(facts: Facts) -> int:
 
     Faults that began before the load's first message are skipped, and so are those that overlap them.
     """
-    idle_faults_end = -1
-    for window in facts.windows:
-        if window.inject_begin >= max(facts.idle.first_load, idle_faults_end):
-            return window.inject_begin
-        idle_faults_end = max(idle_faults_end, window.heal_end if window.heal_seen else window.inject_end)
+    skipped_faults_end = -1
+    for fault in facts.windows:
+        if fault.inject_begin >= max(facts.idle.first_load, skipped_faults_end):
+            return fault.inject_begin
+        skipped_faults_end = max(skipped_faults_end, fault.heal_end if fault.heal_seen else fault.inject_end)
     return int(NEVER)
 
 
@@ -391,17 +431,22 @@ def _message_gates(facts: Facts, gate: _Gate) -> None:
         "deliveries", delivered, gates.deliveries,
         message=f"only {delivered} messages were delivered to readers; {gates.deliveries:g} are needed",
     )  # fmt: skip
-    group_of = send_groups(facts)
-    # A program's output does not say which group stored a message.
-    groups = () if history.meta.traits.from_programs else sorted(history.meta.groups)
-    for number, name in enumerate(groups):
-        count = int(np.count_nonzero(is_acknowledged & (group_of == number)))
-        gate(
-            f"send_ok {name}", count, gate_for(history.meta, name, min(1, gates.send_ok)),
-            message=f"no send to {name} was {history.meta.words.acknowledged}, so the run shows nothing of it",
-        )  # fmt: skip
+    _group_gates(facts, is_acknowledged, gate)
     _topic_gates(facts, is_acknowledged, gate)
     _gates_around_faults(facts, is_acknowledged, gate)
+
+
+def _group_gates(facts: Facts, is_acknowledged: Mask, gate: _Gate) -> None:
+    """Require an acknowledged send to each broker group. `gate` reports each group that has none."""
+    meta = facts.history.meta
+    if meta.traits.from_programs:  # a program's output does not say which group stored a message
+        return
+    group_of_send = send_groups(facts)
+    for number, name in enumerate(sorted(meta.groups)):
+        count = int(np.count_nonzero(is_acknowledged & (group_of_send == number)))
+        required = gate_for(meta, name, min(1, meta.gate_values().send_ok))
+        message = f"no send to {name} was {meta.words.acknowledged}, so the run shows nothing of it"
+        gate(f"send_ok {name}", count, required, message=message)
 
 
 def _topic_gates(facts: Facts, is_acknowledged: Mask, gate: _Gate) -> None:
@@ -420,33 +465,42 @@ def _gates_around_faults(facts: Facts, is_acknowledged: Mask, gate: _Gate) -> No
     if not facts.windows:
         return
     history = facts.history
-    gates = facts.history.meta.gate_values()
-    sends = history.sends
-    sent_at = history.events.time[sends.invoked]
-    first_fault = warm_up_end(facts)
+    sent_at = history.events.time[history.sends.invoked]
     last_fault_end = None if recovers_while_idle(facts) else last_change(facts)
-    group_of = send_groups(facts)
-    for number, name in enumerate(sorted(history.meta.groups)):
-        of_group = is_acknowledged & (group_of == number)
-        needed_before = gate_for(history.meta, name, gates.warm_send_ok)
-        needed_after = gate_for(history.meta, name, gates.recovered_send_ok)
-        is_late = added_at(facts, name) > 0  # such a group must show as many sends, but cannot before the first fault
-        before = int(np.count_nonzero(of_group if is_late else of_group & (sent_at < first_fault)))
+    group_of_send = send_groups(facts)
+    for number, group in enumerate(sorted(history.meta.groups)):
+        group_sent_at = sent_at[is_acknowledged & (group_of_send == number)]
+        _warm_up_gate(facts, group, group_sent_at, gate)
+        if last_fault_end is not None and not is_removed(facts, group):
+            _recovery_gate(facts, group, group_sent_at, last_fault_end, gate)
+
+
+def _warm_up_gate(facts: Facts, group: str, sent_at: Int, gate: _Gate) -> None:
+    """Require that enough of a group's acknowledged sends, which began at `sent_at`, came before the first fault. For a
+    group that was added during the run, all of them count."""
+    meta = facts.history.meta
+    if added_at(facts, group) > 0:
+        count = len(sent_at)
+        period = "after its addition"
+    else:
+        first_fault = warm_up_end(facts)
+        count = int(np.count_nonzero(sent_at < first_fault))
         period = "in all" if first_fault == NEVER else "before the first fault"
-        if is_late:
-            period = "after its addition"
-        gate(
-            f"warm_send_ok {name}", before, needed_before,
-            message=f"{period} only {before} sends to {name} were {history.meta.words.acknowledged}; "
-            f"{needed_before:g} are needed",
-        )  # fmt: skip
-        if last_fault_end is not None and not is_removed(facts, name):
-            after = int(np.count_nonzero(of_group & (sent_at > last_fault_end) & (sent_at <= facts.span.load_end)))
-            gate(
-                f"recovered_send_ok {name}", after, needed_after,
-                message=f"after the last fault was over only {after} sends to {name} were "
-                f"{history.meta.words.acknowledged}; {needed_after:g} are needed",
-            )  # fmt: skip
+    required = gate_for(meta, group, meta.gate_values().warm_send_ok)
+    message = f"{period} only {count} sends to {group} were {meta.words.acknowledged}; {required:g} are needed"
+    gate(f"warm_send_ok {group}", count, required, message=message)
+
+
+def _recovery_gate(facts: Facts, group: str, sent_at: Int, last_fault_end: int, gate: _Gate) -> None:
+    """Require that enough of a group's acknowledged sends, which began at `sent_at`, came after the last fault."""
+    meta = facts.history.meta
+    count = int(np.count_nonzero((sent_at > last_fault_end) & (sent_at <= facts.span.load_end)))
+    required = gate_for(meta, group, meta.gate_values().recovered_send_ok)
+    message = (
+        f"after the last fault was over only {count} sends to {group} were {meta.words.acknowledged}; "
+        f"{required:g} are needed"
+    )
+    gate(f"recovered_send_ok {group}", count, required, message=message)
 
 
 def _call_gates(facts: Facts, gate: _Gate) -> None:
@@ -454,27 +508,36 @@ def _call_gates(facts: Facts, gate: _Gate) -> None:
     after the faults. `gate` reports each count that is too low."""
     history = facts.history
     gates = history.meta.gate_values()
-
-    def require(name: str, actual: int, required: float, what: str) -> None:
-        gate(name, actual, required, message=f"only {actual} {what}; {required:g} are needed")
-
-    begun = history.events.time[history.sends.invoked[facts.promised]]
-    require("send_ok", len(begun), gates.send_ok, "writes succeeded")
+    successful_writes = history.sends.invoked[facts.promised]
+    _require(gate, "send_ok", len(successful_writes), gates.send_ok, "writes succeeded")
     if reads := _read_calls(history):
-        completions = history.events.partner[reads]
-        answered = int(np.count_nonzero(history.events.type[completions[completions >= 0]] == OK))
-        require("deliveries", answered, min(gates.deliveries, len(reads) // 2), "reads succeeded")
-    if not facts.windows:
-        return
-    before = int(np.count_nonzero(begun < warm_up_end(facts)))
-    require("warm_send_ok", before, gates.warm_send_ok, "writes succeeded before the first fault")
+        completions = history.events.partner[reads]  # -1 for a read that never ended
+        outcomes = history.events.type[completions[completions >= 0]]
+        required = min(gates.deliveries, len(reads) // 2)
+        _require(gate, "deliveries", int(np.count_nonzero(outcomes == OK)), required, "reads succeeded")
+    if facts.windows:
+        _write_gates_around_faults(facts, history.events.time[successful_writes], gate)
+
+
+def _write_gates_around_faults(facts: Facts, written_at: Int, gate: _Gate) -> None:
+    """Require enough successful writes before the first fault, during each fault, and after the last one. `written_at`
+    has the times at which those writes began."""
+    gates = facts.history.meta.gate_values()
+    before = int(np.count_nonzero(written_at < warm_up_end(facts)))
+    _require(gate, "warm_send_ok", before, gates.warm_send_ok, "writes succeeded before the first fault")
     successes = FaultSuccesses(facts)
-    for window in _faults_under_load(facts):
-        what = f"writes succeeded during {window.kind} ({window.id})"
-        require(f"ok_per_fault {window.id}", successes.during(window), gates.ok_per_fault, what)
-    if (last := last_change(facts)) is not None and not recovers_while_idle(facts):
-        after = int(np.count_nonzero(begun > last))
-        require("recovered_send_ok", after, gates.recovered_send_ok, "writes succeeded after the last fault")
+    for fault in _faults_under_load(facts):
+        what = f"writes succeeded during {fault.kind} ({fault.id})"
+        _require(gate, f"ok_per_fault {fault.id}", successes.during(fault), gates.ok_per_fault, what)
+    last_fault_end = last_change(facts)
+    if last_fault_end is not None and not recovers_while_idle(facts):
+        after = int(np.count_nonzero(written_at > last_fault_end))
+        _require(gate, "recovered_send_ok", after, gates.recovered_send_ok, "writes succeeded after the last fault")
+
+
+def _require(gate: _Gate, name: str, actual: int, required: float, what: str) -> None:
+    """Have `gate` report a count below `required`, with a message such as "only 3 reads succeeded; 10 are needed"."""
+    gate(name, actual, required, message=f"only {actual} {what}; {required:g} are needed")
 
 
 def _read_calls(history: History) -> list[int]:
@@ -499,14 +562,14 @@ def _attempt_gates(facts: Facts, gate: _Gate) -> None:
     waits = ClientWaits(facts)
     read_times = facts.history.events.time[_read_calls(facts.history)]
     noun = "sends" if meta.traits.model is None else "operations"
-    for window in _faults_under_load(facts):
-        attempts = waits.under_way(window)
+    for fault in _faults_under_load(facts):
+        attempts = waits.under_way(fault)
         if attempts < gates.attempts_per_fault:
-            attempts = max(attempts, waits.held_back(window))
-        attempts += int(np.count_nonzero((read_times >= window.inject_end) & (read_times <= window.heal_begin)))
+            attempts = max(attempts, waits.held_back(fault))
+        attempts += int(np.count_nonzero((read_times >= fault.inject_end) & (read_times <= fault.heal_begin)))
         gate(
-            f"attempts_per_fault {window.id}", attempts, gates.attempts_per_fault,
-            message=f"only {attempts} {noun} were attempted while {window.kind} ({window.id}) lasted; "
+            f"attempts_per_fault {fault.id}", attempts, gates.attempts_per_fault,
+            message=f"only {attempts} {noun} were attempted while {fault.kind} ({fault.id}) lasted; "
             f"{gates.attempts_per_fault:g} are needed",
         )  # fmt: skip
 

@@ -41,21 +41,27 @@ SEVERITIES: Final[Mapping[str, Severity]] = {
 def check_process_health(facts: Facts) -> Record:
     """Check for unexpected exits, failed starts, topics or groups that a crash removed, and forbidden log lines."""
     findings = Findings(NAME, TITLE)
-    failures = _report_exits(facts, findings)
-    outcomes = crash_outcomes(facts)
-    excuses = _excuses_of_starts(facts, outcomes)
-    for failure in failures:
-        findings.found(_failed_start(facts, failure, excuses.get(failure.index, "")))
-    for outcome in outcomes:
-        has_vanished = outcome.finding != FAILED_START
-        if has_vanished:
-            findings.found(_vanished(facts, outcome))
-        if outcome.excuse is not None and (has_vanished or outcome.index in excuses):
-            findings.excuses.append(crash_excuse(facts, outcome, outcome.excuse))
+    start_failures = _report_exits(facts, findings)
+    _report_crash_damage(facts, start_failures, findings)
     for event in facts.history.lab("log-pattern"):
         findings.found(_log_line_anomaly(event))
     findings.counts["exits"] = len(facts.history.lab("node-exit"))
     return findings.record()
+
+
+def _report_crash_damage(facts: Facts, start_failures: Sequence[FailedStart], findings: Findings) -> None:
+    """Report the nodes that failed to start, and the topics and consumer groups that vanished in a crash. Where the
+    plan or the settings justify that, also record the justification (excuse)."""
+    outcomes = crash_outcomes(facts)
+    start_excuse_by_event = _excuses_of_starts(facts, outcomes)
+    for failure in start_failures:
+        findings.found(_failed_start(facts, failure, start_excuse_by_event.get(failure.index, "")))
+    for outcome in outcomes:
+        has_vanished = outcome.finding != FAILED_START
+        if has_vanished:
+            findings.found(_vanished(facts, outcome))
+        if outcome.excuse is not None and (has_vanished or outcome.index in start_excuse_by_event):
+            findings.excuses.append(crash_excuse(facts, outcome, outcome.excuse))
 
 
 def _fields(event: Event) -> dict[str, Any]:
@@ -69,20 +75,33 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
     for event in facts.history.lab("node-exit"):
         fields = _fields(event)
         node = str(fields.get("node", "?"))
-        expected = fields.get("expected")  # the supervisor of the nodes knows which ones it has stopped
-        if expected is True or (expected is None and _is_explained(facts, node, event.time, DEADLY)):
+        if _was_stopped_by_lab(facts, node, event):
             continue
-        is_harmed = _is_explained(facts, node, event.time, HARMS_MACHINE)
+        has_machine_fault = _is_explained(facts, node, event.time, HARMS_MACHINE)
         process = (node, str(fields.get("pid")))
-        if is_harmed or fields.get("signal") == "SIGKILL":
+        if has_machine_fault or fields.get("signal") == "SIGKILL":
             failures.pop(process, None)  # the finding about its exit says more
         elif process in failures and failures[process].ending:
-            continue
-        kind, severity, cause = _classify_exit(facts, node, event, is_harmed)
-        ending = f"signal {fields['signal']}" if fields.get("signal") else f"code {fields.get('code')}"
-        text = f"{node} (pid {fields.get('pid')}) ended by {ending} at {seconds_text(event.time)}, {cause}"
-        findings.found(Anomaly(kind, severity, text, node, ops=(event.index,), core=(event.index,)))
+            continue  # the finding about its failed start says how it ended
+        findings.found(_exit_anomaly(facts, node, event, has_machine_fault))
     return list(failures.values())
+
+
+def _was_stopped_by_lab(facts: Facts, node: str, exit_event: Event) -> bool:
+    """Tell whether a node's exit was intended. If the event does not say, it was if a fault was stopping the node."""
+    expected = _fields(exit_event).get("expected")
+    if expected is None:
+        return _is_explained(facts, node, exit_event.time, DEADLY)
+    return expected is True
+
+
+def _exit_anomaly(facts: Facts, node: str, event: Event, has_machine_fault: bool) -> Anomaly:
+    """Return the finding for an unintended exit of a node, with its signal or exit code and its likely cause."""
+    fields = _fields(event)
+    kind, severity, cause = _classify_exit(facts, node, event, has_machine_fault)
+    ending = f"signal {fields['signal']}" if fields.get("signal") else f"code {fields.get('code')}"
+    text = f"{node} (pid {fields.get('pid')}) ended by {ending} at {seconds_text(event.time)}, {cause}"
+    return Anomaly(kind, severity, text, node, ops=(event.index,), core=(event.index,))
 
 
 def _classify_exit(facts: Facts, node: str, event: Event, is_harmed: bool) -> tuple[str, Severity, str]:
@@ -131,15 +150,17 @@ def _vanished(facts: Facts, outcome: CrashOutcome) -> Anomaly:
 
 
 def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
-    """Return the finding about a node that did not come back. One that still runs may only be slow, and one that a
-    supervisor restarts may only have waited for another node. With an `excuse` it is undecided, too, since nobody can
-    read what the node has kept; after a repair it is only a note."""
-    is_final = failure.is_final or failure.node not in facts.history.meta.supervised
-    is_proven = bool(failure.ending) and is_final and not excuse
-    severity = Severity.VIOLATION if is_proven or failure.awaited else Severity.UNDECIDED
-    ops = (failure.index,)
-    if excuse and severity is Severity.UNDECIDED and is_repaired(facts, failure):
+    """Return the finding about a node that did not start again. `excuse` is a sentence that justifies this, or
+    empty."""
+    has_exited = bool(failure.ending)  # a node that still runs may only be slow
+    supervisor_may_retry = failure.node in facts.history.meta.supervised and not failure.is_final
+    if failure.awaited or (has_exited and not supervisor_may_retry and not excuse):
+        severity = Severity.VIOLATION
+    elif excuse and is_repaired(facts, failure):
         severity = Severity.NOTE
+    else:
+        severity = Severity.UNDECIDED  # even with an excuse, since nobody can read what the node has kept
+    ops = (failure.index,)
     text = f"{failure.sentence} {failure.quotation} {excuse}".rstrip()
     return Anomaly(FAILED_START, severity, text, failure.node, ops=ops, core=ops, fault=failure.fault or None)
 
@@ -148,14 +169,13 @@ def _recent_fault(facts: Facts, time: int) -> str:
     """Return the title and id of the last fault that acted at `time`, or had ended at most a grace period before; empty
     if there is none. A fault ends when its restarted nodes are ready."""
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
-    starting = restarts(facts)
-    for window in reversed(facts.cluster_windows):
-        fault_end = window.inject_end if window.permanent and not window.heal_seen else window.heal_end
-        fault_end = max(
-            [fault_end, *(ready_at for _, started_at, ready_at in starting if started_at == window.heal_end)]
-        )
-        if window.inject_begin <= time <= fault_end + grace_ns:
-            return f"{window.title} ({window.id})"
+    node_starts = restarts(facts)
+    for fault in reversed(facts.cluster_windows):
+        fault_end = fault.inject_end if fault.permanent and not fault.heal_seen else fault.heal_end
+        ready_times = [ready_at for _, started_at, ready_at in node_starts if started_at == fault.heal_end]
+        recovered_at = max([fault_end, *ready_times])
+        if fault.inject_begin <= time <= recovered_at + grace_ns:
+            return f"{fault.title} ({fault.id})"
     return ""
 
 
