@@ -104,7 +104,9 @@ class Scope:
         """Mark the operations that failed. A status that promises nothing, such as FLUSH_SLAVE_TIMEOUT, is no failure
         if it is the only one between two successes."""
         failures_by_gap = np.bincount(self.gap_number[~self.good], minlength=len(self.done) + 1)
-        failed: Mask = ~self.good & ~((self.answer == WEAKER) & (failures_by_gap[self.gap_number] == 1))
+        is_only_failure_in_gap = failures_by_gap[self.gap_number] == 1
+        is_tolerated = (self.answer == WEAKER) & is_only_failure_in_gap
+        failed: Mask = ~self.good & ~is_tolerated
         return failed
 
     def success_before(self, instant: int) -> int:
@@ -119,11 +121,15 @@ class Scope:
         `until`.
         """
         until = max(since, until)
-        first, last = np.searchsorted(self.done, [since, until], side="right").tolist()
-        end = int(self.done[last]) if last < len(self.done) else last_send
-        edges = np.concatenate([[since], self.done[first:last], [min(end, until) if is_cut else end]])
-        edges = np.maximum.accumulate(edges)
-        longest = int(np.argmax(np.diff(self.idle.load_times(edges))))
+        success_times = self.done
+        first, stop = np.searchsorted(success_times, [since, until], side="right").tolist()
+        last_gap_end = int(success_times[stop]) if stop < len(success_times) else last_send
+        if is_cut:
+            last_gap_end = min(last_gap_end, until)
+        edges = np.concatenate([[since], success_times[first:stop], [last_gap_end]])
+        edges = np.maximum.accumulate(edges)  # so that the last gap cannot end before it begins
+        gap_lengths = np.diff(self.idle.load_times(edges))
+        longest = int(np.argmax(gap_lengths))
         return int(edges[longest]), int(edges[longest + 1])
 
 
@@ -135,6 +141,16 @@ class Outage:
     certain: Span
     possible: Span
     noticed: int
+
+    @property
+    def certain_begin(self) -> int:
+        """From when on the service was certainly down."""
+        return self.certain[0]
+
+    @property
+    def certain_end(self) -> int:
+        """Until when the service was certainly down."""
+        return self.certain[1]
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,11 +176,13 @@ def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]
     """Return for each fault when it began and ended, and when the next injection or healing followed. Outages in that
     period are attributed to the fault. It stops with the load, and `AFTERMATH_NS` after a command."""
     faults = disruptions(windows)
-    events = sorted([*(fault.inject_begin for fault in faults), *(fault.heal_begin for fault in faults), int(NEVER)])
+    injections = [fault.inject_begin for fault in faults]
+    healings = [fault.heal_begin for fault in faults]
+    event_times = sorted([*injections, *healings, int(NEVER)])
     periods = []
     for window in windows:
         end = _fault_end(window)
-        next_event = events[bisect_left(events, end + 1)]
+        next_event = event_times[bisect_left(event_times, end + 1)]
         if window.is_command:
             next_event = min(next_event, end + AFTERMATH_NS)
         periods.append(FaultPeriod(window.inject_begin, min(end, load_end), min(next_event, load_end + 1)))
@@ -181,18 +199,26 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
     scope = _without_risk_windows(scope, faults)
     injections = np.array([fault.inject_begin for fault in faults], dtype=np.int64)
     unserved = _unserved_operations(scope, faults, injections, load)
-    latest_fault_ends = list(accumulate(map(_fault_end, faults), max, initial=-1))  # at n: of the first n faults
-    found = []
-    for outage in _observed_outages(unserved, injections):
-        last_success = outage.possible[0]
-        first_unserved = outage.certain[0]
-        first_fault, stop_fault = np.searchsorted(injections, [last_success, first_unserved + 1]).tolist()
-        causes = [fault for fault in faults[first_fault:stop_fault] if fault.id not in scope.harmless]
+    return _backdated_to_faults(_observed_outages(unserved, injections), scope, faults, injections)
+
+
+def _backdated_to_faults(
+    observed: Iterator[Outage], scope: Scope, faults: Sequence[Window], injection_times: Int
+) -> list[Outage]:
+    """Return the outages, each counted from the faults that were injected between the last success before it and its
+    first failed or waiting operation. An outage without such a fault is unchanged."""
+    end_of_faults_before = list(accumulate(map(_fault_end, faults), max, initial=-1))  # by the index of a fault
+    backdated = []
+    for outage in observed:
+        last_success, _ = outage.possible
+        first_failure, _ = outage.certain
+        first, stop = np.searchsorted(injection_times, [last_success, first_failure + 1]).tolist()
+        causes = [fault for fault in faults[first:stop] if fault.id not in scope.harmless]
         if causes:
-            are_earlier_faults_over = latest_fault_ends[first_fault] < last_success
+            are_earlier_faults_over = end_of_faults_before[first] < last_success
             outage = _counted_from_faults(outage, scope, causes, are_only_causes=are_earlier_faults_over)
-        found.append(outage)
-    return found
+        backdated.append(outage)
+    return backdated
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -210,21 +236,33 @@ class _Unserved:
 def _unserved_operations(scope: Scope, faults: Sequence[Window], injections: Int, load: Span) -> _Unserved:
     """Return the operations that show an outage: they failed, or waited for `WAIT_NS` while nothing succeeded."""
     load_begin, load_end = load
-    first_instant = min(load_begin, int(scope.begin.min(initial=NEVER)))
-    gap_edges = np.concatenate([[first_instant], scope.done, [NEVER]])
-    next_success = gap_edges[scope.gap_number + 1]
+    previous_success, next_success = _surrounding_successes(scope, load_begin)
     wait_end = np.minimum(np.minimum(scope.end, next_success), load_end)
     waited = (wait_end - scope.begin >= WAIT_NS) & (not scope.may_wait)
-    until = np.where(waited, wait_end, scope.begin)
 
     # A fault or the end of the load may fail an operation that began while the service was there.
     is_interrupted = (scope.end > load_end) | _any_within(injections, scope.begin, scope.end)
     failed = scope.failed & ~is_interrupted
 
-    rows = np.flatnonzero((failed | waited) & ~_is_lone_last(scope, faults))
+    rows = np.flatnonzero((failed | waited) & ~_is_lone_final_failure(scope, faults))
     rows = rows[np.argsort(scope.begin[rows], kind="stable")]
-    gap = scope.gap_number[rows]
-    return _Unserved(scope.begin[rows], until[rows], failed[rows], gap, gap_edges[gap], next_success[rows])
+    return _Unserved(
+        begin=scope.begin[rows],
+        until=np.where(waited, wait_end, scope.begin)[rows],
+        failed=failed[rows],
+        gap=scope.gap_number[rows],
+        gap_begin=previous_success[rows],
+        gap_end=next_success[rows],
+    )
+
+
+def _surrounding_successes(scope: Scope, load_begin: int) -> tuple[Int, Int]:
+    """Return for each operation the time of the last success before it began, and that of the next success. Without
+    one, these are the beginning of the load and NEVER."""
+    first_instant = min(load_begin, int(scope.begin.min(initial=NEVER)))
+    success_times = np.concatenate([[first_instant], scope.done, [NEVER]])
+    earlier_success_count = scope.gap_number
+    return success_times[earlier_success_count], success_times[earlier_success_count + 1]
 
 
 def _observed_outages(unserved: _Unserved, injections: Int) -> Iterator[Outage]:
@@ -232,14 +270,15 @@ def _observed_outages(unserved: _Unserved, injections: Int) -> Iterator[Outage]:
     from the success before them to the one after."""
     if not len(unserved.begin):
         return
-    firsts = _first_rows(unserved.begin, unserved.gap, unserved.failed, unserved.gap_end, injections)
+    start_rows = _outage_start_rows(unserved.begin, unserved.gap, unserved.failed, unserved.gap_end, injections)
     evident_at = np.where(unserved.failed, unserved.begin, unserved.begin + WAIT_NS)
-    certain_ends = np.maximum.reduceat(unserved.until, firsts).tolist()
-    possible_ends = np.maximum.reduceat(unserved.gap_end, firsts).tolist()
-    noticed = np.minimum.reduceat(evident_at, firsts).tolist()
-    for number, first in enumerate(firsts.tolist()):
-        certain = (int(unserved.begin[first]), certain_ends[number])
-        possible = (int(unserved.gap_begin[first]), possible_ends[number])
+    # Each `reduceat` gives one value for each outage, from the rows of its operations.
+    certain_ends = np.maximum.reduceat(unserved.until, start_rows).tolist()
+    possible_ends = np.maximum.reduceat(unserved.gap_end, start_rows).tolist()
+    noticed = np.minimum.reduceat(evident_at, start_rows).tolist()
+    for number, start_row in enumerate(start_rows.tolist()):
+        certain = (int(unserved.begin[start_row]), certain_ends[number])
+        possible = (int(unserved.gap_begin[start_row]), possible_ends[number])
         yield Outage(certain, possible, noticed[number])
 
 
@@ -248,8 +287,9 @@ def _counted_from_faults(outage: Outage, scope: Scope, causes: Sequence[Window],
     operation. With `are_only_causes` no earlier fault was active, so the outage cannot have begun before them."""
     certain_begin, certain_end = outage.certain
     possible_begin, possible_end = outage.possible
-    if not scope.is_complete:
-        certain_begin = min(certain_begin, scope.idle.next_load(causes[-1].inject_end))
+    if not scope.is_complete:  # the operations only sample the service, which was down before one of them showed it
+        first_load_after_faults = scope.idle.next_load(causes[-1].inject_end)
+        certain_begin = min(certain_begin, first_load_after_faults)
     if are_only_causes:
         possible_begin = causes[0].inject_begin
     return Outage((certain_begin, certain_end), (possible_begin, possible_end), outage.noticed)
@@ -261,10 +301,7 @@ def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
     A delayed operation begins at the end of the blocking, and is dropped if it failed before. One that had already
     waited long enough to show an outage stays as it is.
     """
-    spans: list[Span] = []
-    for fault in faults:
-        if (window := fault.risk_window) is not None:
-            spans += [*window.earlier, (window.begin, fault.inject_begin)]
+    spans = _blocked_spans(faults)
     if not spans:
         return scope
     begin = scope.begin.copy()
@@ -272,12 +309,24 @@ def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
     for blocked_from, blocked_until in spans:
         is_delayed = (begin > blocked_from - WAIT_NS) & (begin < blocked_until) & (scope.end > blocked_from)
         begin[is_delayed] = np.minimum(scope.end[is_delayed], blocked_until)
-        is_kept &= ~(is_delayed & ~scope.good & (scope.end <= blocked_until))
+        failed_while_blocked = is_delayed & ~scope.good & (scope.end <= blocked_until)
+        is_kept &= ~failed_while_blocked
     due = None if scope.due is None else scope.due[is_kept]
     return replace(scope, begin=begin[is_kept], end=scope.end[is_kept], answer=scope.answer[is_kept], due=due)
 
 
-def _is_lone_last(scope: Scope, faults: Sequence[Window]) -> Mask:
+def _blocked_spans(faults: Sequence[Window]) -> list[Span]:
+    """Return the (begin, end) of each time in which the lab blocked replication or fsync to prepare a fault, including
+    its earlier attempts."""
+    spans: list[Span] = []
+    for fault in faults:
+        blocking = fault.risk_window
+        if blocking is not None:
+            spans += [*blocking.earlier, (blocking.begin, fault.inject_begin)]
+    return spans
+
+
+def _is_lone_final_failure(scope: Scope, faults: Sequence[Window]) -> Mask:
     """Mark the last operation if it is the only one after the last success, and all faults were over by that success.
 
     Its failure is no outage, since no other operation shows whether the service was down.
@@ -293,7 +342,8 @@ def _is_lone_last(scope: Scope, faults: Sequence[Window]) -> Mask:
 
 
 def _is_one_operation(scope: Scope, marked: Mask) -> bool:
-    """Tell whether the marked rows are one operation, or the sends of one transaction or batch."""
+    """Tell whether the marked rows are one operation. The sends of a transaction or batch count as one, and are
+    recognised by their common scheduled time (`due`, which is -1 if unknown)."""
     if np.count_nonzero(marked) == 1:
         return True
     if scope.due is None:
@@ -308,31 +358,35 @@ def _any_within(instants: Int, after: Int, until: Int) -> Mask:
     return within
 
 
-def _first_rows(begin: Int, gap: Int, failed: Mask, gap_end: Int, injections: Int) -> Int:
+def _outage_start_rows(begin: Int, gap: Int, failed: Mask, gap_end: Int, injections: Int) -> Int:
     """Return the index of the first operation of each outage, given the failed or waiting operations in time order.
 
     Each `gap` between two successes is a new outage, unless failures resume within `HOLD_NS` and without a new fault.
     """
-    failures = np.flatnonzero(failed)
-    earlier = failures[:-1]
-    later = failures[1:]
-    recovered_at = gap_end[earlier]
-    has_new_fault = _any_within(injections, recovered_at - 1, begin[later])
-    is_relapse = (begin[later] - recovered_at < HOLD_NS) & ~has_new_fault
-    # The running sum of these steps is 1 from the row after a failure up to its relapse, and 0 elsewhere.
-    steps = np.zeros(len(begin) + 1, dtype=np.int64)
-    steps[earlier[is_relapse] + 1] += 1
-    steps[later[is_relapse] + 1] -= 1
-    continues_outage = np.cumsum(steps[:-1]) != 0
+    failed_rows = np.flatnonzero(failed)
+    failure = failed_rows[:-1]
+    next_failure = failed_rows[1:]
+    recovered_at = gap_end[failure]
+    has_new_fault = _any_within(injections, recovered_at - 1, begin[next_failure])
+    is_relapse = (begin[next_failure] - recovered_at < HOLD_NS) & ~has_new_fault
+    continues_outage = _mask_of_ranges(failure[is_relapse] + 1, next_failure[is_relapse] + 1, len(begin))
     begins_gap = np.diff(gap, prepend=-1) > 0
     return np.flatnonzero(begins_gap & ~continues_outage)
 
 
+def _mask_of_ranges(starts: Int, stops: Int, length: int) -> Mask:
+    """Return a mask that is set in each of the disjoint slices `start:stop`, by a running sum of +1 and -1."""
+    steps = np.zeros(length + 1, dtype=np.int64)
+    steps[starts] += 1
+    steps[stops] -= 1
+    is_inside: Mask = np.cumsum(steps[:-1]) != 0
+    return is_inside
+
+
 def outages_of(period: FaultPeriod, found: Sequence[Outage]) -> list[Outage]:
     """Return the outages that belong to a fault: those that overlap its `period`, and those that are noticed before the
-    next injection or healing. `found` has all outages in time order; `certain` is their (begin, end)."""
-    first = bisect_left(found, period.begin, key=lambda outage: outage.certain[1])
-    last = bisect_left(found, period.next_event, key=lambda outage: outage.certain[0])
-    return [
-        outage for outage in found[first:last] if outage.certain[0] <= period.end or outage.noticed < period.next_event
-    ]
+    next injection or healing. `found` has all outages in time order."""
+    first = bisect_left(found, period.begin, key=lambda outage: outage.certain_end)
+    stop = bisect_left(found, period.next_event, key=lambda outage: outage.certain_begin)
+    candidates = found[first:stop]
+    return [outage for outage in candidates if outage.certain_begin <= period.end or outage.noticed < period.next_event]

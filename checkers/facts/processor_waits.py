@@ -64,12 +64,14 @@ def _delay_ns(first: Sample, second: Sample) -> int:
     waited = max(0, second.waited - first.waited)
     if first.used is None or second.used is None:
         return waited
-    is_busy = waited + second.used - first.used >= BUSY_SHARE * (second.time - first.time)
+    ran = second.used - first.used
+    elapsed = second.time - first.time
+    is_busy = waited + ran >= BUSY_SHARE * elapsed
     return waited if is_busy else 0
 
 
 def _samples(facts: Facts, group: str | None = None) -> dict[tuple[str, str | None], list[Sample]]:
-    """Return the samples of each node and incarnation, of one group or of all."""
+    """Return the polled CPU wait and run times by (node, incarnation), of one group or of all."""
     samples: dict[tuple[str, str | None], list[Sample]] = {}
     for status in (*facts.observed.statuses, *facts.observed.appointed):
         if group in (None, status.group) and status.starved is not None:

@@ -70,7 +70,7 @@ class QueueLogs:
         return int(low), int(high)
 
 
-def _run_starts(*columns: Int) -> Mask:
+def _differs_from_previous(*columns: Int) -> Mask:
     """Mark the first row, and each row that differs from the row before it in one of the columns."""
     starts = np.zeros(len(columns[0]), dtype=bool)
     starts[:1] = True
@@ -90,26 +90,29 @@ def _distinct(queue: Int, offset: Int, value: Int) -> tuple[Int, Int]:
     if queue_count * offset_count * value_count < 2**63:  # one packed key sorts faster than three columns
         key = (queue * offset_count + offset) * value_count + (value + 1)
         order = np.argsort(key, kind="stable")
-        is_new = _run_starts(key[order])
+        is_new = _differs_from_previous(key[order])
     else:
         order = np.lexsort((value, offset, queue))
-        is_new = _run_starts(queue[order], offset[order], value[order])
+        is_new = _differs_from_previous(queue[order], offset[order], value[order])
     inverse = np.empty(len(queue), dtype=np.int64)
     inverse[order] = np.cumsum(is_new) - 1
     return order[is_new], inverse
 
 
-def _rewound(history: History, windows: tuple[Window, ...], promised: Mask) -> Mask:
-    """Mark the queues whose end may rightly have moved back, because another master took over or a store lost data."""
+def _rewound(history: History, faults: tuple[Window, ...], is_acknowledged: Mask) -> Mask:
+    """Mark the queues whose log may rightly have been truncated, because another master took over or a store lost data.
+
+    The evidence for that depends on the system. `is_acknowledged` is a mask of the sends.
+    """
     meta = history.meta
     queue_groups = [split_queue(name)[1] for name in history.queues]
     if meta.abilities.reads_committed:
         # What is read or acknowledged is committed there; only the loss of too many disks can take it back.
-        rewound_groups = {name for name in meta.groups if _quorum_lost(history, windows, name)}
+        rewound_groups = {name for name in meta.groups if _quorum_lost(history, faults, name)}
     elif meta.abilities.acknowledgements_name_node:
-        rewound_groups = {name for name in meta.groups if _has_fault_replaced_log(history, windows, name)}
-        rewound_groups |= _groups_with_several_masters(history, queue_groups, promised)
-    elif windows:
+        rewound_groups = {name for name in meta.groups if _has_fault_replaced_log(history, faults, name)}
+        rewound_groups |= _groups_with_several_masters(history, queue_groups, is_acknowledged)
+    elif faults:
         # Readers may see what only the leader has, and nothing tells which node that was.
         rewound_groups = set(queue_groups)
     else:
@@ -117,23 +120,24 @@ def _rewound(history: History, windows: tuple[Window, ...], promised: Mask) -> M
     return np.array([name in rewound_groups for name in queue_groups], dtype=bool)
 
 
-def _has_fault_replaced_log(history: History, windows: tuple[Window, ...], group: str) -> bool:
+def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:
     """Tell whether a fault has promoted a member of a group, or has taken data from one of its masters."""
     members = {*history.meta.groups[group].nodes, group}
     masters = _masters(history, group) or members
-    for window in windows:
-        if window.has(Effect.PROMOTES) and window.touches(members):
+    for fault in faults:
+        if fault.has(Effect.PROMOTES) and fault.touches(members):
             return True
-        if window.has(*TAKES_COPIES) and window.touches(masters):
+        if fault.has(*TAKES_COPIES) and fault.touches(masters):
             return True
     return False
 
 
-def _groups_with_several_masters(history: History, queue_groups: Sequence[str], promised: Mask) -> set[str]:
+def _groups_with_several_masters(history: History, queue_groups: Sequence[str], is_acknowledged: Mask) -> set[str]:
     """Return the groups in which more than one node has acknowledged sends. `queue_groups` has each queue's group."""
     sends = history.sends
-    answered = promised & (sends.queue >= 0) & (sends.node >= 0)
-    queues, nodes = np.unique(np.stack([sends.queue[answered], sends.node[answered]]), axis=1).tolist()
+    names_queue_and_node = is_acknowledged & (sends.queue >= 0) & (sends.node >= 0)
+    pairs = np.stack([sends.queue[names_queue_and_node], sends.node[names_queue_and_node]])
+    queues, nodes = np.unique(pairs, axis=1).tolist()
     masters: dict[str, set[int]] = {}
     for queue, node in zip(queues, nodes, strict=True):
         masters.setdefault(queue_groups[queue], set()).add(node)
@@ -161,23 +165,23 @@ def _masters(history: History, name: str) -> set[str]:
     return masters
 
 
-def _takes_records(window: Window, group: GroupMeta) -> bool:
+def _destroys_records(window: Window, group: GroupMeta) -> bool:
     """Tell whether a fault costs a member of a Raft group some of its records. The removal of a member costs no
     committed record (Raft, section 6)."""
     return window.has(Effect.LOSES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not group.is_synced)
 
 
-def _quorum_lost(history: History, windows: tuple[Window, ...], name: str) -> bool:
+def _quorum_lost(history: History, faults: tuple[Window, ...], name: str) -> bool:
     """Tell whether so many replicas lost their disks that the next leader may miss committed records. Unless a
     majority elects it, one is enough."""
     group = history.meta.groups[name]
     damaged: set[str] = set()
-    for window in windows:
-        if _takes_records(window, group):
-            damaged.update(set(window.targets or group.electors) & set(group.electors))
+    for fault in faults:
+        if _destroys_records(fault, group):
+            damaged.update(set(fault.targets or group.electors) & set(group.electors))
     quorum_overlap = 2 * group.votes - len(group.electors)  # any two quorums have at least so many nodes in common
-    is_outvoted = history.meta.elects(name) == "majority" and quorum_overlap > len(damaged)
-    return bool(damaged) and not is_outvoted
+    every_quorum_has_intact_copy = history.meta.elects(name) == "majority" and quorum_overlap > len(damaged)
+    return bool(damaged) and not every_quorum_has_intact_copy
 
 
 def _sent_after_losses(history: History, windows: tuple[Window, ...], queue: Int, sender: Int) -> Mask:
@@ -188,16 +192,24 @@ def _sent_after_losses(history: History, windows: tuple[Window, ...], queue: Int
     """
     if not history.meta.abilities.reads_committed:
         return np.zeros(len(queue), dtype=bool)
+    last_loss_by_queue = _last_disk_losses(history, windows)
+    send_times = history.events.time[history.sends.invoked]
+    sent_at = send_times[sender] if len(history.sends) else np.zeros(len(queue), np.int64)
+    is_sent_later: Mask = (sender >= 0) & (sent_at > last_loss_by_queue[queue])
+    return is_sent_later
+
+
+def _last_disk_losses(history: History, faults: tuple[Window, ...]) -> Int:
+    """Return for each queue when a fault last destroyed records on a node of its group; -1 if none did."""
     last_loss_by_queue = np.full(len(history.queues), -1, dtype=np.int64)
     for number, name in enumerate(history.queues):
-        group = history.meta.groups.get(split_queue(name)[1])
+        group_name = split_queue(name)[1]
+        group = history.meta.groups.get(group_name)
         if group is not None:
             members = {*group.nodes, *group.electors}
-            losses = [window for window in windows if _takes_records(window, group) and window.touches(members)]
+            losses = [fault for fault in faults if _destroys_records(fault, group) and fault.touches(members)]
             last_loss_by_queue[number] = max((loss.inject_end for loss in losses), default=-1)
-    begun = history.events.time[history.sends.invoked[sender]] if len(history.sends) else np.zeros(len(queue), np.int64)
-    is_sent_later: Mask = (sender >= 0) & (begun > last_loss_by_queue[queue])
-    return is_sent_later
+    return last_loss_by_queue
 
 
 def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
@@ -206,8 +218,8 @@ def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
     The rows are sorted by queue and offset. Only those in the mask `settled` count, and the others get -1.
     """
     settled_queues = queue[settled]
-    overall_rank = np.cumsum(_run_starts(settled_queues, offset[settled])) - 1
-    begins_queue = _run_starts(settled_queues)
+    overall_rank = np.cumsum(_differs_from_previous(settled_queues, offset[settled])) - 1
+    begins_queue = _differs_from_previous(settled_queues)
     first_ranks = overall_rank[begins_queue]
     queue_position = np.cumsum(begins_queue) - 1
     rank = np.full(len(queue), -1, dtype=np.int64)
@@ -216,12 +228,13 @@ def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
 
 
 def rerouted(history: History) -> Mask:
-    """Mark the sends of which an earlier attempt may have left a record in another queue."""
+    """Mark the sends that named no queue and were retried, so that an earlier attempt may have left a record in another
+    queue."""
     marks: Mask = (history.sends.requested_queue < 0) & (history.sends.attempts > 1)
     return marks
 
 
-def _marked(numbers: Int, count: int) -> Mask:
+def _mask_at(numbers: Int, count: int) -> Mask:
     """Return a mask of length `count` that is set at these numbers. Negative numbers are ignored."""
     return mask_of(numbers[numbers >= 0], count)
 
@@ -276,7 +289,7 @@ def _drained_values(history: History, is_final_entry: Mask, entry_queue: Int, al
     queue_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last element is for the value -1
     queue_by_value[sends.value[::-1]] = send_queue[::-1]  # reversed, so that the first send is assigned last
     is_copy = alias[entry_queue] & (entry_queue != queue_by_value[entries.value])
-    return _marked(entries.value[is_final_entry & ~is_copy], len(history.values))
+    return _mask_at(entries.value[is_final_entry & ~is_copy], len(history.values))
 
 
 def _promised_rows(history: History, rows: _Rows, in_drain: Mask, promised: Mask, drained: Mask) -> Mask:
@@ -284,85 +297,97 @@ def _promised_rows(history: History, rows: _Rows, in_drain: Mask, promised: Mask
 
     `promised` marks the acknowledged values. `drained` marks the values, and `in_drain` the rows, of the final read.
     """
-    sends = history.sends
-    value_count = len(history.values)
-    has_offset = sends.offset >= 0
-    holds_promise: Mask = (rows.value >= 0) & promised[rows.value]
-    was_resent = _marked(sends.value[has_offset & (sends.attempts > 1)], value_count) | history.meta.claims.resends
-    if was_resent.any():  # an earlier attempt of the same send was promised nothing
-        is_named_by_answer = _marked(rows.of_send, len(rows))
-        holds_promise &= is_named_by_answer | ~was_resent[rows.value]
+    is_acknowledged = (rows.value >= 0) & promised[rows.value]
+    must_stay: Mask = is_acknowledged & ~_left_by_other_attempts(history, rows)
     if history.meta.brokers_store_copies:
         # If the answer names no offset, a new leader may release the message at another one.
-        was_given_offset = _marked(sends.value[has_offset], value_count)
+        sends = history.sends
+        was_given_offset = _mask_at(sends.value[sends.offset >= 0], len(history.values))
         has_moved = drained[rows.value] & ~in_drain
-        holds_promise &= was_given_offset[rows.value] | ~has_moved
-    return holds_promise
+        must_stay &= was_given_offset[rows.value] | ~has_moved
+    return must_stay
+
+
+def _left_by_other_attempts(history: History, rows: _Rows) -> Mask:
+    """Mark the `rows` (queue, offset, value) that hold a retried message at another offset than its acknowledgement
+    names. If the client library resends by itself, every message counts as retried."""
+    sends = history.sends
+    retried_values = sends.value[(sends.offset >= 0) & (sends.attempts > 1)]
+    is_retried_value = _mask_at(retried_values, len(history.values)) | history.meta.claims.resends
+    if not is_retried_value.any():
+        return np.zeros(len(rows), dtype=bool)
+    is_named_by_answer = _mask_at(rows.of_send, len(rows))
+    is_extra_copy: Mask = is_retried_value[rows.value] & ~is_named_by_answer
+    return is_extra_copy
 
 
 def _clashing_rows(rows: _Rows) -> Int:
     """Return the rows that have another value than an earlier row at the same offset. Unknown values do not count."""
     known = np.flatnonzero(rows.value >= 0)
-    is_first_at_offset = _run_starts(rows.queue[known], rows.offset[known])
+    is_first_at_offset = _differs_from_previous(rows.queue[known], rows.offset[known])
     return known[~is_first_at_offset]
 
 
 def queue_logs(
     history: History, windows: tuple[Window, ...], drain: Drain, recreations: Sequence[Recreation] | None = None
 ) -> QueueLogs:
-    """Build the table of queues, offsets and values of a history. The `recreations` of queues follow from the
-    `windows`, unless they are given."""
+    """Reconstruct the queues' logs from all reads and acknowledgements, as one table of (queue, offset, value).
+
+    A row is `settled`, and so proves an order, if it was acknowledged, is in the final read (`drain`), or cannot
+    rightly have been truncated or aborted. The `recreations` of deleted queues follow from the faults (`windows`),
+    unless they are given.
+    """
     sends = history.sends
     entries = history.entries
     value_count = len(history.values)
-    alias = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
+    is_copy_queue = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
     entry_queue = history.reads.queue[entries.read].astype(np.int64)
-    rows = _reported_rows(history, entry_queue, alias)
+    rows = _reported_rows(history, entry_queue, is_copy_queue)
 
     is_final_entry = drain.final[entries.read]
-    drained = _drained_values(history, is_final_entry, entry_queue, alias)
-    in_drain = _marked(rows.of_entry[is_final_entry], len(rows))
+    is_drained_value = _drained_values(history, is_final_entry, entry_queue, is_copy_queue)
+    is_drained_row = _mask_at(rows.of_entry[is_final_entry], len(rows))
 
-    is_promised_send = promises(history)
-    promised = _marked(sends.value[is_promised_send], value_count)
-    holds_promise = _promised_rows(history, rows, in_drain, promised, drained)
+    is_acknowledged_send = promises(history)
+    is_acknowledged_value = _mask_at(sends.value[is_acknowledged_send], value_count)
+    is_acknowledged_row = _promised_rows(history, rows, is_drained_row, is_acknowledged_value, is_drained_value)
 
-    sender = _first_senders(history)
-    row_sender = np.where(rows.value >= 0, sender[rows.value], -1)
-    rewound = _rewound(history, windows, is_promised_send)
-    revocable = rewound[rows.queue] & ~_sent_after_losses(history, windows, rows.queue, row_sender)
+    send_by_value = _first_senders(history)
+    send_by_row = np.where(rows.value >= 0, send_by_value[rows.value], -1)
+    is_rewound_queue = _rewound(history, windows, is_acknowledged_send)
+    may_be_truncated = is_rewound_queue[rows.queue] & ~_sent_after_losses(history, windows, rows.queue, send_by_row)
 
     if recreations is None:
-        recreations = find_recreations(history, windows, drained)
+        recreations = find_recreations(history, windows, is_drained_value)
     for recreation in recreations:
-        is_former = np.isin(rows.value, recreation.former_values)
-        holds_promise &= ~is_former
-        revocable |= is_former
-        rewound[recreation.queue] = True
+        predates_deletion = np.isin(rows.value, recreation.former_values)
+        is_acknowledged_row &= ~predates_deletion
+        may_be_truncated |= predates_deletion
+        is_rewound_queue[recreation.queue] = True
 
     # A reader that leaves out the message of an aborted transaction skips nothing, even if another reader has got it.
     may_be_aborted = bool(history.lab("transaction"))
-    settled = ~(revocable | may_be_aborted) | in_drain | holds_promise
+    settled = ~(may_be_truncated | may_be_aborted) | is_drained_row | is_acknowledged_row
     return QueueLogs(
         queue=rows.queue.astype(np.int32),
         offset=rows.offset,
         value=rows.value.astype(np.int32),
         rank=_dense_ranks(rows.queue, rows.offset, settled),
         settled=settled,
-        observed=_marked(rows.of_entry, len(rows)),
-        holds_promise=holds_promise,
-        in_drain=in_drain,
+        observed=_mask_at(rows.of_entry, len(rows)),
+        holds_promise=is_acknowledged_row,
+        in_drain=is_drained_row,
         entry_row=rows.of_entry,
         send_row=rows.of_send,
-        promised=promised,
-        attempted=_marked(sends.value, value_count),
-        failed=_marked(sends.value[sends.type == FAIL], value_count),
-        seen=_marked(entries.value, value_count),
-        drained=drained,
-        sender=sender,
-        alias=alias,
-        rewound=rewound,
-        revocable=revocable,
+        promised=is_acknowledged_value,
+        attempted=_mask_at(sends.value, value_count),
+        failed=_mask_at(sends.value[sends.type == FAIL], value_count),
+        seen=_mask_at(entries.value, value_count),
+        drained=is_drained_value,
+        sender=send_by_value,
+        alias=is_copy_queue,
+        rewound=is_rewound_queue,
+        revocable=may_be_truncated,
         clashes=_clashing_rows(rows),
         recreations=recreations,
     )
@@ -372,7 +397,8 @@ def first_seen(history: History) -> Int:
     """Return for each value the position at which a read that returned it first completed (NEVER: not seen)."""
     entries = history.entries
     reads = history.reads
-    when = np.full(len(history.values), NEVER, dtype=np.int64)
     known = entries.value >= 0
-    np.minimum.at(when, entries.value[known], history.events.position[reads.returned[entries.read[known]]])
-    return when
+    completion_events = reads.returned[entries.read[known]]
+    first_position = np.full(len(history.values), NEVER, dtype=np.int64)
+    np.minimum.at(first_position, entries.value[known], history.events.position[completion_events])
+    return first_position

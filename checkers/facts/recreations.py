@@ -42,24 +42,30 @@ def find_recreations(history: History, faults: Sequence[Window], drained: Mask) 
     send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
     recreations = []
     for queue, name in enumerate(history.queues):
-        rows = np.flatnonzero(send_queue == queue)
+        send_rows = np.flatnonzero(send_queue == queue)
         for command in commands:
-            restart = _restart_at(history, rows, command)
-            if restart is None:
+            reset = _offset_reset_at(history, send_rows, command)
+            if reset is None or _has_acknowledged_survivor(history, reset.former, drained):
                 continue
-            has_survived = drained[sends.value[restart.former]] & (sends.type[restart.former] == OK)
-            if has_survived.any():
-                continue
-            evidence = _first_sign(extents.get(name, ()), restart, command)
+            evidence = _first_event_showing_reset(extents.get(name, ()), reset, command)
             if not _has_fault_event(faults, command.inject_begin, history.time_of(evidence)):
-                values = sends.value[restart.former].astype(np.int64)
-                recreations.append(Recreation(queue, command, values[~drained[values]], evidence))
-                rows = np.setdiff1d(rows, restart.former)
+                former_values = sends.value[reset.former].astype(np.int64)
+                deleted_values = former_values[~drained[former_values]]
+                recreations.append(Recreation(queue, command, deleted_values, evidence))
+                send_rows = np.setdiff1d(send_rows, reset.former)  # the next command sees only the new queue
     return recreations
 
 
+def _has_acknowledged_survivor(history: History, send_rows: Int, is_drained_value: Mask) -> bool:
+    """Tell whether one of these sends was acknowledged, and the final read found its message."""
+    sends = history.sends
+    was_found = is_drained_value[sends.value[send_rows]]
+    was_acknowledged = sends.type[send_rows] == OK
+    return bool((was_found & was_acknowledged).any())
+
+
 @dataclass(frozen=True, slots=True, eq=False)
-class _Restart:
+class _OffsetReset:
     """The acknowledgement with the index `answer` has named a position up to `highest`, which was used before."""
 
     answer: int
@@ -67,26 +73,33 @@ class _Restart:
     former: Int  # the rows of the sends before the restart
 
 
-def _restart_at(history: History, rows: Int, command: Window) -> _Restart | None:
+def _offset_reset_at(history: History, rows: Int, command: Window) -> _OffsetReset | None:
     """Return where the offsets of the sends to one queue (`rows`) start again; None unless they do so during a command
     or with the first acknowledged send after it."""
     sends = history.sends
     time = history.events.time
+    reusing_sends, highest_before = _sends_reusing_offsets(history, rows, since=command.inject_begin)
+    if not len(reusing_sends):
+        return None
+    first_reuse_event = int(sends.returned[reusing_sends[0]])
+    earlier_sends = np.setdiff1d(rows[sends.invoked[rows] < first_reuse_event], reusing_sends)
+    is_after_command = time[sends.invoked[earlier_sends]] > command.inject_end
+    old_queue_outlived_command = (is_after_command & (sends.type[earlier_sends] == OK)).any()
+    if old_queue_outlived_command:
+        return None
+    return _OffsetReset(first_reuse_event, highest=int(highest_before[0]), former=earlier_sends[~is_after_command])
+
+
+def _sends_reusing_offsets(history: History, rows: Int, since: int) -> tuple[Int, Int]:
+    """Return those of one queue's sends (`rows`) that were acknowledged from the time `since` on with an offset that
+    the queue had already reached, in the order of their answers. Also return the highest offset before each."""
+    sends = history.sends
     acknowledged = rows[(sends.type[rows] == OK) & (sends.offset[rows] >= 0)]
     acknowledged = acknowledged[np.argsort(sends.returned[acknowledged], kind="stable")]
+    answered_at = history.events.time[sends.returned[acknowledged]]
     highest_before = _highest_earlier_offsets(history, acknowledged)
-    goes_back = (sends.offset[acknowledged] <= highest_before) & (
-        time[sends.returned[acknowledged]] >= command.inject_begin
-    )
-    if not goes_back.any():
-        return None
-    first_new = acknowledged[goes_back][0]
-    answer = int(sends.returned[first_new])
-    earlier = np.setdiff1d(rows[sends.invoked[rows] < answer], acknowledged[goes_back])
-    is_after_command = time[sends.invoked[earlier]] > command.inject_end
-    if (is_after_command & (sends.type[earlier] == OK)).any():
-        return None
-    return _Restart(answer, int(highest_before[goes_back][0]), earlier[~is_after_command])
+    reuses_offset = (sends.offset[acknowledged] <= highest_before) & (answered_at >= since)
+    return acknowledged[reuses_offset], highest_before[reuses_offset]
 
 
 def _highest_earlier_offsets(history: History, rows: Int) -> Int:
@@ -99,13 +112,13 @@ def _highest_earlier_offsets(history: History, rows: Int) -> Int:
     return highest
 
 
-def _first_sign(extents: Sequence[RecordedExtent], restart: _Restart, command: Window) -> int:
+def _first_event_showing_reset(extents: Sequence[RecordedExtent], reset: _OffsetReset, command: Window) -> int:
     """Return the index of the first event after a command which shows that a queue's offsets have started again: a
     snapshot of the queue (extent) whose end has moved back, or the answer to a send."""
     for extent in extents:
-        if extent.t_asked >= command.inject_end and extent.end is not None and extent.end <= restart.highest:
-            return min(extent.index, restart.answer)
-    return restart.answer
+        if extent.t_asked >= command.inject_end and extent.end is not None and extent.end <= reset.highest:
+            return min(extent.index, reset.answer)
+    return reset.answer
 
 
 def _has_fault_event(faults: Sequence[Window], begin: int, end: int) -> bool:

@@ -22,10 +22,10 @@ def registered_at(facts: Facts, node: str, started: int, ready: int) -> int:
         return ready
     if not facts.answers.statuses(node, started, ready + 1):
         return ready
-    due = ready + round(meta.routing.up_s * 1e9)
+    timer_deadline = ready + round(meta.routing.up_s * 1e9)
     listing_times = (route.time for route in routes if route.asked > started and _lists_node(route, node))
-    first_listed = next(listing_times, due)
-    return max(ready, min(first_listed, due))
+    first_listed = next(listing_times, timer_deadline)
+    return max(ready, min(first_listed, timer_deadline))
 
 
 def _lists_node(route: Route, node: str) -> bool:

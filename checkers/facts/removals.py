@@ -52,7 +52,8 @@ def removable_by(queue: StoredMessages, step: Window) -> Mask:
     ones, as its `may_remove` says. Any other step may delete none."""
     if not removing_commands([step]):
         return np.zeros(len(queue.values), dtype=bool)
-    return (queue.sent if recorded_command(step).may_remove == ALL else queue.consumed) <= step.inject_end
+    removable_from = queue.sent if recorded_command(step).may_remove == ALL else queue.consumed
+    return removable_from <= step.inject_end
 
 
 class QueueRemovals:
@@ -64,65 +65,82 @@ class QueueRemovals:
         self._sightings = sightings
         self._commands = removing_commands(queue.windows)
         self.allowed_from = np.full_like(queue.sent, NEVER)
-        self._command = np.full_like(queue.sent, -1)
-        self._command_end = np.full_like(queue.sent, -NEVER)
+        self._suspect_number = np.full_like(queue.sent, -1)  # by message: an index into the commands; -1 for none
+        self._suspect_end = np.full_like(queue.sent, -NEVER)  # by message: when that command ended
         for number, command in enumerate(self._commands):
             is_removable = removable_by(queue, command)
-            self.allowed_from[is_removable & (self.allowed_from == NEVER)] = command.inject_begin
-            # A later command takes the place of one that has left the message in the queue.
-            is_suspect = is_removable & self._has_outlasted_command()
-            is_suspect &= command.inject_begin + LAUNCH_NS <= sightings.gone_by
-            self._command[is_suspect] = number
-            self._command_end[is_suspect] = command.inject_end
+            is_newly_removable = is_removable & (self.allowed_from == NEVER)
+            self.allowed_from[is_newly_removable] = command.inject_begin
+            survived_earlier_commands = self._was_present_after_command()
+            began_before_gone = command.inject_begin + LAUNCH_NS <= sightings.gone_by
+            is_suspect = is_removable & survived_earlier_commands & began_before_gone
+            self._suspect_number[is_suspect] = number
+            self._suspect_end[is_suspect] = command.inject_end
 
     def explained(self, expired: Mask) -> Mask:
-        """Mark the missing messages that an operator's command may have deleted, as they were not missed before it.
-
-        Brokers may delete with a delay, oldest first. So even a message that was seen after the command is marked,
-        unless an older one has stayed or a retention limit explains it (`expired`).
-        """
+        """Mark the missing messages that an operator's command may have deleted: no client skipped them before it, and
+        nothing points to another cause. `expired` marks those that a retention limit explains."""
         queue = self._queue
         is_missing = ~queue.logs.drained[queue.values]
-        missed = queue.missed_by_readers()
+        skipped_at = queue.missed_by_readers()
         if queue.history.meta.claims.consuming_removes:  # such a queue delivers the oldest message first
-            missed = np.minimum(missed, queue.skipped_by_consumers())
+            skipped_at = np.minimum(skipped_at, queue.skipped_by_consumers())
             is_missing &= queue.consumed == NEVER
-        is_in_time = (self._command >= 0) & (missed >= self.allowed_from - OVERTAKING_NS)
-        is_ruled_out = self._has_outlasted_command() & expired
-        is_ruled_out |= (self._has_outlasted_command() | self.uncounted_before()) & self._is_counted_behind_survivor()
-        explained: Mask = is_missing & is_in_time & ~is_ruled_out
+        has_suspect_command = self._suspect_number >= 0
+        is_in_time = skipped_at >= self.allowed_from - OVERTAKING_NS
+        explained: Mask = is_missing & has_suspect_command & is_in_time & ~self._has_other_cause(expired)
         return explained
+
+    def _has_other_cause(self, expired: Mask) -> Mask:
+        """Mark the missing messages that the suspected command has not deleted.
+
+        Brokers may delete with a delay, oldest first. So a message that left at another time than the command is marked
+        only if an older one has stayed, or if it left later and a retention limit explains that (`expired`).
+        """
+        left_later = self._was_present_after_command()
+        may_have_left_earlier = self.uncounted_before()
+        has_older_survivor = self._is_counted_behind_survivor()
+        has_other_cause: Mask = (left_later & expired) | ((left_later | may_have_left_earlier) & has_older_survivor)
+        return has_other_cause
 
     def uncounted_before(self) -> Mask:
         """Mark the messages that may have been lost before the first deleting command began, since the queue's message
         count was already too low."""
-        return self._sightings.uncounted_by < min(command.inject_begin for command in self._commands) + LAUNCH_NS
+        count_too_low_at = self._sightings.uncounted_by
+        first_command_begin = min(command.inject_begin for command in self._commands)
+        return count_too_low_at < first_command_begin + LAUNCH_NS
 
     def rivals(self) -> Iterator[tuple[Window, Mask]]:
         """Yield each fault or command with a mask of the messages that it may have lost, so that their absence cannot
         be put down to an allowed deletion with certainty."""
         queue = self._queue
         for step in queue.windows:
-            is_in_reach = (step.inject_begin <= self._sightings.gone_by) & (queue.sent <= end_of(step) + ONSET_NS)
+            began_before_gone = step.inject_begin <= self._sightings.gone_by
+            was_exposed = began_before_gone & (queue.sent <= end_of(step) + ONSET_NS)
             if hits_only_clients(queue.history, step):
-                yield step, is_in_reach & self._may_have_been_dropped(step)
+                yield step, was_exposed & self._may_have_been_dropped(step)
             elif queue.is_hit_by(step):
-                is_cleared = (self._sightings.intact_until >= end_of(step)) | self._left_during_command(step)
-                yield step, is_in_reach & ~is_cleared & ~removable_by(queue, step) & ~self._is_interrupted_by(step)
+                survived_step = self._sightings.intact_until >= end_of(step)
+                is_ruled_out = survived_step | self._left_during_command(step)
+                is_allowed = removable_by(queue, step) | self._is_interrupted_by(step)
+                yield step, was_exposed & ~is_ruled_out & ~is_allowed
 
     def fill(self, removals: Removals, explained: Mask, contested: Mask) -> None:
         """Copy this queue's results into the run's `removals`. `explained` marks the missing messages that a command
         may have deleted, and `contested` those that something else may have lost instead."""
         queue = self._queue
+        is_rightly_deleted = explained & ~contested
+        was_never_consumed = queue.consumed == NEVER
+        was_skipped_before_command = queue.skipped_by_consumers() < self.allowed_from - OVERTAKING_NS
         removals.allowed_from[queue.values] = self.allowed_from
-        removals.command[queue.values] = np.where(explained, self._command, -1)
-        removals.excused[queue.values] = explained & ~contested
-        removals.unverified[queue.values] = explained & ~contested & (queue.consumed == NEVER)
-        removals.unowed[queue.values] = explained & (queue.skipped_by_consumers() >= self.allowed_from - OVERTAKING_NS)
+        removals.command[queue.values] = np.where(explained, self._suspect_number, -1)
+        removals.excused[queue.values] = is_rightly_deleted
+        removals.unverified[queue.values] = is_rightly_deleted & was_never_consumed
+        removals.unowed[queue.values] = explained & ~was_skipped_before_command
 
-    def _has_outlasted_command(self) -> Mask:
+    def _was_present_after_command(self) -> Mask:
         """Mark the messages that were still there after the command suspected of deleting them, or have no suspect."""
-        return self._sightings.intact_until >= self._command_end
+        return self._sightings.intact_until >= self._suspect_end
 
     def _is_counted_behind_survivor(self) -> Mask:
         """Mark the messages that are newer than one which the final read found. Nothing is marked unless a snapshot of
@@ -134,7 +152,7 @@ class QueueRemovals:
         """Mark the unhandled messages that a consumer may have dropped because a fault hit it before the deleting
         command ended. The queue does not show such a loss."""
         queue = self._queue
-        is_unhandled: Mask = (queue.consumed == NEVER) & (fault.inject_begin <= self._command_end)
+        is_unhandled: Mask = (queue.consumed == NEVER) & (fault.inject_begin <= self._suspect_end)
         return is_unhandled & hits_consumer(queue.history, fault)
 
     def _left_during_command(self, step: Window) -> Mask:
@@ -144,12 +162,13 @@ class QueueRemovals:
         They must have vanished between two close snapshots of the queue. Meanwhile `step` was a fault that neither
         began nor ended, or another command that was asleep.
         """
-        intact_until = self._sightings.intact_until
+        last_seen = self._sightings.intact_until
         gone_by = self._sightings.gone_by
-        is_close = ~self._has_outlasted_command() & (gone_by <= intact_until + ONSET_NS)
+        vanished_at_command = ~self._was_present_after_command() & (gone_by <= last_seen + ONSET_NS)
         if step.is_command:
-            return is_close & self._sightings.left_during_sleep_of(step)
-        return is_close & (step.inject_end <= intact_until) & (gone_by <= step.heal_begin)
+            return vanished_at_command & self._sightings.left_during_sleep_of(step)
+        was_fault_unchanged = (step.inject_end <= last_seen) & (gone_by <= step.heal_begin)
+        return vanished_at_command & was_fault_unchanged
 
     def _is_interrupted_by(self, fault: Window) -> Mask:
         """Mark the consumed messages whose deleting command failed because this fault struck while it ran. Nobody needs
@@ -159,8 +178,8 @@ class QueueRemovals:
             for number, command in enumerate(self._commands)
             if command.covers(fault.inject_begin) and recorded_command(command).exit_code != 0
         ]
-        is_consumed = self._queue.consumed <= self._command_end
-        return np.isin(self._command, interrupted) & is_consumed & ~self._has_outlasted_command()
+        is_consumed = self._queue.consumed <= self._suspect_end
+        return np.isin(self._suspect_number, interrupted) & is_consumed & ~self._was_present_after_command()
 
 
 def rivals_of_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> Iterator[tuple[Window, Mask]]:
@@ -170,8 +189,9 @@ def rivals_of_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> I
         if hits_only_clients(queue.history, step) or not queue.is_hit_by(step):
             continue
         if not _was_inspected_after(queue, sightings, step):
-            is_at_stake = (queue.sent <= step.inject_end) & (step.inject_begin < due)
-            yield step, is_at_stake & (sightings.intact_until < end_of(step)) & ~removable_by(queue, step)
+            was_in_queue = (queue.sent <= step.inject_end) & (step.inject_begin < due)
+            was_seen_afterwards = sightings.intact_until >= end_of(step)
+            yield step, was_in_queue & ~was_seen_afterwards & ~removable_by(queue, step)
 
 
 def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Window) -> bool:
@@ -181,11 +201,12 @@ def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Wind
     such a message counts only after a fault, which loses the newest messages or all; a command may delete just the
     oldest.
     """
-    is_older = queue.answered <= step.inject_begin
-    last_seen = int(sightings.intact_until[is_older].max(initial=-1))
-    end = end_of(step)
-    latest = max(end + ONSET_NS, last_seen)
-    if any(end <= extent.t_asked <= latest for extent in sightings.extents):
+    predates_step = queue.answered <= step.inject_begin
+    old_message_last_seen = int(sightings.intact_until[predates_step].max(initial=-1))
+    step_end = end_of(step)
+    snapshot_deadline = max(step_end + ONSET_NS, old_message_last_seen)
+    if any(step_end <= snapshot.t_asked <= snapshot_deadline for snapshot in sightings.extents):
         return True
-    has_survivor = last_seen >= step.inject_end or bool(queue.logs.drained[queue.values[is_older]].any())
-    return has_survivor and not step.is_command
+    is_in_final_read = queue.logs.drained[queue.values[predates_step]]
+    was_old_message_read = old_message_last_seen >= step.inject_end or bool(is_in_final_read.any())
+    return was_old_message_read and not step.is_command

@@ -165,7 +165,8 @@ class _Records:
     def read(self, path: Path, folder: Path) -> None:
         """Append the records of a file. When `HistoryError`, `OSError` or `OverflowError` is raised, the records before
         the damage have been appended."""
-        for lines in read_lines(path, _LINE, self._take if self._reader is not None else None, folder):
+        fast_path = self._take if self._reader is not None else None
+        for lines in read_lines(path, _LINE, fast_path, folder):
             try:
                 self._add(lines)
             except OverflowError:  # keep the lines before the one that is too large, which raises again
@@ -182,21 +183,23 @@ class _Records:
 
     def _add(self, lines: Sequence[DumpLine]) -> None:
         """Convert decoded lines to numbers, one column at a time, and append them to the buffer."""
-        columns = []
-        for key, column in zip(_COLUMNS, zip(*map(_FIELDS, lines), strict=True), strict=True):
-            if key == "d":
-                numbers: Iterable[int] = map(_digest, column)
-            elif key == "q":  # queue name
-                numbers = map(self._queues.__getitem__, column)
-            elif key == "v":  # message value
-                numbers = [-1 if value is None else self._values.get(value, -1) for value in column]
-            elif key in ("o", "s", "t"):  # log offset, size and term, which are never null
-                numbers = column
-            else:
-                numbers = [-1 if entry is None else entry for entry in column]
-            columns.append(array("q", numbers))
+        rows = map(_FIELDS, lines)
+        raw_columns = zip(*rows, strict=True)
+        columns = [array("q", self._as_numbers(key, raw)) for key, raw in zip(_COLUMNS, raw_columns, strict=True)]
         if columns:
             self.buffer += np.array(columns, dtype=np.int64).T.tobytes()
+
+    def _as_numbers(self, key: str, column: Sequence[Any]) -> Iterable[int]:
+        """Convert the values of one JSON key of a dump's lines to integers. Null and unknown messages become -1."""
+        if key == "d":
+            return map(_digest, column)
+        if key == "q":  # queue name
+            return map(self._queues.__getitem__, column)
+        if key == "v":  # message value
+            return [-1 if value is None else self._values.get(value, -1) for value in column]
+        if key in ("o", "s", "t"):  # log offset, size and term, which are never null
+            return column
+        return [-1 if entry is None else entry for entry in column]
 
     def columns(self) -> dict[str, Int]:
         """Return one column for each letter of a dump line."""
@@ -281,14 +284,15 @@ def load_replicas(
     finally:
         if collecting:
             gc.enable()
-    final: dict[str, dict[str, Dump]] = {}
+    return Replicas(dumps=dumps, final=_last_dumps_by_group(dumps), queue_names=queues.names)
+
+
+def _last_dumps_by_group(dumps: Iterable[Dump]) -> dict[str, tuple[Dump, ...]]:
+    """Return for each group the last dump of each of its nodes. Groups and nodes are sorted by name."""
+    last: dict[str, dict[str, Dump]] = {}
     for dump in dumps:
-        final.setdefault(dump.group, {})[dump.node] = dump
-    return Replicas(
-        dumps=dumps,
-        final={group: tuple(by_node[node] for node in sorted(by_node)) for group, by_node in sorted(final.items())},
-        queue_names=queues.names,
-    )
+        last.setdefault(dump.group, {})[dump.node] = dump
+    return {group: tuple(by_node[node] for node in sorted(by_node)) for group, by_node in sorted(last.items())}
 
 
 def values_on_replicas(history: History, replicas: Replicas, excluded: frozenset[str], group: str) -> Mask | None:
@@ -300,7 +304,8 @@ def values_on_replicas(history: History, replicas: Replicas, excluded: frozenset
     dumps = replicas.final.get(group, ())
     if meta is None or not dumps or any(dump.problem is not None for dump in dumps):
         return None
-    if not set(meta.nodes) - excluded <= {dump.node for dump in dumps}:
+    surviving_nodes = set(meta.nodes) - excluded
+    if not surviving_nodes <= {dump.node for dump in dumps}:
         return None
     # A delayed message waits in the broker's topic of timers until a master delivers it.
     return replicas.holders(group, len(history.values), in_any_topic=history.meta.delay_ns > 0) > 0

@@ -92,8 +92,10 @@ class Facts:
 
     @property
     def excused_count(self) -> int:
-        """How many acknowledged messages are gone as a command's key may_remove allows."""
-        return int(np.count_nonzero(self.promised & self.retention.by_commands.excused[self.history.sends.value]))
+        """How many acknowledged messages were deleted by an operator's command that the plan allows to do so."""
+        is_acknowledged_send = self.promised
+        is_rightly_deleted = self.retention.by_commands.excused[self.history.sends.value]
+        return int(np.count_nonzero(is_acknowledged_send & is_rightly_deleted))
 
     def queue_name(self, queue: int) -> str:
         """Return a queue's name. Queues that occur only in replica dumps have one, too."""
@@ -112,7 +114,9 @@ class Facts:
     def is_damaged(self, rows: Int) -> Mask:
         """Mark the rows of `Sends` whose messages the final drain read with other bytes than were sent."""
         history = self.history
-        numbers = (history.value_numbers.get(history.values[value] + DAMAGED) for value in history.sends.value[rows])
+        # A read records a corrupt message as a value of its own: the sent one with the suffix DAMAGED.
+        damaged_values = (history.values[value] + DAMAGED for value in history.sends.value[rows])
+        numbers = (history.value_numbers.get(value) for value in damaged_values)
         return np.array([number is not None and self.logs.drained[number] for number in numbers], dtype=bool)
 
     def begins(self) -> Int:
@@ -123,6 +127,8 @@ class Facts:
         """
         first_offsets = np.zeros(len(self.history.queues), dtype=np.int64)
         for queue in range(len(first_offsets)):
-            if self.step(DrainRule.RETAINED, queue) is False and not self.drain.decided[queue]:
-                first_offsets[queue] = self.history.entries.offset[self.drain.entries[queue]].min(initial=NEVER)
+            may_be_trimmed = self.step(DrainRule.RETAINED, queue) is False
+            if may_be_trimmed and not self.drain.decided[queue]:
+                final_read_offsets = self.history.entries.offset[self.drain.entries[queue]]
+                first_offsets[queue] = final_read_offsets.min(initial=NEVER)
         return first_offsets

@@ -41,14 +41,23 @@ def send_answers(facts: Facts) -> Int:
 def groups_without_promises(facts: Facts) -> list[str]:
     """Return the groups that answered sends before the first fault, and never any with SEND_OK: their configuration
     lets them promise nothing."""
-    sends = facts.history.sends
-    time = facts.history.events.time
     if not facts.weak.any():
         return []
-    first_fault = min((window.inject_begin for window in facts.windows), default=None)
-    early = facts.weak if first_fault is None else facts.weak & (time[np.maximum(sends.returned, 0)] < first_fault)
-    names = sorted({facts.group_of(queue) for queue in np.unique(facts.send_queue[early]).tolist()} - {""})
-    return [name for name in names if not (facts.promised & sends_to(facts, name) & (sends.sentinel == 0)).any()]
+    is_end_marker = facts.history.sends.sentinel != 0
+    got_send_ok = facts.promised & ~is_end_marker
+    candidates = _groups_with_early_weak_answers(facts)
+    return [group for group in candidates if not (got_send_ok & sends_to(facts, group)).any()]
+
+
+def _groups_with_early_weak_answers(facts: Facts) -> list[str]:
+    """Return the groups that answered a send with a weak status, such as SLAVE_NOT_AVAILABLE, before any fault."""
+    is_counted = facts.weak
+    if facts.windows:
+        first_fault = min(fault.inject_begin for fault in facts.windows)
+        answered_at = facts.history.events.time[np.maximum(facts.history.sends.returned, 0)]
+        is_counted = is_counted & (answered_at < first_fault)
+    queues = np.unique(facts.send_queue[is_counted]).tolist()
+    return sorted({facts.group_of(queue) for queue in queues} - {""})
 
 
 def has_slave(facts: Facts, group: str) -> bool:

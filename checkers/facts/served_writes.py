@@ -41,11 +41,19 @@ def served_writes(facts: Facts) -> Mask:
     for node in np.unique(nodes[is_rejected]):
         rejections = np.flatnonzero(is_rejected & (nodes == node))
         others = np.flatnonzero(~is_rejected & (nodes == node))
-        # Padded at both ends for rejections without a neighbour. They count if the node had no other write at all.
-        has_succeeded = np.concatenate([[not len(others)], facts.promised[others], [False]])
-        previous = np.searchsorted(others, rejections)
-        served[rejections] = has_succeeded[previous] | has_succeeded[previous + 1]
+        served[rejections] = _has_successful_neighbour(rejections, others, facts.promised)
     return served
+
+
+def _has_successful_neighbour(rejections: Int, other_writes: Int, has_succeeded: Mask) -> Mask:
+    """Mark the rejections for which the previous or the next of the other writes succeeded; all if there are no others.
+    Both arrays hold sorted indices into `has_succeeded`."""
+    if not len(other_writes):
+        return np.ones(len(rejections), dtype=bool)
+    padded_successes = np.concatenate([[False], has_succeeded[other_writes], [False]])
+    previous = np.searchsorted(other_writes, rejections)
+    has_neighbour: Mask = padded_successes[previous] | padded_successes[previous + 1]
+    return has_neighbour
 
 
 def failed_beside_service(begin: Int, end: Int, is_served: Mask) -> Mask:
@@ -73,9 +81,11 @@ class FaultSuccesses:
         """Return how many writes succeeded during a fault. If nodes answered for at most `ANSWERING_NS` of it, because
         it was brief or kept the cluster down, the first `RECOVERY_NS` of service after it count too."""
         end = fault.heal_begin
-        first, last = np.searchsorted(self._answered_at, [fault.inject_end, end]).tolist()
-        intervals_with_answers = np.unique((self._answered_at[first:last] - fault.inject_end) // SILENCE_NS)
-        if len(intervals_with_answers) * SILENCE_NS <= ANSWERING_NS:
-            end = int(self._answered_at[last]) + RECOVERY_NS if last < len(self._answered_at) else int(NEVER)
-        before, until_end = np.searchsorted(self._succeeded_at, [fault.inject_end, end]).tolist()
-        return int(until_end - before)
+        first, stop = np.searchsorted(self._answered_at, [fault.inject_end, end]).tolist()
+        slots_with_answers = np.unique((self._answered_at[first:stop] - fault.inject_end) // SILENCE_NS)
+        answering_ns = len(slots_with_answers) * SILENCE_NS
+        if answering_ns <= ANSWERING_NS:
+            later_answers = self._answered_at[stop:]
+            end = int(later_answers[0]) + RECOVERY_NS if len(later_answers) else int(NEVER)
+        successes_before, successes_by_end = np.searchsorted(self._succeeded_at, [fault.inject_end, end]).tolist()
+        return int(successes_by_end - successes_before)

@@ -28,7 +28,7 @@ MAX_VOTERS: Final = 13
 
 Span = tuple[int, int]
 
-_ASKED: Final = attrgetter("asked")
+_REQUEST_TIME: Final = attrgetter("asked")
 
 
 def merge_spans(spans: Iterable[Span]) -> list[Span]:
@@ -62,32 +62,35 @@ def _has_unknown_targets(window: Window) -> bool:
 def surely_down(facts: Facts, node: str) -> list[Span]:
     """Return the spans in which a node certainly did not run. Each begins with a proven fault that stopped it, and ends
     when any such fault of the node is healed or the node answers again."""
-    node_faults = [window for window in facts.windows if is_process_fault(window) and node in window.targets]
+    node_faults = [fault for fault in facts.windows if is_process_fault(fault) and node in fault.targets]
+    healings = [fault.heal_begin for fault in node_faults if fault.heal_seen]
     spans = []
-    for window in node_faults:
-        if not window.injected.holds or (window.has(Effect.RESTARTS_PROCESS) and not window.roll):
+    for fault in node_faults:
+        restarts_at_once = fault.has(Effect.RESTARTS_PROCESS) and not fault.roll
+        if not fault.injected.holds or restarts_at_once:
             continue
-        ends = [other.heal_begin for other in node_faults if other.heal_seen and other.heal_begin >= window.inject_end]
-        until = min([window.heal_begin, *ends])
-        answers = facts.answers.statuses(node, window.inject_end, until) if facts.observed.statuses else []
-        spans.append((window.inject_end, answers[0].asked if answers else until))
+        later_healings = [healing for healing in healings if healing >= fault.inject_end]
+        first_healing = min([fault.heal_begin, *later_healings])
+        answers = facts.answers.statuses(node, fault.inject_end, first_healing) if facts.observed.statuses else []
+        spans.append((fault.inject_end, answers[0].asked if answers else first_healing))
     return merge_spans(spans)
 
 
 def answers_while_down(facts: Facts, window: Window) -> list[Status]:
-    """Return status answers that a kill, a destruction or a pause rules out: asked after the fault was done and
-    answered before any healing, by the incarnation of the node that the fault had hit."""
+    """Return the status answers that disprove a kill, destruction or pause (`window`): the very process that it hit
+    gave them, between the injection and any healing."""
     if not window.has(*SILENCES):
         return []
     impossible: list[Status] = []
     for node in window.targets:
-        until = _healed_at(facts, window, node)
-        inside = [status for status in facts.answers.statuses(node, window.inject_end, until) if status.time < until]
-        if not inside:
+        healed_at = _healed_at(facts, window, node)
+        polls = facts.answers.statuses(node, window.inject_end, healed_at)
+        answers = [status for status in polls if status.time < healed_at]
+        if not answers:
             continue
         hit_incarnation = _incarnation_at(facts, node, window.inject_begin)
         if hit_incarnation is not None:
-            impossible += [status for status in inside if status.incarnation == hit_incarnation]
+            impossible += [status for status in answers if status.incarnation == hit_incarnation]
     return impossible
 
 
@@ -101,28 +104,28 @@ def _incarnation_at(facts: Facts, node: str, instant: int) -> str | None:
 
 
 def answers_to_clients(facts: Facts, window: Window) -> list[tuple[int, int, str]]:
-    """Return operations of clients that a kill, a destruction or a pause rules out, each as its two events and the
-    node: begun after the fault was done and answered before any healing, by a node that the fault had hit.
+    """Return the client operations that disprove a kill, destruction or pause (`window`), since its target answered
+    them between the injection and any healing. Each is (invocation event, completion event, node).
 
-    Clients are not told which incarnation of a node answers them, so nodes are left out that may have been started more
-    than once. So are the messages that subscribed consumers received, since the time of their request is not known.
+    Nodes that may have restarted meanwhile are left out, since clients do not learn which process answers. So are
+    messages pushed to consumers, which have no request time.
     """
     if not window.has(*SILENCES):
         return []
     impossible: list[tuple[int, int, str]] = []
     for node in window.targets:
-        until = _healed_at(facts, window, node)
-        inside = facts.answers.operations(node, window.inject_end, until)
-        if inside and _started_once(facts, window, node, until):
-            impossible += [(invoked, returned, node) for invoked, returned in inside]
+        healed_at = _healed_at(facts, window, node)
+        operations = facts.answers.operations(node, window.inject_end, healed_at)
+        if operations and _started_once(facts, window, node, healed_at):
+            impossible += [(invoked, returned, node) for invoked, returned in operations]
     return sorted(impossible)
 
 
-def _healed_at(facts: Facts, window: Window, node: str) -> int:
+def _healed_at(facts: Facts, fault: Window, node: str) -> int:
     """Return the earliest time at which a node that a fault has stopped may run again. Any fault's healing may start
     it."""
-    heals = (w.heal_begin for w in facts.windows if w.heal_seen and node in w.targets)
-    return min((window.heal_begin, *(begin for begin in heals if begin >= window.inject_end)))
+    healings = (other.heal_begin for other in facts.windows if other.heal_seen and node in other.targets)
+    return min((fault.heal_begin, *(begin for begin in healings if begin >= fault.inject_end)))
 
 
 class _Sighting(NamedTuple):
@@ -140,28 +143,28 @@ def _sightings(facts: Facts, node: str) -> list[_Sighting]:
     return [_Sighting(answer.asked, answer.time, parse_integer(answer.incarnation)) for answer in answers]
 
 
-def _started_once(facts: Facts, window: Window, node: str, until: int) -> bool:
-    """Tell whether the incarnations in a node's answers show no restart around a fault, except by the healing at
-    `until`."""
-    sightings = _sightings(facts, node)
-    before = [seen for seen in sightings if seen.answered <= window.inject_begin]
-    during = [seen for seen in sightings if seen.asked > window.inject_end and seen.answered < until]
-    after = [seen for seen in sightings if seen.asked >= until]
+def _started_once(facts: Facts, fault: Window, node: str, until: int) -> bool:
+    """Tell whether a node's status answers show no restart during a fault, except by the healing at `until`. Each
+    answer has an incarnation number, which grows with each start."""
+    answers = _sightings(facts, node)
+    before = [answer for answer in answers if answer.answered <= fault.inject_begin]
+    during = [answer for answer in answers if answer.asked > fault.inject_end and answer.answered < until]
+    after = [answer for answer in answers if answer.asked >= until]
     hit_incarnation = before[-1].incarnation if before else None
     if hit_incarnation is None:
         return False
-    if any(seen.incarnation != hit_incarnation for seen in during):
+    if any(answer.incarnation != hit_incarnation for answer in during):
         return False
     if not after:
         return True
-    next_incarnation = min(after, key=lambda seen: (seen.asked, seen.answered)).incarnation
-    starts_by_healing = 1 if window.has(Effect.ENDS_PROCESS) else 0
+    next_incarnation = min(after, key=lambda answer: (answer.asked, answer.answered)).incarnation
+    starts_by_healing = 1 if fault.has(Effect.ENDS_PROCESS) else 0
     return next_incarnation is not None and next_incarnation <= hit_incarnation + starts_by_healing
 
 
 def answers_across_cut(facts: Facts, window: Window) -> list[Route]:
-    """Return route answers that a network cut rules out: asked from a client's host after the cut was done and
-    answered before its healing, although packets were lost in at least one direction."""
+    """Return the name servers' answers that disprove a network partition (`window`): a client's host asked and was
+    answered while the link between the two should have been cut."""
     if not window.cut:
         return []
     return [
@@ -201,7 +204,8 @@ def last_effect(window: Window) -> int:
     away for good."""
     if window.heal_seen:  # even a permanent fault may be healed: a destroyed node may rejoin
         return window.heal_end
-    return window.inject_end if window.permanent and not is_process_fault(window) else int(NEVER)
+    is_one_time_action = window.permanent and not is_process_fault(window)  # such as a promotion
+    return window.inject_end if is_one_time_action else int(NEVER)
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,11 +235,19 @@ def exits(facts: Facts) -> list[tuple[str, int, int]]:
     for event in facts.history.lab("node-exit"):
         node = event.value.get("node") if isinstance(event.value, dict) else None
         if isinstance(node, str):
-            later = [s for s in facts.observed.statuses if s.node == node and s.answered and s.asked > event.time]
-            # A node that answers and never gets ready hangs, which excuses nothing.
-            latest = min((s.time + round(facts.history.meta.start_s * 1e9) for s in later), default=int(NEVER))
-            found.append((node, event.time, _ready_at(later, latest)))
+            found.append((node, event.time, _ready_after_exit(facts, node, event.time)))
     return found
+
+
+def _ready_after_exit(facts: Facts, node: str, exited_at: int) -> int:
+    """Return when a node was ready again after an exit; NEVER if it never answered again. One that answers and does not
+    get ready hangs, which excuses nothing, so it counts as ready after the time allowed for a start."""
+    polls = (status for status in facts.observed.statuses if status.node == node)
+    answers = [poll for poll in polls if poll.answered and poll.asked > exited_at]
+    if not answers:
+        return int(NEVER)
+    deadline = min(answer.time for answer in answers) + round(facts.history.meta.start_s * 1e9)
+    return _ready_at(answers, deadline)
 
 
 def _ready_at(statuses: Iterable[Status], latest: int) -> int:
@@ -243,29 +255,37 @@ def _ready_at(statuses: Iterable[Status], latest: int) -> int:
     by_group: dict[str, int] = {}
     for status in statuses:
         if status.answered:
-            by_group[status.group] = min(by_group.get(status.group, latest), status.time if status.ready else latest)
+            ready_at = status.time if status.ready else latest
+            by_group[status.group] = min(by_group.get(status.group, latest), ready_at)
     return max(by_group.values(), default=latest)
 
 
 def restarts(facts: Facts) -> list[tuple[str, int, int]]:
     """Return (node, started, ready) for each node that the healing of a fault started and that needed time to get
     ready. That time is capped by `Meta.start_s`."""
-    polls: dict[str, list[Status]] = {}
-    for status in sorted((*facts.observed.statuses, *facts.observed.appointed), key=_ASKED):
-        polls.setdefault(status.node, []).append(status)
+    polls = _polls_by_node(facts)
     starting = []
-    for window in facts.windows:
-        if not window.heal_seen or window.has_only(Effect.FREEZES_PROCESS):
+    for fault in facts.windows:
+        if not fault.heal_seen or fault.has_only(Effect.FREEZES_PROCESS):
             continue
-        was_killed = is_process_fault(window)
+        was_killed = is_process_fault(fault)
         # A node that had given up went on answering until the healing killed it.
-        since = window.heal_begin if was_killed else window.heal_end
-        latest = _able_to_join(facts, window.heal_end) + round(facts.history.meta.start_s * 1e9)
-        for node in window.targets if was_killed else _gave_up(window):
-            ready = _ready_after_healing(facts, window, polls.get(node, []), since, latest)
-            if ready is not None and ready > window.heal_end:
-                starting.append((node, window.heal_end, ready))
+        since = fault.heal_begin if was_killed else fault.heal_end
+        deadline = _able_to_join(facts, fault.heal_end) + round(facts.history.meta.start_s * 1e9)
+        restarted_nodes = fault.targets if was_killed else _gave_up(fault)
+        for node in restarted_nodes:
+            ready = _ready_after_healing(facts, fault, polls.get(node, []), since, deadline)
+            if ready is not None and ready > fault.heal_end:
+                starting.append((node, fault.heal_end, ready))
     return starting
+
+
+def _polls_by_node(facts: Facts) -> dict[str, list[Status]]:
+    """Return all status polls of each node, in the order of their requests."""
+    polls: dict[str, list[Status]] = {}
+    for status in sorted((*facts.observed.statuses, *facts.observed.appointed), key=_REQUEST_TIME):
+        polls.setdefault(status.node, []).append(status)
+    return polls
 
 
 def _ready_after_healing(facts: Facts, fault: Window, polls: Sequence[Status], since: int, latest: int) -> int | None:
@@ -273,11 +293,12 @@ def _ready_after_healing(facts: Facts, fault: Window, polls: Sequence[Status], s
 
     A node that was not polled any more is ready when the fault's healing is proven; without that proof, return None.
     """
-    first = bisect_right(polls, since, key=_ASKED)
+    first = bisect_right(polls, since, key=_REQUEST_TIME)
     if first < len(polls):
-        return _ready_at(polls[first : bisect_right(polls, latest, key=_ASKED)], latest)
+        return _ready_at(polls[first : bisect_right(polls, latest, key=_REQUEST_TIME)], latest)
     if fault.healed is Proof.TRUE:
-        return min(latest, facts.history.time_of(fault.ops[-1]))
+        healing_event = fault.ops[-1]
+        return min(latest, facts.history.time_of(healing_event))
     return None
 
 
@@ -285,9 +306,9 @@ def _able_to_join(facts: Facts, started: int) -> int:
     """Return from when on a node that was started at an instant can get ready. One that needs a leader for that may
     have to wait until no other node is down or cut off."""
     if facts.history.meta.claims.restarted_need_leader:
-        for window in sorted(facts.cluster_windows, key=attrgetter("inject_begin")):
-            if window.inject_begin <= started and (is_process_fault(window) or window.loses_packets):
-                started = max(started, min(last_effect(window), facts.span.end))
+        for fault in sorted(facts.cluster_windows, key=attrgetter("inject_begin")):
+            if fault.inject_begin <= started and (is_process_fault(fault) or fault.loses_packets):
+                started = max(started, min(last_effect(fault), facts.span.end))
     return started
 
 
@@ -302,32 +323,40 @@ def fault_states(facts: Facts, names: Sequence[str], begin: int, end: int) -> li
     """Divide a span of time wherever a fault of these nodes and hosts begins or ends. Return for each part which of
     them may be down, degraded or cut off."""
     wanted = set(names) | {facts.history.meta.host_of(name) for name in names}
-    windows = [window for window in facts.windows if _may_disturb(window, wanted)]
-    outages = [(node, exited, ready) for node, exited, ready in exits(facts) if node in wanted]
-    for name, group in facts.history.meta.groups.items():  # without the topic a group serves as little as when down
-        if added := added_at(facts, name):
-            outages += [(node, 0, added) for node in group.nodes if node in wanted]
+    faults = [fault for fault in facts.windows if _may_disturb(fault, wanted)]
+    absences = _node_absences(facts, wanted)
     states = []
-    for since, until in pairwise(_instants_of_change(windows, outages, begin, end)):
-        active = [window for window in windows if window.inject_begin < until and last_effect(window) > since]
-        exited_nodes = {node for node, exited, ready in outages if exited < until and ready > since}
+    for since, until in pairwise(_instants_of_change(faults, absences, begin, end)):
+        active = [fault for fault in faults if fault.inject_begin < until and last_effect(fault) > since]
+        exited_nodes = {node for node, exited, ready in absences if exited < until and ready > since}
         down = _stopped_nodes(active) | exited_nodes
         degraded = _degraded_names(facts, active, wanted) - down
         states.append(FaultState(since, until, down, _cut_pairs(active), _unclear_faults(active), degraded))
     return states
 
 
-def _may_disturb(window: Window, names: set[str]) -> bool:
+def _node_absences(facts: Facts, nodes: set[str]) -> list[tuple[str, int, int]]:
+    """Return (node, begin, end) for each time in which one of these nodes could not serve, because it had exited or its
+    group had not yet been given the topic."""
+    absences = [(node, exited, ready) for node, exited, ready in exits(facts) if node in nodes]
+    for name, group in facts.history.meta.groups.items():
+        topic_added_at = added_at(facts, name)
+        if topic_added_at:
+            absences += [(node, 0, topic_added_at) for node in group.nodes if node in nodes]
+    return absences
+
+
+def _may_disturb(fault: Window, names: set[str]) -> bool:
     """Tell whether a fault may keep some of these nodes and hosts from working or from reaching each other."""
-    if window.has_only(Effect.PROMOTES, Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS, *TOLERATED):
+    if fault.has_only(Effect.PROMOTES, Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS, *TOLERATED):
         return False
-    cut_pairs = window.cut or frozenset()
+    cut_pairs = fault.cut or frozenset()
     if any(names.issuperset(pair) for pair in cut_pairs):
         return True
-    cuts_links = window.has(Effect.CUTS_NETWORK) or bool(cut_pairs)
-    if cuts_links and not is_process_fault(window):
-        return has_unknown_cut(window)
-    return window.touches(names)
+    cuts_links = fault.has(Effect.CUTS_NETWORK) or bool(cut_pairs)
+    if cuts_links and not is_process_fault(fault):
+        return has_unknown_cut(fault)
+    return fault.touches(names)
 
 
 def _instants_of_change(
@@ -386,7 +415,8 @@ def _connected_sets(facts: Facts, state: FaultState, nodes: Iterable[str], size:
     """Yield the sets of so many healthy nodes that all reach each other. Roles have a handful of nodes, so all
     combinations are tried."""
     host = facts.history.meta.host_of
-    for chosen in combinations([node for node in nodes if node not in state.down | state.degraded], max(size, 0)):
+    healthy = [node for node in nodes if node not in state.down | state.degraded]
+    for chosen in combinations(healthy, max(size, 0)):
         if all(state.connected(host(a), host(b)) for a, b in combinations(chosen, 2)):
             yield chosen
 
@@ -407,30 +437,29 @@ def possible_leaders(facts: Facts, state: FaultState, participants: Participants
     The result is empty if there is no quorum whose voters all reach each other and the other roles that sends need.
     """
     host = facts.history.meta.host_of
-    alive = [voter for voter in participants.voters if voter not in state.down | state.degraded]
-    alive = [voter for voter in alive if _reaches_needed_roles(facts, state, participants, voter)]
-    if not any(_connected_sets(facts, state, alive, participants.quorum)):
+    healthy = [voter for voter in participants.voters if voter not in state.down | state.degraded]
+    usable = [voter for voter in healthy if _reaches_needed_roles(facts, state, participants, voter)]
+    if not any(_connected_sets(facts, state, usable, participants.quorum)):
         return []
-    return [
-        one for one in alive if sum(state.connected(host(one), host(peer)) for peer in alive) >= participants.quorum
-    ]
+    votes = {voter: sum(state.connected(host(voter), host(peer)) for peer in usable) for voter in usable}
+    return [voter for voter in usable if votes[voter] >= participants.quorum]
 
 
 def stuck_voters(facts: Facts, state: FaultState, participants: Participants, elects: str) -> frozenset[str]:
-    """Return the voters that cannot serve in a state and that nothing replaces if they lead.
+    """Return the voters that cannot serve under the faults of `state`, and yet would not be replaced if they led.
 
-    A slow leader is not replaced while its followers hear it. Where nodes of another role choose the leader, neither is
-    one that has lost its followers and still reaches one of those nodes. Some groups replace no leader by themselves.
+    Without automatic elections (`elects`), these are all that cannot serve. Otherwise they are the slow ones, whose
+    followers still hear them, and those that have lost their followers but still reach a controller.
     """
     host = facts.history.meta.host_of
     voters = frozenset(participants.voters)
-    unable = voters - set(possible_leaders(facts, state, participants))
+    unable_to_lead = voters - set(possible_leaders(facts, state, participants))
     if elects in ("by-hand", "never"):
-        return unable
-    deciders = [node for nodes, _ in participants.needed_roles for node in nodes if node not in state.down]
+        return unable_to_lead
+    controllers = [node for nodes, _ in participants.needed_roles for node in nodes if node not in state.down]
     stuck = voters & state.degraded
-    for node in unable - state.down:
-        if any(state.connected(host(node), host(decider)) for decider in deciders):
+    for node in unable_to_lead - state.down:
+        if any(state.connected(host(node), host(controller)) for controller in controllers):
             stuck |= {node}
     return stuck
 

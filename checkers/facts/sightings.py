@@ -39,12 +39,13 @@ class Sightings:
         return [extent.index for extent in self.extents if extent.t_asked in with_them or extent.time in without_them]
 
     def left_during_sleep_of(self, command: Window) -> Mask:
-        """Mark the messages that left the queue while a command was asleep all the time."""
+        """Mark the messages that a command cannot have deleted, since its process was asleep from when they were last
+        seen until they were gone. Each snapshot of the queue (extent) records since when it had slept."""
         asleep = [extent for extent in self.extents if command.id in extent.asleep_since]
         end_by_begin = {extent.asleep_since[command.id]: extent.time for extent in asleep}
         has_left = np.zeros(len(self.gone_by), dtype=bool)
-        for begin, end in end_by_begin.items():
-            has_left |= (begin <= self.intact_until) & (self.gone_by <= end)
+        for sleep_begin, sleep_end in end_by_begin.items():
+            has_left |= (sleep_begin <= self.intact_until) & (self.gone_by <= sleep_end)
         return has_left
 
 
@@ -62,19 +63,34 @@ def sightings_of(
     sightings = comparison.sightings
     # A consumer's library may deliver from its buffer what the queue no longer has, so extents are preferred.
     read_at = queue.last_reads(with_consumers=not extents)
-    np.maximum(sightings.intact_until, np.where(read_at < sightings.gone_by, read_at, -1), out=sightings.intact_until)
+    read_before_gone_at = np.where(read_at < sightings.gone_by, read_at, -1)
+    np.maximum(sightings.intact_until, read_before_gone_at, out=sightings.intact_until)
     return sightings
 
 
 def _overlapped_by_later(extents: Sequence[RecordedExtent]) -> set[int]:
     """Return the event indices of the queue snapshots that ended after a later one had already been requested."""
     overlapped = set()
-    next_asked = int(NEVER)
+    next_request_time = int(NEVER)
     for extent in reversed(extents):
-        if next_asked < extent.time:
+        if next_request_time < extent.time:
             overlapped.add(extent.index)
-        next_asked = min(next_asked, extent.t_asked)
+        next_request_time = min(next_request_time, extent.t_asked)
     return overlapped
+
+
+def _initial_sightings(queue: StoredMessages, extents: Sequence[RecordedExtent]) -> Sightings:
+    """Return sightings in which no message is gone. Nothing is lost before it is stored, so each message counts as
+    intact until the last snapshot of the queue (extent) before that, or until -1 without one."""
+    snapshot_times = np.array([-1, *sorted(extent.t_asked for extent in extents)], dtype=np.int64)
+    stored_at = np.where(queue.answered < NEVER, queue.answered, queue.sent)
+    previous_snapshot = np.searchsorted(snapshot_times, stored_at) - 1
+    return Sightings(
+        extents=extents,
+        intact_until=snapshot_times[previous_snapshot],
+        gone_by=np.full_like(stored_at, NEVER),
+        uncounted_by=np.full_like(stored_at, NEVER),
+    )
 
 
 class _Comparison:
@@ -86,20 +102,13 @@ class _Comparison:
         """Prepare to compare a queue's messages with its snapshots (`extents`). At first no message counts as gone."""
         self._queue = queue
         self._expiry = expiry
-        asked = np.array([-1, *sorted(extent.t_asked for extent in extents)], dtype=np.int64)
-        stored = np.where(queue.answered < NEVER, queue.answered, queue.sent)
-        self.sightings = Sightings(
-            extents=extents,
-            intact_until=asked[np.searchsorted(asked, stored) - 1],  # nothing is lost before its acknowledgement
-            gone_by=np.full_like(stored, NEVER),
-            uncounted_by=np.full_like(stored, NEVER),
-        )
-        self._replaced = queue.replaced_at()
-        self._rewound = queue.rewound_at()
-        self._jumped = queue.jumped_at(faults)
-        self._leaves_from, self._leaves_by = queue.consumption_span()
-        self._is_missing = ~queue.logs.drained[queue.values] & (self._leaves_by == NEVER)
-        self._rows = np.zeros(0, dtype=np.int64)  # of the messages that are sent, and not known to be trimmed
+        self.sightings = _initial_sightings(queue, extents)
+        self._overwritten_at = queue.replaced_at()
+        self._truncated_at = queue.rewound_at()
+        self._offsets_jumped_at = queue.jumped_at(faults)
+        self._consumed_from, self._consumed_by = queue.consumption_span()
+        self._is_finally_missing = ~queue.logs.drained[queue.values] & (self._consumed_by == NEVER)
+        self._queued_rows = np.zeros(0, dtype=np.int64)  # of the messages that are sent, and not known to be trimmed
         self._sent_count = 0
         self._overlapped = _overlapped_by_later(extents)
         self._fault_free_extents: list[RecordedExtent] = []  # the extents with positions that no fault has met
@@ -109,79 +118,123 @@ class _Comparison:
 
         During a fault it may come from a node that is behind the others, so a low end or count proves nothing then.
         """
-        sent_count = int(np.searchsorted(self._queue.sent, extent.time))
-        self._rows = np.append(self._rows, np.arange(self._sent_count, sent_count))
-        self._sent_count = sent_count
+        self._enqueue_sent_before(extent.time)
         if self._queue.has_positions and extent.first is not None and extent.end is not None:
             rows = self._between_ends(extent, extent.first, extent.end, is_fault_free=is_fault_free)
-            if extent.count is None:  # the ends do not show when a message has left from between them
-                may_be_in_hole = self._queue.follows_survivor[rows] | (self._jumped[rows] <= extent.time)
-                rows = rows[~(self._is_missing[rows] & may_be_in_hole)]
-            if extent.count is None or extent.count == extent.end - extent.first:
-                may_be_cut_off = self._is_missing[rows] & (self._rewound[rows] <= extent.time)
-                self._note_present(rows[~may_be_cut_off], extent)
+            count_shows_holes = extent.count is not None and extent.count != extent.end - extent.first
+            if not count_shows_holes:
+                self._note_present(self._proven_by_offsets(rows, extent), extent)
                 return
         else:
-            if not self._queue.history.meta.claims.consuming_removes:  # there, an expiry depends on the backlog
-                self._rows = self._rows[self._expiry[self._rows] > extent.time]
-            rows = self._rows
+            self._forget_expired(extent.time)
+            rows = self._queued_rows
         if extent.values is not None:
             self._compare_values(rows, extent, extent.values, is_fault_free=is_fault_free)
         elif extent.count is not None:
-            rows = rows[self.sightings.gone_by[rows] > extent.t_asked]
-            self._compare_count(rows, extent, extent.count, is_fault_free=is_fault_free)
+            not_yet_gone = rows[self.sightings.gone_by[rows] > extent.t_asked]
+            self._compare_count(not_yet_gone, extent, extent.count, is_fault_free=is_fault_free)
 
-    def _between_ends(self, extent: RecordedExtent, first: int, end: int, *, is_fault_free: bool) -> Int:
+    def _enqueue_sent_before(self, time: int) -> None:
+        """Add the messages that were sent since the last call and before `time` to those that the queue may hold."""
+        sent_count = int(np.searchsorted(self._queue.sent, time))
+        self._queued_rows = np.append(self._queued_rows, np.arange(self._sent_count, sent_count))
+        self._sent_count = sent_count
+
+    def _forget_expired(self, time: int) -> None:
+        """Stop tracking the messages that may have expired by `time`. A queue from which consuming removes messages
+        keeps them all, since an expiry depends on the backlog there."""
+        if not self._queue.history.meta.claims.consuming_removes:
+            is_unexpired = self._expiry[self._queued_rows] > time
+            self._queued_rows = self._queued_rows[is_unexpired]
+
+    def _proven_by_offsets(self, rows: Int, snapshot: RecordedExtent) -> Int:
+        """Of the messages between a snapshot's first and last offset (`rows`), return those that were certainly there.
+
+        One that is missing in the end is left out if the log had been truncated below it, or may have had a hole there.
+        """
+        may_be_gone = self._truncated_at[rows] <= snapshot.time
+        if snapshot.count is None:  # only a count rules out holes
+            may_be_in_hole = self._queue.follows_survivor[rows] | (self._offsets_jumped_at[rows] <= snapshot.time)
+            may_be_gone |= may_be_in_hole
+        is_doubtful = self._is_finally_missing[rows] & may_be_gone
+        present: Int = rows[~is_doubtful]
+        return present
+
+    def _between_ends(
+        self, snapshot: RecordedExtent, first_offset: int, end_offset: int, *, is_fault_free: bool
+    ) -> Int:
         """Note the messages that are gone from either end of the queue, and return the rows of those in between.
 
         The end may lag behind the acknowledgements, so it shows a removal only if it has moved back. If the
         beginning moves back, messages have become visible, for example those of a transaction that was open.
         """
         queue = self._queue
-        previous = next((other for other in reversed(self._fault_free_extents) if other.time <= extent.t_asked), extent)
-        if is_fault_free and first < (previous.first or 0):
-            self._rows = np.arange(self._sent_count)
-        is_trimmed = queue.place[self._rows] < first
-        self._note_gone(self._rows[is_trimmed], extent)
-        rows = self._rows[~is_trimmed]
-        # A reading that overlaps this one may still count the trimmed messages.
-        self._rows = self._rows[~is_trimmed | (extent.index in self._overlapped)]
-        is_inside = (queue.place[rows] < end) & (self._replaced[rows] > extent.time)
-        if is_fault_free and end < (previous.end or 0):
-            self._note_gone(rows[~is_inside & (queue.answered[rows] < extent.t_asked)], extent)
+        previous = self._previous_fault_free(snapshot)
+        if is_fault_free and first_offset < (previous.first or 0):
+            self._queued_rows = np.arange(self._sent_count)
+        rows = self._trim_below(first_offset, snapshot)
+        is_inside = (queue.place[rows] < end_offset) & (self._overwritten_at[rows] > snapshot.time)
+        if is_fault_free and end_offset < (previous.end or 0):
+            was_acknowledged = queue.answered[rows] < snapshot.t_asked
+            self._note_gone(rows[was_acknowledged & ~is_inside], snapshot)
         if is_fault_free:
-            self._fault_free_extents.append(extent)
+            self._fault_free_extents.append(snapshot)
         inside: Int = rows[is_inside]
         return inside
 
-    def _compare_values(self, rows: Int, extent: RecordedExtent, values: Sequence[str], *, is_fault_free: bool) -> None:
+    def _previous_fault_free(self, snapshot: RecordedExtent) -> RecordedExtent:
+        """Return the last fault-free snapshot that was answered before this one was requested, or else this one."""
+        earlier = (other for other in reversed(self._fault_free_extents) if other.time <= snapshot.t_asked)
+        return next(earlier, snapshot)
+
+    def _trim_below(self, first_offset: int, snapshot: RecordedExtent) -> Int:
+        """Note the messages below a snapshot's first offset as gone, and return the rows of the others."""
+        is_trimmed = self._queue.place[self._queued_rows] < first_offset
+        self._note_gone(self._queued_rows[is_trimmed], snapshot)
+        remaining: Int = self._queued_rows[~is_trimmed]
+        if snapshot.index not in self._overlapped:  # a concurrent snapshot may still count the trimmed messages
+            self._queued_rows = self._queued_rows[~is_trimmed]
+        return remaining
+
+    def _compare_values(
+        self, rows: Int, snapshot: RecordedExtent, values: Sequence[str], *, is_fault_free: bool
+    ) -> None:
         """Note the messages in `rows` as present if a snapshot of the queue lists them in `values`. If no fault was
         active, note the others as gone, provided that they were acknowledged before and are missing in the end."""
         queue = self._queue
-        is_held = np.isin(queue.values[rows], [queue.history.value_numbers.get(value, -1) for value in values])
-        self._note_present(rows[is_held], extent)
+        is_listed = np.isin(queue.values[rows], [queue.history.value_numbers.get(value, -1) for value in values])
+        self._note_present(rows[is_listed], snapshot)
         if is_fault_free:
-            is_owed = self._is_missing[rows] & (queue.answered[rows] < extent.t_asked)
-            self._note_gone(rows[is_owed & ~is_held], extent)
+            is_acknowledged_and_missing = self._is_finally_missing[rows] & (queue.answered[rows] < snapshot.t_asked)
+            self._note_gone(rows[is_acknowledged_and_missing & ~is_listed], snapshot)
 
-    def _compare_count(self, rows: Int, extent: RecordedExtent, count: int, *, is_fault_free: bool) -> None:
+    def _compare_count(self, rows: Int, snapshot: RecordedExtent, count: int, *, is_fault_free: bool) -> None:
         """Note what the message `count` in a snapshot of the queue proves about the messages in `rows`.
 
         A full count shows that all were present. Without a fault, a count that leaves no room for those missing in the
         end shows that they were gone, and one in between only that some message was.
         """
+        unconsumed = rows[self._consumed_by[rows] >= snapshot.t_asked - ACKNOWLEDGING_NS]
+        if count >= len(unconsumed):
+            self._note_present(unconsumed, snapshot)
+        elif is_fault_free:
+            expected = self._expected_in(snapshot, rows)
+            is_missing = self._is_finally_missing[expected]
+            is_acknowledged = self._queue.logs.promised[self._queue.values[expected]]
+            if count <= np.count_nonzero(~is_missing):
+                self._note_gone(expected[is_missing], snapshot)
+            elif count < np.count_nonzero(is_acknowledged):
+                np.minimum.at(self.sightings.uncounted_by, expected, snapshot.time)
+
+    def _expected_in(self, snapshot: RecordedExtent, rows: Int) -> Int:
+        """Return those of the messages in `rows` that a snapshot of the queue should count: acknowledged before it, and
+        not yet consumed. Those that may have expired while a consumer was handling them are left out."""
         queue = self._queue
-        possible = rows[self._leaves_by[rows] >= extent.t_asked - ACKNOWLEDGING_NS]
-        expected = rows[(queue.answered[rows] < extent.t_asked) & (self._leaves_from[rows] > extent.time)]
-        # A limit may remove a message from a work queue while a consumer is handling it.
-        may_have_expired = np.maximum(self._expiry[expected], queue.received[expected]) <= extent.time
-        expected = expected[~may_have_expired | (self._leaves_by[expected] == NEVER)]
-        if count >= len(possible):
-            self._note_present(possible, extent)
-        elif is_fault_free and count <= np.count_nonzero(~self._is_missing[expected]):
-            self._note_gone(expected[self._is_missing[expected]], extent)
-        elif is_fault_free and count < np.count_nonzero(queue.logs.promised[queue.values[expected]]):
-            np.minimum.at(self.sightings.uncounted_by, expected, extent.time)
+        waiting = rows[(queue.answered[rows] < snapshot.t_asked) & (self._consumed_from[rows] > snapshot.time)]
+        may_have_expired_in_handling = np.maximum(self._expiry[waiting], queue.received[waiting]) <= snapshot.time
+        is_never_consumed = self._consumed_by[waiting] == NEVER
+        expected: Int = waiting[is_never_consumed | ~may_have_expired_in_handling]
+        return expected
 
     def _note_present(self, rows: Int, extent: RecordedExtent) -> None:
         """Note that a snapshot of the queue had these messages, which refutes earlier signs that they were gone."""

@@ -34,19 +34,25 @@ def possible_splits(facts: Facts, group: str) -> list[tuple[int, int]]:
         return []
     spans = []
     for fault in facts.windows:
-        if not (fault.injected.holds and fault.has(*SPLITTING, Effect.DEGRADES_NETWORK) and fault.touches(nodes)):
+        may_split = fault.injected.holds and fault.has(*SPLITTING, Effect.DEGRADES_NETWORK) and fault.touches(nodes)
+        if not may_split:
             continue
         fault_end = last_effect(fault)
-        overlaps = leader_overlaps(facts, group)
-        overlap_ends = [one.end for one in overlaps if fault.inject_begin <= one.begin <= fault_end + GRACE_NS]
-        separates = fault.has(Effect.FREEZES_PROCESS) or any(nodes.issuperset(pair) for pair in fault.cut or ())
-        if overlap_ends or separates:
-            spans.append((fault.inject_begin, max([fault_end, *overlap_ends]) + SETTLING_NS))
+        two_leaders_until = _ends_of_overlaps(facts, group, fault.inject_begin, fault_end + GRACE_NS)
+        cuts_replicas_apart = any(nodes.issuperset(pair) for pair in fault.cut or ())
+        if two_leaders_until or cuts_replicas_apart or fault.has(Effect.FREEZES_PROCESS):
+            spans.append((fault.inject_begin, max([fault_end, *two_leaders_until]) + SETTLING_NS))
     return spans
+
+
+def _ends_of_overlaps(facts: Facts, group: str, since: int, until: int) -> list[int]:
+    """Return the end of each period with two leaders in a group that began between `since` and `until`."""
+    return [overlap.end for overlap in leader_overlaps(facts, group) if since <= overlap.begin <= until]
 
 
 def leader_overlaps(facts: Facts, group: str) -> Iterator[Overlap]:
     """Yield the times in which two nodes both reported that they led a group."""
     for earlier, later in combinations(leaderships(facts, group), 2):
         if earlier.node != later.node and later.first <= earlier.last:
-            yield Overlap((earlier.node, later.node), later.first, min(earlier.before, later.before))
+            one_had_stopped_by = min(earlier.before, later.before)
+            yield Overlap((earlier.node, later.node), begin=later.first, end=one_had_stopped_by)

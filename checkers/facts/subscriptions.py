@@ -11,6 +11,7 @@ from checkers.facts.deployments import FilterPeriod, filter_periods, first_filte
 from checkers.facts.drain import split_queue
 from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.meta import Meta
+from checkers.workload_routes import LoadTopic, Routes, Subscription
 
 ROUTING_NS: Final = 1_000_000_000
 """How long after its send a message may reach an exchange, if the producer waits for no confirmation."""
@@ -58,19 +59,32 @@ def _rejected_values(history: History, group: str, combine: Callable[..., Mask])
         if subscription is None:
             marked[values] = True
         elif subscription.labels:
-            labels = [topic.label_of(str(history.values[value])) for value in values.tolist()]
-            periods = [FilterPeriod(frozenset(subscription.labels), int(NEVER))]
-            if topic.name in routes.first_topics:
-                periods = filter_periods(history, group, subscription.labels)
+            periods = _filters_over_time(history, routes, topic, subscription)
+            rejects = _rejections_by_filter(history, topic, values, periods)
             sent = history.events.time[sends.invoked[of_topic]]
-            rejects = np.array([~np.isin(labels, list(period.labels)) for period in periods])
             applies = np.array([sent < period.until for period in periods])
             marked[values] = combine(rejects, axis=0, where=applies)
             if topic.name in routes.bound:  # new bindings change nothing for the messages that were routed before
                 is_early = _routed_by(history)[of_topic] < first_filter_change(history, group, subscription.labels)
                 marked[values[is_early]] = rejects[0, is_early]
-                marked[sends.value[of_topic & (sends.sentinel != 0)]] = subscription.topic != topic.name
+                end_markers = sends.value[of_topic & (sends.sentinel != 0)]
+                marked[end_markers] = subscription.topic != topic.name
     return marked
+
+
+def _filters_over_time(
+    history: History, routes: Routes, topic: LoadTopic, subscription: Subscription
+) -> list[FilterPeriod]:
+    """Return the successive label filters of a subscription. They can change only for the load's first topics."""
+    if topic.name in routes.first_topics:
+        return filter_periods(history, subscription.group, subscription.labels)
+    return [FilterPeriod(frozenset(subscription.labels), int(NEVER))]
+
+
+def _rejections_by_filter(history: History, topic: LoadTopic, values: Int, filters: list[FilterPeriod]) -> Mask:
+    """Return a matrix, indexed by [filter, message], that is set where the filter rejects the message's label."""
+    labels = [topic.label_of(str(history.values[value])) for value in values.tolist()]
+    return np.array([~np.isin(labels, list(period.labels)) for period in filters])
 
 
 def _routed_by(history: History) -> Int:
@@ -92,11 +106,12 @@ def are_between_filters(history: History, rows: Int) -> bool:
     if routes is None or any(subscribed_sends(history, group)[rows].any() for group in routes.groups):
         return False
     topic = routes.topics[0]
-    labels = {topic.label_of(str(history.values[value])) for value in history.sends.value[rows].tolist()}
+    unclaimed_labels = {topic.label_of(str(history.values[value])) for value in history.sends.value[rows].tolist()}
     for subscription in routes.subscriptions:
         if subscription.topic == topic.name:
-            labels -= filter_periods(history, subscription.group, subscription.labels)[-1].labels
-    return not labels
+            final_filter = filter_periods(history, subscription.group, subscription.labels)[-1]
+            unclaimed_labels -= final_filter.labels
+    return not unclaimed_labels
 
 
 def member_threads(meta: Meta, group: str, topics: set[str]) -> frozenset[int] | None:

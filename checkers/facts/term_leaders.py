@@ -11,6 +11,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.facts import Facts
+from checkers.facts.observations import Status
 from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.meta import Meta
 
@@ -170,11 +171,7 @@ def _combined(old: Claim, new: Claim) -> Claim:
 
 def _status_claims(facts: Facts, acks: Acks) -> Iterator[Claim]:
     """Yield a claim for each status answer in which a node says that it leads."""
-    # Between masters and slaves, the answers to sends are the evidence if they carry an epoch, and the status answers
-    # if they do not (RocketMQ releases). Where a controller appoints masters, both are.
-    answers_have_terms = bool((acks.term >= 0).any()) and facts.history.meta.abilities.acknowledgements_name_term
-    appointed = () if answers_have_terms else facts.observed.appointed
-    for status in (*facts.observed.statuses, *appointed):
+    for status in _statuses_as_evidence(facts, acks):
         if status.leads and status.term is not None:
             interval = (status.asked, status.time)
             kind = SERVING if status.serving else STATUS
@@ -188,6 +185,14 @@ def _status_claims(facts: Facts, acks: Acks) -> Iterator[Claim]:
                 count=1,
                 ops=(status.index,),
             )
+
+
+def _statuses_as_evidence(facts: Facts, acks: Acks) -> tuple[Status, ...]:
+    """Return the status answers that count as evidence of who led. Those of plain masters and slaves (`appointed`)
+    count only if acknowledgements carry no term, as in RocketMQ releases. Under a controller, both count."""
+    acks_have_terms = bool((acks.term >= 0).any()) and facts.history.meta.abilities.acknowledgements_name_term
+    appointed = () if acks_have_terms else facts.observed.appointed
+    return (*facts.observed.statuses, *appointed)
 
 
 def _election_claims(facts: Facts) -> Iterator[Claim]:
@@ -251,7 +256,8 @@ def timeline(evidence: Sequence[Claim]) -> Mapping[str, list[Term]]:
 
 
 def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
-    """Combine all claims about one term of a group."""
+    """Summarise the evidence about one term of a group: who led it, from when to when (`first`, `last`), and from when
+    to when the leader served clients (`served`, `seen`)."""
     leaders = sorted({claim.node for claim in evidence})
     kinds = sorted({claim.kind for claim in evidence})
     ack_count = sum(claim.count for claim in evidence if claim.kind == ACK)

@@ -42,9 +42,8 @@ def send_text(history: History, row: int) -> str:
     """Describe one send: which process sent what and when, and what it was answered."""
     sends = history.sends
     value = value_text(history, int(sends.value[row]))
-    begun = (
-        f"process {int(sends.process[row])} sent {value} at {seconds_text(history.time_of(int(sends.invoked[row])))}"
-    )
+    sent_at = history.time_of(int(sends.invoked[row]))
+    begun = f"process {int(sends.process[row])} sent {value} at {seconds_text(sent_at)}"
     if int(sends.returned[row]) < 0:
         return f"{begun} and got no answer"
     return f"{begun} and got {_answer_text(history, row)}"
@@ -63,16 +62,25 @@ def _answer_text(history: History, row: int) -> str:
     recorded (-1) are left out."""
     sends = history.sends
     latency_ms = (history.time_of(int(sends.returned[row])) - history.time_of(int(sends.invoked[row]))) / 1e6
-    status = int(sends.status[row])
-    outcome = history.statuses[status] if status >= 0 else _OUTCOMES[TYPES[int(sends.type[row])]]
-    if outcome in (SEND_OK, "ok") and not history.meta.words.acknowledgement:
-        outcome = history.meta.words.an_acknowledgement
+    outcome = _outcome_text(history, row)
     node, offset, epoch, error = (int(column[row]) for column in (sends.node, sends.offset, sends.epoch, sends.error))
     by = f" from {history.nodes[node]}" if node >= 0 else ""
     place = f" at {history.meta.words.position} {offset}" if offset >= 0 else ""
     term = f", epoch {term_text(epoch)}" if epoch >= 0 else ""
     cause = f" ({history.errors[error]})" if error >= 0 else ""
     return f"{outcome}{by}{place}{term}{cause} after {latency_ms:.1f} ms"
+
+
+def _outcome_text(history: History, row: int) -> str:
+    """Return the status in the answer to a send, or else its outcome in words. A system without a status like SEND_OK
+    has its own phrase for a success."""
+    sends = history.sends
+    vocabulary = history.meta.words
+    status = int(sends.status[row])
+    outcome = history.statuses[status] if status >= 0 else _OUTCOMES[TYPES[int(sends.type[row])]]
+    if outcome in (SEND_OK, "ok") and not vocabulary.acknowledgement:
+        return vocabulary.an_acknowledgement
+    return outcome
 
 
 def describe_event(history: History, index: int) -> dict[str, Any]:
@@ -144,19 +152,19 @@ def _offset_and_value(history: History, entry: int) -> str:
     return f"{int(entries.offset[entry])}: {value_text(history, int(entries.value[entry]))}"
 
 
-def _observation_text(f: str, value: Any) -> str:
+def _observation_text(event_name: str, value: Any) -> str:
     """Render the answer of a node or a name server; empty for any other event."""
     if not isinstance(value, dict):
         return ""
-    if f == "status" and value.get("answered") is not False:
-        places = [f"{name} {value[name]}" for name in ("begin", "commit", "durable", "end") if name in value]
-        return f"{value.get('node')} says: {value.get('role')} of term {value.get('term')}; {', '.join(places)}"
-    if f == "status":
+    if event_name == "status" and value.get("answered") is not False:
+        offsets = [f"{name} {value[name]}" for name in ("begin", "commit", "durable", "end") if name in value]
+        return f"{value.get('node')} says: {value.get('role')} of term {value.get('term')}; {', '.join(offsets)}"
+    if event_name == "status":
         return f"{value.get('node')} does not answer"
-    if f == "election":
+    if event_name == "election":
         whom = f" to {value['to']}" if value.get("to") else ""
         return f"{value.get('node')} logs: {value.get('event')}{whom}, term {value.get('term')}"
-    if f == "route" and isinstance(value.get("groups"), dict):
+    if event_name == "route" and isinstance(value.get("groups"), dict):
         routes = [
             f"{name}: {listing.get('brokers')}"
             for name, listing in value["groups"].items()

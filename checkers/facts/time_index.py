@@ -20,7 +20,8 @@ class BestBefore(Generic[T]):
         self._times = [time for time, _ in ordered]
         self._best: list[T] = []
         for _, value in ordered:
-            self._best.append(self._best[-1] if self._best and rank(self._best[-1]) >= rank(value) else value)
+            best_so_far = max(self._best[-1], value, key=rank) if self._best else value
+            self._best.append(best_so_far)
 
     def before(self, time: int) -> T | None:
         """Return the best value whose time is earlier than `time`; None if there is none."""
@@ -32,8 +33,10 @@ class FirstAnswers:
     """Requests, each as the times at which it was sent and answered."""
 
     def __init__(self, requests: Iterable[tuple[int, int]]) -> None:
+        """Index (sent, answered) pairs of times, to find the first answer to any request from a given time on."""
         # With both times negated, "the highest before a time" becomes "the earliest answer to a later request".
-        self._earliest = BestBefore(((-asked, answered) for asked, answered in requests), lambda answered: -answered)
+        by_negated_send_time = ((-sent_at, answered_at) for sent_at, answered_at in requests)
+        self._earliest = BestBefore(by_negated_send_time, rank=lambda answered_at: -answered_at)
 
     def since(self, time: int) -> int | None:
         """Return the time of the first answer to a request that was sent at `time` or later; None without one."""

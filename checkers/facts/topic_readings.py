@@ -20,30 +20,25 @@ def judge_readings(history: History) -> Drain:
     is proven lost. If not, `doubts` says why. The result has the form of a run's final read."""
     reads = history.reads
     steps = read_steps(history)
-    is_reading = reads.kind == DRAIN
-    complete = np.flatnonzero(is_reading & (reads.complete == 1) & (reads.type == OK))
     topics = [split_queue(name)[0] for name in history.queues]
-    rows_by_topic: dict[str, list[int]] = {}
-    for row in complete.tolist():
-        rows_by_topic.setdefault(topics[reads.queue[row]], []).append(row)
-    count = len(history.queues)
-    decided = np.zeros(count, dtype=bool)
-    first_reading = np.full(count, -1, dtype=np.int64)
+    reads_by_topic = _complete_reads_by_topic(history, topics)
+    queue_count = len(history.queues)
+    decided = np.zeros(queue_count, dtype=bool)
+    first_reading = np.full(queue_count, -1, dtype=np.int64)
     entries: dict[int, Int] = {}
     doubts: dict[int, tuple[Doubt, ...]] = {}
     for queue, topic in enumerate(topics):
-        step = steps.get((DrainRule.READ_BACK, topic))
-        if step is None or topic not in rows_by_topic:
+        read_back = steps.get((DrainRule.READ_BACK, topic))
+        if read_back is None or topic not in reads_by_topic:
             doubts[queue] = (Doubt(None, f"the test did not look for lost messages in {topic}"),)
-        elif not step.ok:
-            doubts[queue] = (Doubt(None, step.detail),)
+        elif not read_back.ok:
+            doubts[queue] = (Doubt(None, read_back.detail),)
         else:
             decided[queue] = True
-        rows = rows_by_topic.get(topic, [])
-        first_reading[queue] = min((int(reads.invoked[row]) for row in rows), default=-1)
-        entry_rows = [np.arange(reads.start[row], reads.stop[row]) for row in rows if reads.queue[row] == queue]
-        entries[queue] = np.concatenate(entry_rows) if entry_rows else np.zeros(0, dtype=np.int64)
-    no_end_markers = np.full(count, -1, dtype=np.int64)
+        read_rows = reads_by_topic.get(topic, [])
+        first_reading[queue] = min((int(reads.invoked[row]) for row in read_rows), default=-1)
+        entries[queue] = _entries_read_from(history, queue, read_rows)
+    no_end_markers = np.full(queue_count, -1, dtype=np.int64)
     return Drain(
         steps=steps,
         decided=decided,
@@ -53,5 +48,22 @@ def judge_readings(history: History) -> Drain:
         asked=first_reading,
         unstable=(),
         excluded=frozenset(),
-        final=is_reading,
+        final=reads.kind == DRAIN,
     )
+
+
+def _complete_reads_by_topic(history: History, topic_by_queue: list[str]) -> dict[str, list[int]]:
+    """Return for each topic the rows of the reads in which the lab has successfully read a whole queue of it."""
+    reads = history.reads
+    complete = np.flatnonzero((reads.kind == DRAIN) & (reads.complete == 1) & (reads.type == OK))
+    rows_by_topic: dict[str, list[int]] = {}
+    for row in complete.tolist():
+        rows_by_topic.setdefault(topic_by_queue[reads.queue[row]], []).append(row)
+    return rows_by_topic
+
+
+def _entries_read_from(history: History, queue: int, read_rows: list[int]) -> Int:
+    """Return the rows in `history.entries` of all messages that these reads returned from one queue."""
+    reads = history.reads
+    ranges = [np.arange(reads.start[row], reads.stop[row]) for row in read_rows if reads.queue[row] == queue]
+    return np.concatenate(ranges) if ranges else np.zeros(0, dtype=np.int64)

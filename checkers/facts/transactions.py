@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 import numpy as np
@@ -39,24 +40,36 @@ class Transaction:
 def transactions_of(facts: Facts) -> list[Transaction]:
     """Return the transactions in the order of their beginnings, without those that were aborted on purpose."""
     history = facts.history
-    logs = facts.logs
     if not history.lab("transaction"):
         return []
     transactions = []
     missing = _missing(facts)
     for event in history.lab("transaction"):
         values = event.value["values"]
-        parts = []
-        for value, position in zip(values, event.value.get("inputs") or [None] * len(values), strict=True):
-            number = history.value_numbers.get(value)
-            if number is not None and (row := int(logs.sender[number])) >= 0:
-                is_missing = bool(missing[row])
-                is_there = bool(logs.seen[number]) and not is_missing
-                parts.append(Part(value, row, position, is_there, is_missing))
+        input_positions = event.value.get("inputs") or [None] * len(values)
+        parts = _sent_parts(facts, values, input_positions, missing)
         if parts:
-            outcome = {OK: "committed", FAIL: "failed"}.get(int(history.sends.type[parts[-1].row]), "unknown")
+            last_send_type = int(history.sends.type[parts[-1].row])
+            outcome = {OK: "committed", FAIL: "failed"}.get(last_send_type, "unknown")
             transactions.append(Transaction(event.value["name"], event.time, outcome, tuple(parts)))
     return transactions
+
+
+def _sent_parts(
+    facts: Facts, values: Sequence[str], input_positions: Sequence[int | None], is_missing_send: Mask
+) -> list[Part]:
+    """Return each message of a transaction that has a recorded send, with whether it is in the topic or missing."""
+    parts = []
+    for value, input_position in zip(values, input_positions, strict=True):
+        number = facts.history.value_numbers.get(value)
+        if number is None:
+            continue
+        send_row = int(facts.logs.sender[number])
+        if send_row >= 0:
+            is_missing = bool(is_missing_send[send_row])
+            is_there = bool(facts.logs.seen[number]) and not is_missing
+            parts.append(Part(value, send_row, input_position, is_there, is_missing))
+    return parts
 
 
 def _missing(facts: Facts) -> Mask:
@@ -67,13 +80,13 @@ def _missing(facts: Facts) -> Mask:
     sends = facts.history.sends
     queue = facts.send_queue
     values = sends.value.astype(np.int64)
-    has_stayed = facts.logs.drained[values]
-    is_beyond_limits = facts.retention.beyond_limits(values)
+    is_in_final_read = facts.logs.drained[values]
+    cannot_have_expired = facts.retention.beyond_limits(values)
     is_fully_read = np.append(facts.drain.decided, False)[queue]  # False is for the queue -1 (unknown)
-    missing: Mask = is_fully_read & ~has_stayed & is_beyond_limits
-    for trimmed_queue in np.unique(queue[~is_beyond_limits]).tolist():
+    missing: Mask = is_fully_read & ~is_in_final_read & cannot_have_expired
+    for trimmed_queue in np.unique(queue[~cannot_have_expired]).tolist():
         in_queue = queue == trimmed_queue
-        answers_of_survivors = sends.returned[in_queue & has_stayed & (sends.type == OK)].astype(np.int64)
+        answers_of_survivors = sends.returned[in_queue & is_in_final_read & (sends.type == OK)].astype(np.int64)
         may_precede_survivors = sends.invoked < answers_of_survivors.min(initial=NEVER)
         missing[in_queue & (sends.type != OK) & may_precede_survivors] = False
     return missing

@@ -22,13 +22,14 @@ def _single_copy(facts: Facts, group: str) -> WeakerPromise | None:
     history = facts.history
     if history.meta.groups[group].copies <= 1 or "local" not in history.acks:
         return None
-    times = _acknowledgement_times(facts, group, history.sends.ack == history.acks.index("local"))
+    has_one_copy = history.sends.ack == history.acks.index("local")
+    times = _acknowledgement_times(facts, group, has_one_copy)
     if not len(times):
         return None
     since = int(times.min())
-    steps = _steps(facts, group, Effect.PROMOTES, Effect.REMOVES_MEMBER)
-    fault = next((step.id for step in reversed(steps) if step.inject_begin <= since), "")
-    return WeakerPromise(group, copies=1, since_s=round(since / 1e9, 3), fault=fault)
+    possible_causes = _steps(facts, group, Effect.PROMOTES, Effect.REMOVES_MEMBER)
+    latest_cause = next((step.id for step in reversed(possible_causes) if step.inject_begin <= since), "")
+    return WeakerPromise(group, copies=1, since_s=round(since / 1e9, 3), fault=latest_cause)
 
 
 def _smallest_majority(facts: Facts, group: str) -> WeakerPromise | None:
@@ -61,5 +62,7 @@ def _steps(facts: Facts, group: str, *effects: Effect) -> list[Window]:
 def _acknowledgement_times(facts: Facts, group: str, wanted: Mask) -> Int:
     """Return when the group acknowledged each of the wanted sends."""
     history = facts.history
-    times: Int = history.events.time[history.sends.returned[wanted & facts.promised & sends_to(facts, group)]]
+    is_acknowledged_by_group = facts.promised & sends_to(facts, group)
+    answer_events = history.sends.returned[wanted & is_acknowledged_by_group]
+    times: Int = history.events.time[answer_events]
     return times
