@@ -80,7 +80,8 @@ class Routes(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         return tuple(subscription for subscription in self.subscriptions if subscription.group == group)
 
     def subscription_for(self, group: str, topic: str) -> Subscription | None:
-        """Return the subscription through which a group can get the messages that are sent to a topic, if any."""
+        """Return the subscription through which a group can get the messages that are sent to a topic, if any. The
+        topics in `bound` are queues behind one exchange, so a subscription to any of them counts."""
         sources = self.bound if topic in self.bound else (topic,)
         return next((one for one in self.of_group(group) if one.topic in sources), None)
 

@@ -44,7 +44,8 @@ def event_columns(table: RowTable) -> Events:
     completions = np.flatnonzero(partner >= 0)  # so far, only they point to their partners
     invocations = partner[completions]
     partner[invocations] = completions
-    position = _positions_in_time(time, is_completion=(kind != 0) & (client >= 0))
+    is_completion = (kind != 0) & (client >= 0)  # the type 0 is "invoke"; the lab and the nemesis are negative
+    position = _positions_in_time(time, is_completion)
     return Events(time=time, process=client, type=kind, f=table.get("f", np.int16), partner=partner, position=position)
 
 
@@ -53,8 +54,8 @@ def _positions_in_time(time: npt.NDArray[np.int64], is_completion: npt.NDArray[n
     as concurrent. Events that are not sorted by time keep their recorded order."""
     position = np.arange(len(time), dtype=np.int64)
     has_time_of_next = time[1:] == time[:-1]
-    misplaced = has_time_of_next & is_completion[:-1] & ~is_completion[1:]
-    if bool(misplaced.any()) and bool((time[1:] >= time[:-1]).all()):
+    completion_precedes_invocation = has_time_of_next & is_completion[:-1] & ~is_completion[1:]
+    if completion_precedes_invocation.any() and (time[1:] >= time[:-1]).all():
         order = np.lexsort((position, is_completion, time))
         position = np.empty_like(position)
         position[order] = np.arange(len(time), dtype=np.int64)
@@ -74,17 +75,30 @@ def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int
     kind = get("type", np.int8)
     key_of_event = np.full(len(events.time), -1, dtype=np.int32)
     key_of_event[list(key_of_invocation)] = list(key_of_invocation.values())
+    has_unknown_outcome = (kind == INFO) | (returned < 0)
     return Sends(
-        value=get("value", np.int32), invoked=invoked, returned=returned,
+        value=get("value", np.int32),
+        invoked=invoked,
+        returned=returned,
         begin=events.position[invoked],
-        end=np.where((kind == INFO) | (returned < 0), NEVER, events.position[returned]),
-        type=kind, process=get("process", np.int32), requested_queue=get("requested_queue", np.int32),
+        end=np.where(has_unknown_outcome, NEVER, events.position[returned]),
+        type=kind,
+        process=get("process", np.int32),
+        requested_queue=get("requested_queue", np.int32),
         queue=get("queue", np.int32),
-        offset=get("offset"), status=get("status", np.int16), ack=get("ack", np.int16),
-        flushed=get("flushed", np.int8), sentinel=get("sentinel", np.int8), node=get("node", np.int16),
-        epoch=get("epoch"), attempts=get("attempts", np.int32), intended=get("intended"),
-        error=get("error", np.int16), batch=get("batch", np.int32), key=key_of_event[invoked],
-    )  # fmt: skip
+        offset=get("offset"),
+        status=get("status", np.int16),
+        ack=get("ack", np.int16),
+        flushed=get("flushed", np.int8),
+        sentinel=get("sentinel", np.int8),
+        node=get("node", np.int16),
+        epoch=get("epoch"),
+        attempts=get("attempts", np.int32),
+        intended=get("intended"),
+        error=get("error", np.int16),
+        batch=get("batch", np.int32),
+        key=key_of_event[invoked],
+    )
 
 
 def read_columns(table: RowTable, events: Events, orderly_completions: list[int]) -> Reads:
@@ -94,15 +108,27 @@ def read_columns(table: RowTable, events: Events, orderly_completions: list[int]
     returned = get("returned", np.int32)
     kind = get("type", np.int8)
     return Reads(
-        invoked=invoked, returned=returned, begin=events.position[invoked],
+        invoked=invoked,
+        returned=returned,
+        begin=events.position[invoked],
         end=np.where(kind == INFO, NEVER, events.position[returned]),
-        type=kind, kind=get("kind", np.int8), process=get("process", np.int32), queue=get("queue", np.int32),
-        start=get("start"), stop=get("stop"), mode=get("mode", np.int8), clear=get("clear", np.int8),
-        group=get("group", np.int16), node=get("node", np.int16), requested_offset=get("requested_offset"),
-        round=get("round", np.int8), complete=get("complete", np.int8), sentinel=get("sentinel"),
+        type=kind,
+        kind=get("kind", np.int8),
+        process=get("process", np.int32),
+        queue=get("queue", np.int32),
+        start=get("start"),
+        stop=get("stop"),
+        mode=get("mode", np.int8),
+        clear=get("clear", np.int8),
+        group=get("group", np.int16),
+        node=get("node", np.int16),
+        requested_offset=get("requested_offset"),
+        round=get("round", np.int8),
+        complete=get("complete", np.int8),
+        sentinel=get("sentinel"),
         gaps_allowed=get("gaps_allowed", np.int8),
         orderly=np.isin(returned, orderly_completions).astype(np.int8),
-    )  # fmt: skip
+    )
 
 
 def entry_columns(reads: RowTable, offsets: bytearray, values: bytearray) -> Entries:
@@ -121,7 +147,11 @@ def end_columns(table: RowTable, events: Events) -> Ends:
     invoked = get("invoked", np.int32)
     returned = get("returned", np.int32)
     return Ends(
-        queue=get("queue", np.int32), length=get("length"), node=get("node", np.int16), invoked=invoked,
+        queue=get("queue", np.int32),
+        length=get("length"),
+        node=get("node", np.int16),
+        invoked=invoked,
         returned=returned,
-        begin=events.position[invoked], end=events.position[returned],
-    )  # fmt: skip
+        begin=events.position[invoked],
+        end=events.position[returned],
+    )

@@ -33,30 +33,30 @@ def call_columns(history: History, place: Int, example_lines: Collection[int], l
     the counter-example, and `late_ns` is the unit of the column `late`. The first three columns are delta-encoded.
     """
     model = history.meta.traits.model
-    reads = model.reads if model else ()
+    read_names = model.reads if model else ()
     every_call = sorted(operations_of(history, CALL), key=lambda call: call.begin)
-    fates = np.array([_fate(call, reads, example_lines) for call in every_call], dtype=np.int64)
-    places = place[[call.invoked.index for call in every_call]]
-    rows = np.flatnonzero(places >= 0)
-    calls = [every_call[row] for row in rows.tolist()]
+    outcomes = np.array([_fate(call, read_names, example_lines) for call in every_call], dtype=np.int64)
+    numbers_on_page = place[[call.invoked.index for call in every_call]]
+    visible_rows = np.flatnonzero(numbers_on_page >= 0)
+    calls = [every_call[row] for row in visible_rows.tolist()]
     nodes = NameTable()
     errors = NameTable()
     absent = [-1] * len(calls)
     sends = {
-        "operation": np.diff(places[rows], prepend=0).tolist(),
+        "operation": np.diff(numbers_on_page[visible_rows], prepend=0).tolist(),
         "value": np.diff(np.arange(len(calls)), prepend=0).tolist(),
         "offset": np.diff(absent, prepend=0).tolist(),
         "node": [nodes[call.field("node")] for call in calls],
         "error": [errors[_error_code(call)] for call in calls],
         "late": [_lateness_ns(call) // late_ns for call in calls],
-        "fate": fates[rows].tolist(),
+        "fate": outcomes[visible_rows].tolist(),
         **dict.fromkeys(("queue", "status", "term", "attempts", "cause", "held"), absent),
         "replicas": [],
     }
     return {
         "sends": sends,
-        "calls": [_text(call, reads) for call in calls],
-        "fate_counts": np.bincount(fates).tolist(),
+        "calls": [_text(call, read_names) for call in calls],
+        "fate_counts": np.bincount(outcomes).tolist(),
         "nodes": [clipped(name) for name in nodes.names],
         "errors": [clipped(name) for name in errors.names],
     }

@@ -59,11 +59,10 @@ def answer_of(line: int, client: Any, report: Mapping[str, Any]) -> Answer | Non
     request = report["Input"]
     response = report["Output"]
     revision = response.get("Revision") or 0
-    is_old_read = request["Type"] == "range" and request["Range"].get("Revision")
-    has_times = all(isinstance(report.get(name), int | float) for name in ("Call", "Return"))
-    if revision <= 0 or request["Type"] not in _LINEARIZABLE_REQUESTS or is_old_read or not has_times:
+    is_historical_read = request["Type"] == "range" and request["Range"].get("Revision")
+    if revision <= 0 or request["Type"] not in _LINEARIZABLE_REQUESTS or is_historical_read:
         return None
-    if report["Return"] < report["Call"]:  # Go's harnesses write 0 or -1 for an unknown time
+    if not _has_known_times(report):
         return None
     answer = Answer(line=line, client=client, called=report["Call"], returned=report["Return"], revision=revision)
     if request["Type"] == "range":
@@ -71,6 +70,14 @@ def answer_of(line: int, client: Any, report: Mapping[str, Any]) -> Answer | Non
     elif request["Type"] == "txn":
         _add_transaction(answer, request["Txn"], response.get("Txn") or {})
     return answer
+
+
+def _has_known_times(report: Mapping[str, Any]) -> bool:
+    """Tell whether a report has the times of its call and return. Go's harnesses write 0 or -1 for an unknown one."""
+    if not all(isinstance(report.get(name), int | float) for name in ("Call", "Return")):
+        return False
+    returns_before_call = report["Return"] < report["Call"]
+    return not returns_before_call
 
 
 def _add_reads(answer: Answer, result: Mapping[str, Any]) -> None:
@@ -91,8 +98,14 @@ def _add_transaction(answer: Answer, request: Mapping[str, Any], response: Mappi
         answer.met_conditions = expected
     elif len(expected) == len(conditions):  # otherwise a condition of another kind may have failed
         answer.failed_conditions = expected
-    results = iter(response.get("Results") or ())
-    for operation in request.get("OperationsOnFailure" if has_failed else "OperationsOnSuccess") or ():
+    executed = request.get("OperationsOnFailure" if has_failed else "OperationsOnSuccess") or ()
+    _add_operations(answer, executed, iter(response.get("Results") or ()))
+
+
+def _add_operations(answer: Answer, operations: Sequence[Any], results: Iterator[Any]) -> None:
+    """Add to `answer` the keys that the operations of an etcd transaction put, deleted, and read at the current
+    revision. `results` has their results in the same order."""
+    for operation in operations:
         result = next(results, None) or {}
         kind = operation.get("Type")
         if kind == "put-operation":
@@ -127,13 +140,7 @@ def revision_anomalies(answers: Sequence[Answer]) -> list[FileAnomaly]:
 def _against_real_time(by_call: Sequence[Answer]) -> Iterator[FileAnomaly]:
     """Yield an anomaly for each request that found an older revision than one that had been returned before its
     call."""
-    not_yet_returned = sorted(by_call, key=lambda answer: answer.returned, reverse=True)
-    highest: Answer | None = None
-    for answer in by_call:
-        while not_yet_returned and not_yet_returned[-1].returned < answer.called:
-            earlier = not_yet_returned.pop()
-            if highest is None or earlier.revision > highest.revision:
-                highest = earlier
+    for answer, highest in _with_highest_earlier(by_call):
         if highest is None or answer.revision_before >= highest.revision:
             continue
         after = f"after process {highest.client} had got revision {highest.revision}"
@@ -141,6 +148,19 @@ def _against_real_time(by_call: Sequence[Answer]) -> Iterator[FileAnomaly]:
             yield _anomaly(GOES_BACK, answer, f"got revision {answer.revision} {after}", highest)
         else:
             yield _anomaly(REUSED, answer, f"got revision {answer.revision} for a change that began {after}", highest)
+
+
+def _with_highest_earlier(by_call: Sequence[Answer]) -> Iterator[tuple[Answer, Answer | None]]:
+    """Pair each answer with the one of the highest revision that had returned before its call; None if none had. The
+    answers are sorted by the times of their calls."""
+    not_yet_returned = sorted(by_call, key=lambda answer: answer.returned, reverse=True)
+    highest: Answer | None = None
+    for answer in by_call:
+        while not_yet_returned and not_yet_returned[-1].returned < answer.called:
+            earlier = not_yet_returned.pop()
+            if highest is None or earlier.revision > highest.revision:
+                highest = earlier
+        yield answer, highest
 
 
 class _Changes:
@@ -163,7 +183,8 @@ class _Changes:
                 yield _anomaly(REUSED, answer, text, first)
 
     def contradictions(self, answer: Answer) -> Iterator[FileAnomaly]:
-        """Yield the anomalies of the keys' revisions that one request has read, or has had as conditions."""
+        """Yield an anomaly for each key that a request read or successfully compared with a revision that it cannot
+        have had, and one if the request's comparisons failed although all of them were true."""
         for key, revision in answer.read:
             yield from self._refutation(WRONG_MOD_REVISION, answer, "read", key, revision)
         for key, revision in answer.met_conditions:

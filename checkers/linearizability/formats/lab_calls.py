@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from checkers.history.calls import CALL, REJECTED, is_rejection
 from checkers.history.columns import History
+from checkers.history.rare_operations import Operation as RecordedOperation
 from checkers.history.rare_operations import operations_of
 from checkers.linearizability.formats.calls import Call, RawHistory
 from checkers.linearizability.formats.fields import normalized
@@ -40,28 +41,32 @@ def recorded_calls(history: History, keys: Collection[str | None] | None = None)
     """Return the calls of a run, or those on some `keys`, in the order of their invocations. Lines count from 1."""
     if keys is not None:
         history = replace(history, other_events={CALL: [event for event in history.lab(CALL) if event.key in keys]})
-    calls = []
-    for recorded in operations_of(history, CALL):
-        invoked = recorded.invoked
-        name, argument = invoked.value
-        call = Call(name, recorded.process, recorded.begin, invoked.index + 1, argument)
-        call.key = int(invoked.key) if invoked.key and invoked.key_is_number else invoked.key
-        call.time = invoked.time
-        call.node = recorded.field("node")
-        calls.append(call)
-        if (returned := recorded.returned) is None:
-            continue
-        call.completed_line = returned.index + 1
-        call.completed_time = returned.time
-        if returned.type == "ok":
-            call.kind = OK
-            call.completed = recorded.end
-            call.result = returned.value[1]
-        elif returned.type == "fail":
-            call.kind = FAIL
-            call.completed = recorded.end
-            call.error = None if is_rejection(returned) else f"not {REJECTED}"
+    calls = [_as_call(recorded) for recorded in operations_of(history, CALL)]
     return sorted(calls, key=attrgetter("invoked"))
+
+
+def _as_call(recorded: RecordedOperation) -> Call:
+    """Convert a run's invocation and completion events to the `Call` that the linearizability checker reads."""
+    invoked = recorded.invoked
+    name, argument = invoked.value
+    call = Call(name, recorded.process, recorded.begin, invoked.index + 1, argument)
+    call.key = int(invoked.key) if invoked.key and invoked.key_is_number else invoked.key
+    call.time = invoked.time
+    call.node = recorded.field("node")
+    returned = recorded.returned
+    if returned is None:
+        return call
+    call.completed_line = returned.index + 1
+    call.completed_time = returned.time
+    if returned.type == "ok":
+        call.kind = OK
+        call.completed = recorded.end
+        call.result = returned.value[1]  # the value is [name, result]
+    elif returned.type == "fail":
+        call.kind = FAIL
+        call.completed = recorded.end
+        call.error = None if is_rejection(returned) else f"not {REJECTED}"
+    return call
 
 
 def name_in_model(name: str, model: str) -> str:
@@ -97,6 +102,7 @@ class _ModelByKey:
     its pure operations, whose orders the search need not try."""
 
     def __init__(self, model: Any, reads: tuple[str, ...]) -> None:
+        """Wrap a user's model. Unless it says which operations change nothing (`pure`), these are the `reads`."""
         self._model = model
         if reads and not hasattr(model, "pure"):
             self.pure = lambda operation: operation.f in reads

@@ -56,12 +56,12 @@ def call_section(verdict: Verdict, facts: Facts) -> QueueSection:
     result = call_result_of(record)
     if record is None or result is None:
         return QueueSection([])
-    word = record.valid.word
+    validity = record.valid.word
     entry = QueueResult(
         name=result.model,
-        verdict=word,
+        verdict=validity,
         operations=record.counts["operations"],
-        headline=result.anomaly or HEADLINES[word],
+        headline=result.anomaly or HEADLINES[validity],
         sentence=record.anomalies[0].text if result.anomaly else "; ".join(record.reasons),
         example=example_of_run(verdict),
         scope=WHOLE_VIEW,
@@ -79,14 +79,16 @@ def _with_view(entry: QueueResult, result: CallResult, facts: Facts) -> QueueRes
     calls = _calls_to_show(result, facts)
     if model is None or not 0 < len(calls) <= KEY_OPERATIONS_MAX:
         return entry
-    history = History(model_operations(calls, model if isinstance(model, str) else None).operations)
+    built_in_model = model if isinstance(model, str) else None
+    history = History(model_operations(calls, built_in_model).operations)
     checked = CheckedHistory(history, model, check(history, model, budget=BUDGET), {"budget": BUDGET})
     if checked.decision.verdict != ("invalid" if result.anomaly else "valid"):
         return entry  # the time did not suffice, or the user's model relates several keys
     example = _counter_example(result, entry.sentence, history.operations)
     excerpt = ViewerData(checked, example, faults_of_run(facts), tries=TRIES).excerpt(OPERATIONS_IN_VIEWS)
+    operation_count = len(excerpt.data["operations"]["key"])
     of_key = "" if calls[0].key is None else f" of the key {calls[0].key}"
-    scope = f"The view has {len(excerpt.data['operations']['key']):,} operations{of_key}. {WHOLE_VIEW}"
+    scope = f"The view has {operation_count:,} operations{of_key}. {WHOLE_VIEW}"
     return replace(entry, scope=scope, data=pack_data(excerpt.data))
 
 
