@@ -27,7 +27,8 @@ def brief_advice_lines(candidate: Candidate, width: int) -> Iterator[str]:
 
 
 def _instruction_lines(step: AdviceStep, width: int) -> Iterator[str]:
-    """Yield how to apply a step. Changes such as more nodes have details that the patch's instructions lack."""
+    """Yield the terminal lines that say how to apply a step of the advice: its manual edits, such as adding nodes, and
+    then its patch's instructions. A step without a usable patch is shown as a diff."""
     patch = step.patch
     if patch is None or not (patch.path or patch.steps):
         yield from _change_lines(step, width)
@@ -40,9 +41,9 @@ def _instruction_lines(step: AdviceStep, width: int) -> Iterator[str]:
 def _defects_text(step: AdviceStep) -> str:
     """Return a warning about the known defects of a step; empty if its patch's instructions already name them all."""
     instructions = step.patch.instructions() if step.patch else []
-    shown = " ".join(instruction.text for instruction in instructions)
+    instruction_text = " ".join(instruction.text for instruction in instructions)
     defects = [exposure.loss for exposure in step.defects]
-    if all(f"{defect.id}`" in shown for defect in defects):
+    if all(f"{defect.id}`" in instruction_text for defect in defects):
         return ""
     return f"Even with this step, messages may be lost by {defects_phrase(defects)}."
 

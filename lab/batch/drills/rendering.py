@@ -38,12 +38,14 @@ def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
 
 def _outage_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
     """Yield the phrases that say what was down in a drill and for how long, or that nothing was."""
-    if avoided := figures.avoided_outage:
+    avoided = figures.avoided_outage  # of a broker group that producers routed around
+    if avoided:
         yield phrases.groups_down.format(groups=avoided.group, time=f"{avoided.seconds:.1f} s")
     if figures.outage_s is None:
         return
     at_least_s, at_most_s = figures.outage_s
-    if not at_least_s and at_most_s is not None:
+    producers_saw_no_outage = not at_least_s and at_most_s is not None
+    if producers_saw_no_outage:
         if not avoided:
             yield phrases.no_outage
         return

@@ -13,15 +13,18 @@ def coverage_rows(result: RealSearchResult) -> Iterator[tuple[str, str]]:
     not."""
     situations = result.tried.situations
     workloads = result.tried.workloads
-    yield from (("occurred", f"{one.title} ({many(one.runs, 'run')})") for one in situations if one.runs)
-    missing = [one for one in situations if not one.runs and not one.left_out]
-    yield from (("never", f"{one.title} ({render_absence(one)})") for one in missing)
-    left_out = [(one.id, one.left_out) for one in situations if not one.runs and one.left_out]
-    yield from (("left out", line) for line in _by_reason(left_out))
-    yield from (("workloads", _render_runs(one)) for one in workloads if one.runs)
-    unused = [(one.name, render_omission(one)) for one in workloads if not one.runs]
-    yield from (("not run", line) for line in _by_reason(unused))
-    yield from (("limits", sentence) for sentence in limit_sentences(result))
+    absent = [situation for situation in situations if not situation.runs]
+    texts_by_label = {
+        "occurred": [f"{one.title} ({many(one.runs, 'run')})" for one in situations if one.runs],
+        "never": [f"{one.title} ({render_absence(one)})" for one in absent if not one.left_out],
+        "left out": _by_reason((one.id, one.left_out) for one in absent if one.left_out),
+        "workloads": [_render_runs(one) for one in workloads if one.runs],
+        "not run": _by_reason((one.name, render_omission(one)) for one in workloads if not one.runs),
+        "limits": list(limit_sentences(result)),
+    }
+    for label, texts in texts_by_label.items():
+        for text in texts:
+            yield label, text
 
 
 def render_absence(situation: SituationCoverage) -> str:

@@ -36,15 +36,15 @@ def dropped_faults(runs: Sequence[SearchRun]) -> dict[str, str]:
     Crashes at file operations do not count, since the search tries each kind of those only once anyway.
     """
     dropped: dict[str, str] = {}
-    counted: list[SearchRun] = []
+    evidence_runs: list[SearchRun] = []
     for run in runs:
-        if run.is_repetition or run.outcome.file_operations or not _faults_of(run).isdisjoint(dropped):
+        if run.is_repetition or run.outcome.file_operations or any(kind in dropped for kind in _faults_of(run)):
             continue
-        counted.append(run)
+        evidence_runs.append(run)
         for defect in run.outcome.known_losses:
-            if fault := _fault_that_shows(defect, counted):
+            if fault := _likely_trigger(defect, evidence_runs):
                 dropped[fault] = defect
-                counted = [other for other in counted if fault not in _faults_of(other)]
+                evidence_runs = [other for other in evidence_runs if fault not in _faults_of(other)]
     return dropped
 
 
@@ -64,7 +64,7 @@ def _faults_of(run: SearchRun) -> set[str]:
     return {*run.operations, *(kind for kind in run.outcome.proven if not is_operation(kind))}
 
 
-def _fault_that_shows(defect: str, runs: Sequence[SearchRun]) -> str:
+def _likely_trigger(defect: str, runs: Sequence[SearchRun]) -> str:
     """Return the kind of fault that most likely triggers a known defect; empty if the runs point to none.
 
     It must occur in all runs with the defect, and at least `LEAST_SHARE` of its runs must have the defect. The rarest

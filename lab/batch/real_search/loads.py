@@ -145,7 +145,9 @@ class LoadMaker:
         safe."""
         plan = draft.checked.plan
         retry_settings = draft.claims.to_retry_safely.settings if plan.load.sends_messages else {}
-        has_safe_consumers = plan.load.consumes and plan.load.handling is not None and not _to_consume_safely(draft)
+        has_safe_consumers = (
+            plan.load.consumes and plan.load.handling is not None and not _lacking_consumer_settings(draft)
+        )
         return SearchLoad(
             base=replace(plan, versions={}),
             envelope=self._envelope_of(plan),
@@ -178,8 +180,8 @@ class LoadMaker:
 
         Return the new load and "", or else the unchanged load and the reason why it can have no consumers.
         """
-        given = plain.tables.get("load", {})
-        if given.get("consumers") == 0:
+        user_keys = plain.tables.get("load", {})
+        if user_keys.get("consumers") == 0:
             return plain, "the plan has load.consumers = 0"
         if not plain.checked.plan.load.declared.has_consumers:
             return plain, "the workload has none"
@@ -187,16 +189,20 @@ class LoadMaker:
             draft = self._with_keys(plain, "load", HANDLING)
         except PlanError:
             return plain, "" if plain.checked.plan.load.consumes else "this client has none"
-        draft = self._with_settings(draft, _to_consume_safely(draft))
-        if lacking := _to_consume_safely(draft):
+        draft = self._with_settings(draft, _lacking_consumer_settings(draft))
+        if lacking := _lacking_consumer_settings(draft):
             needed = ", ".join(f"{key}={value}" for key, value in lacking.items())
             return plain, f"they may miss messages without {needed}"
-        if "handling" in given:  # shorter timers might end while such consumers are at work
+        if "handling" in user_keys:  # shorter timers might end while such consumers are at work
             return draft, ""
+        return self._tuned_for_redelivery(draft), ""
+
+    def _tuned_for_redelivery(self, draft: _Draft) -> _Draft:
+        """Return the load with shorter redelivery timers and, if possible, with consumers that lag behind."""
         draft = self._with_settings(draft, draft.claims.to_redeliver_sooner.settings)
         with contextlib.suppress(PlanError):  # only consumers that pull can lag
             draft = self._with_held_messages(draft)
-        return draft, ""
+        return draft
 
     def _with_rejections(self, plain: _Draft) -> _Draft | None:
         """Return the load with consumers that reject some messages; None if they cannot. In some client libraries only
@@ -242,14 +248,17 @@ class LoadMaker:
 def with_named_consumers(tables: Tables) -> Tables:
     """Return the user's tables with consumers in every run, if one of their faults is aimed at a consumer."""
     plan, mistakes = plan_from_tables(tables)
-    named = () if mistakes else narrowed(plan).nemesis.faults
-    if plan.load.consumes or not any(CONSUMER in word or kind_of(word) == DEPLOY for word in named):
+    faults = () if mistakes else narrowed(plan).nemesis.faults
+    if plan.load.consumes:
         return tables
-    return {**tables, "load": {**HANDLING, **HOLDING, **tables.get("load", {})}}
+    if any(CONSUMER in fault or kind_of(fault) == DEPLOY for fault in faults):
+        consumer_defaults = {**HANDLING, **HOLDING}
+        return {**tables, "load": {**consumer_defaults, **tables.get("load", {})}}
+    return tables
 
 
-def _to_consume_safely(draft: _Draft) -> dict[str, str]:
-    """Return the settings without which the system does not promise that consumers handle every message."""
+def _lacking_consumer_settings(draft: _Draft) -> dict[str, str]:
+    """Return the settings that a load still lacks for the system to promise that consumers handle every message."""
     claims = draft.claims
     return {**claims.to_acknowledge_late, **claims.to_keep_progress}
 

@@ -75,9 +75,7 @@ class RunChooser:
         is_size_drawn = load.base.load.sends_messages and load.base.load.message_bytes == Load().message_bytes
         refused_bytes = _refused_bytes(progress.finished, load.workload)
         if is_size_drawn and refused_bytes and plan.load.message_bytes >= refused_bytes:
-            size = max(size for size in MESSAGE_BYTES if size < refused_bytes)
-            base = replace(load.base, load=replace(load.base.load, message_bytes=size))
-            plan = self._plan(dataclasses.replace(load, base=base), choice, seed, progress.finished)
+            plan = self._plan(_with_messages_below(load, refused_bytes), choice, seed, progress.finished)
         choice = replace(
             choice,
             workload=load.workload,
@@ -85,21 +83,17 @@ class RunChooser:
             has_retries=load.has_retries,
             drawn_bytes=plan.load.message_bytes if is_size_drawn else 0,
         )
-        if PROMOTE not in plan.nemesis.faults:  # only the former leader's return shows the cause of such a loss
-            plan = replace(plan, drain=replace(plan.drain, stop_at_violation=True))
-        if load.envelope.claims.repairs:
-            plan = replace(plan, cluster=replace(plan.cluster, repair=True))
-        return DrawnRun(replace(plan, seed=seed), choice)
+        return DrawnRun(_with_search_options(plan, load, seed), choice)
 
     def _refusal(self, situation: Situation) -> str:
         """Return why the search does not aim at a situation; empty if it does."""
         loads = self._loads
-        named = loads.plain.base.nemesis
+        requested = loads.plain.base.nemesis
         if not any(_fits(situation, load) for load in (loads.with_retries, loads.with_rejections, *loads.others)):
             return situation.refusal(loads.with_retries.envelope) or _lack(situation, loads.with_retries)
-        if named.situations:
-            return "" if situation.id in named.situations else "the plan names other situations"
-        return "other faults were asked for" if named.faults or self._crash_seeds is CrashSeeds.ALL else ""
+        if requested.situations:
+            return "" if situation.id in requested.situations else "the plan names other situations"
+        return "other faults were asked for" if requested.faults or self._crash_seeds is CrashSeeds.ALL else ""
 
     def _choose(self, seed: int, progress: _Progress) -> tuple[SearchLoad, Choice]:
         """Return the load and the purpose of the next run. Fault situations that still need a try come first. After
@@ -109,10 +103,16 @@ class RunChooser:
             return self._choose_situations(missing, Purpose.MISSING_SITUATIONS, seed, progress)
         runs_in_cycle = sum(choice.purpose in CYCLE for choice in progress.choices)
         purpose = CYCLE[runs_in_cycle % len(CYCLE)]
-        if purpose is Purpose.OTHER_WORKLOAD and self._loads.others and self._crash_seeds is not CrashSeeds.ALL:
+        may_vary_workload = bool(self._loads.others) and self._crash_seeds is not CrashSeeds.ALL
+        if purpose is Purpose.OTHER_WORKLOAD and may_vary_workload:
             return self._choose_workload(rarest, progress)
-        if rarest and (purpose is not Purpose.RANDOM_FAULTS or self._loads.plain.base.nemesis.situations):
+        requested_situations = self._loads.plain.base.nemesis.situations
+        if rarest and (purpose is not Purpose.RANDOM_FAULTS or requested_situations):
             return self._choose_situations(rarest, Purpose.RARE_SITUATIONS, seed, progress)
+        return self._choose_random_faults(progress)
+
+    def _choose_random_faults(self, progress: _Progress) -> tuple[SearchLoad, Choice]:
+        """Return the load and the choice of a run with random faults. It gets the first free serial number (turn)."""
         used_turns = {choice.turn for choice in progress.choices}
         turn = next(turn for turn in count(self._first) if turn not in used_turns)
         return self._load_of_turn(turn), Choice(purpose=Purpose.RANDOM_FAULTS, turn=turn)
@@ -131,8 +131,8 @@ class RunChooser:
             return False
         load = self._loads.with_retries
         kinds = set(map(kind_of, situation.kinds(load.envelope)))
-        returns = situation_plan(load.base, load.envelope, self._first, [situation]).cluster.returns
-        operations = {operation.name for operation in operations_among(kinds, returns)}
+        trial_plan = situation_plan(load.base, load.envelope, self._first, [situation])
+        operations = {operation.name for operation in operations_among(kinds, trial_plan.cluster.returns)}
         return not (kinds | operations).isdisjoint(faults)
 
     def _choose_situations(
@@ -144,11 +144,7 @@ class RunChooser:
         messages.
         """
         loads = self._loads
-        load = loads.with_retries
-        if LoadNeed.REJECTIONS in wanted[0].needs and _fits(wanted[0], loads.with_rejections):
-            load = loads.with_rejections
-        if not _fits(wanted[0], load):
-            load = _least_used([other for other in loads.others if _fits(wanted[0], other)], progress)
+        load = self._load_for(wanted[0], progress)
         chosen = next_situations([situation for situation in wanted if _fits(situation, load)])
         if seed % WITHOUT_RETRIES_EVERY == 0 and all(_fits(situation, loads.with_consumers) for situation in chosen):
             load = loads.with_consumers
@@ -156,6 +152,16 @@ class RunChooser:
         if is_large and purpose is Purpose.MISSING_SITUATIONS:  # many runs start together then, and CPU time is short
             load = loads.plain
         return load, Choice(purpose=purpose, situations=tuple(situation.id for situation in chosen))
+
+    def _load_for(self, situation: Situation, progress: _Progress) -> SearchLoad:
+        """Return a load that can test a fault situation: with rejecting consumers if it needs them, else with retries,
+        and failing that the least used of the other workloads."""
+        loads = self._loads
+        if LoadNeed.REJECTIONS in situation.needs and _fits(situation, loads.with_rejections):
+            return loads.with_rejections
+        if _fits(situation, loads.with_retries):
+            return loads.with_retries
+        return _least_used([other for other in loads.others if _fits(situation, other)], progress)
 
     def _choose_workload(self, rarest: Sequence[Situation], progress: _Progress) -> tuple[SearchLoad, Choice]:
         """Return the least used of the other workloads, and its faults: rare situations and random faults alternate."""
@@ -165,8 +171,11 @@ class RunChooser:
         return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=tuple(situation.id for situation in chosen))
 
     def _load_of_turn(self, turn: int) -> SearchLoad:
-        """Return the load of a run with random faults. The first crashes at file operations get no further consumers,
-        so that they reach the files of topics and messages sooner."""
+        """Return the load for the run with random faults that has the serial number `turn`. The loads rotate.
+
+        Runs that crash nodes at file operations, or are reserved for an operator action, get consumers only in every
+        second round. So the first crashes reach the files of topics and messages sooner.
+        """
         loads = self._loads
         number = turn - self._first
         operations = drawn_operations(loads.plain.envelope.operations, turn, loads.plain.base.nemesis.faults)
@@ -190,8 +199,29 @@ class RunChooser:
             plan = next_plan(base, envelope, load.signs, self._crash_seeds, choice.turn, runs)
         if base.nemesis.faults or not load.tolerates_consumer_faults:
             return plan
-        possible = [word for word in CONSUMER_FAULTS if kind_of(word) not in dropped and not why_impossible(word, plan)]
-        return with_consumer_faults(plan, seed, possible)
+        consumer_faults = [
+            fault for fault in CONSUMER_FAULTS if kind_of(fault) not in dropped and not why_impossible(fault, plan)
+        ]
+        return with_consumer_faults(plan, seed, consumer_faults)
+
+
+def _with_messages_below(load: SearchLoad, refused_bytes: int) -> SearchLoad:
+    """Return the load with the largest of the search's message sizes that is below `refused_bytes`."""
+    size = max(size for size in MESSAGE_BYTES if size < refused_bytes)
+    plan = replace(load.base, load=replace(load.base.load, message_bytes=size))
+    return dataclasses.replace(load, base=plan)
+
+
+def _with_search_options(plan: Plan, load: SearchLoad, seed: int) -> Plan:
+    """Return the plan with its seed, set to stop at a violation and to repair nodes if the system has a way to.
+
+    A run with promotions does not stop early, since only the former leader's return shows the cause of its loss.
+    """
+    if PROMOTE not in plan.nemesis.faults:
+        plan = replace(plan, drain=replace(plan.drain, stop_at_violation=True))
+    if load.envelope.claims.repairs:
+        plan = replace(plan, cluster=replace(plan.cluster, repair=True))
+    return replace(plan, seed=seed)
 
 
 def _fits(situation: Situation, load: SearchLoad) -> bool:

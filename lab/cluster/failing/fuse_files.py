@@ -21,12 +21,12 @@ _libc = ctypes.CDLL(None, use_errno=True)
 class _Node:
     """A file or folder that the kernel refers to by a number (a FUSE node id)."""
 
-    __slots__ = ("fd", "identity", "is_cache_wrong", "known")
+    __slots__ = ("fd", "identity", "is_cache_wrong", "lookup_count")
 
     def __init__(self, fd: int, identity: tuple[int, int]) -> None:
         self.fd = fd  # O_PATH: stays valid whatever the name becomes
         self.identity = identity
-        self.known = 0  # the kernel's lookup count: how often the number was sent to it
+        self.lookup_count = 0  # how often the number was sent to the kernel
         self.is_cache_wrong = False  # the kernel may have cached bytes whose writing was refused
 
     @property
@@ -40,8 +40,8 @@ class Files:
     def __init__(self, root: int) -> None:
         """Serve the folder with the descriptor `root`. `answers` has the handler of each FUSE operation."""
         self._nodes = {fuse_protocol.ROOT: _Node(root, _identity(os.fstat(root)))}
-        self._numbers = {self._nodes[fuse_protocol.ROOT].identity: fuse_protocol.ROOT}
-        self._next = fuse_protocol.ROOT
+        self._number_by_identity = {self._nodes[fuse_protocol.ROOT].identity: fuse_protocol.ROOT}
+        self._last_number = fuse_protocol.ROOT
         self._listings: dict[int, list[bytes]] = {}  # the records of each open folder, by its handle
         self._folder_handles = itertools.count(1)
         self.unsynced = UnsyncedChanges()
@@ -57,16 +57,12 @@ class Files:
             Op.MKNOD: self._mknod,
             Op.SETXATTR: self._set_extended,
             Op.GETXATTR: lambda node, body: _sized(body, os.getxattr(self._nodes[node].path, extended_name(body))),
-            Op.LISTXATTR: lambda node, body: _sized(
-                body, b"".join(os.fsencode(name) + b"\0" for name in os.listxattr(self._nodes[node].path))
-            ),
+            Op.LISTXATTR: self._list_extended,
             Op.REMOVEXATTR: lambda node, body: os.removexattr(self._nodes[node].path, _name(body)),
             Op.UNLINK: lambda node, body: self._remove(os.unlink, node, _name(body)),
             Op.RMDIR: lambda node, body: self._remove(os.rmdir, node, _name(body)),
             Op.RENAME: lambda node, body: self._rename(node, body, fuse_protocol.NUMBER.size, 0),
-            Op.RENAME2: lambda node, body: self._rename(
-                node, body, fuse_protocol.RENAME2.size, fuse_protocol.RENAME2.unpack_from(body)[1]
-            ),
+            Op.RENAME2: self._rename_with_flags,
             Op.LINK: self._link,
             Op.OPEN: self._open,
             Op.CREATE: self._create,
@@ -89,9 +85,9 @@ class Files:
     def forget(self, node: int, times: int) -> None:
         """Reduce the lookup count of a node, and close the node when the kernel no longer refers to it."""
         entry = self._nodes[node]
-        entry.known -= times
-        if entry.known <= 0 and node != fuse_protocol.ROOT:
-            del self._nodes[node], self._numbers[entry.identity]
+        entry.lookup_count -= times
+        if entry.lookup_count <= 0 and node != fuse_protocol.ROOT:
+            del self._nodes[node], self._number_by_identity[entry.identity]
             os.close(entry.fd)
 
     def _entry(self, folder: int, name: bytes) -> bytes:
@@ -102,17 +98,16 @@ class Files:
         fd = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=self._nodes[folder].fd)
         status = os.fstat(fd)
         identity = _identity(status)
-        number = self._numbers.get(identity)
+        number = self._number_by_identity.get(identity)
         if number is None:
-            self._next = number = self._next + 1
-            self._numbers[identity] = number
+            self._last_number = number = self._last_number + 1
+            self._number_by_identity[identity] = number
             self._nodes[number] = _Node(fd, identity)
         else:
             os.close(fd)
-        self._nodes[number].known += 1
-        return fuse_protocol.ENTRY.pack(
-            number, 0, fuse_protocol.HOLDS_S, fuse_protocol.HOLDS_S, 0, 0
-        ) + fuse_protocol.attributes(status)
+        self._nodes[number].lookup_count += 1
+        cache_s = fuse_protocol.HOLDS_S  # for the name, and for the attributes
+        return fuse_protocol.ENTRY.pack(number, 0, cache_s, cache_s, 0, 0) + fuse_protocol.attributes(status)
 
     def _new_entry(self, folder: int, name: bytes) -> bytes:
         """Give a newly created file to the calling user, record its name as unsynced, and return its FUSE lookup
@@ -169,9 +164,14 @@ class Files:
         self.unsynced.rename((self._inode(node), old), (self._inode(folder), new), replaces=replaces)
         return b""
 
+    def _rename_with_flags(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_RENAME2, whose header also has the flags of renameat2()."""
+        _target_folder, flags, *_ = fuse_protocol.RENAME2.unpack_from(body)
+        return self._rename(node, body, fuse_protocol.RENAME2.size, flags)
+
     def _read_folder(self, node: int, body: Body) -> bytes:
-        """Return the next records of the listing that was taken at the first request. An offset is an index in it; in a
-        new listing it would skip or repeat files after others were deleted or created."""
+        """Handle FUSE_READDIR: return as many directory entries as fit, from the requested index on. The listing is
+        cached at the first request, so that files created or deleted meanwhile do not shift the indices."""
         handle, begin, size, *_ = fuse_protocol.READ.unpack_from(body)
         if begin == 0 or handle not in self._listings:
             self._listings[handle] = self._listing(node)
@@ -206,9 +206,8 @@ class Files:
 
     def _attributes(self, node: int) -> bytes:
         """Return the reply to FUSE_GETATTR: how long the kernel may cache the attributes, and the attributes."""
-        return fuse_protocol.ATTRIBUTES_HOLD.pack(fuse_protocol.HOLDS_S, 0, 0) + fuse_protocol.attributes(
-            os.fstat(self._nodes[node].fd)
-        )
+        cache_timeout = fuse_protocol.ATTRIBUTES_HOLD.pack(fuse_protocol.HOLDS_S, 0, 0)
+        return cache_timeout + fuse_protocol.attributes(os.fstat(self._nodes[node].fd))
 
     def _set_attributes(self, node: int, body: Body) -> bytes:
         """Handle FUSE_SETATTR: set the size, mode, owner and times that the bit mask `valid` selects, and return the
@@ -225,19 +224,11 @@ class Files:
         if valid & fuse_protocol.SET_MODE:
             os.chmod(path, mode & 0o7777)
         if valid & (fuse_protocol.SET_OWNER | fuse_protocol.SET_GROUP):
-            os.chown(
-                path, uid if valid & fuse_protocol.SET_OWNER else -1, gid if valid & fuse_protocol.SET_GROUP else -1
-            )
+            owner = uid if valid & fuse_protocol.SET_OWNER else -1
+            group = gid if valid & fuse_protocol.SET_GROUP else -1
+            os.chown(path, owner, group)
         if valid & (fuse_protocol.SET_ATIME | fuse_protocol.SET_MTIME):
-            status = os.stat(path)
-            now = time.time_ns()
-            read = now if valid & fuse_protocol.SET_ATIME_NOW else atime * 10**9 + atime_ns
-            written = now if valid & fuse_protocol.SET_MTIME_NOW else mtime * 10**9 + mtime_ns
-            times = (
-                read if valid & fuse_protocol.SET_ATIME else status.st_atime_ns,
-                written if valid & fuse_protocol.SET_MTIME else status.st_mtime_ns,
-            )
-            os.utime(path, ns=times)
+            _set_times(path, valid, atime * 10**9 + atime_ns, mtime * 10**9 + mtime_ns)
         return self._attributes(node)
 
     def _set_extended(self, node: int, body: Body) -> None:
@@ -245,6 +236,11 @@ class Files:
         size, flags = fuse_protocol.XATTR.unpack_from(body)
         name, _, value = bytes(body[fuse_protocol.XATTR.size :]).partition(b"\0")
         os.setxattr(self._nodes[node].path, name, value[:size], flags)
+
+    def _list_extended(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_LISTXATTR: return the zero-terminated names of a file's extended attributes, or their size."""
+        names = os.listxattr(self._nodes[node].path)
+        return _sized(body, b"".join(os.fsencode(name) + b"\0" for name in names))
 
     def _statfs(self, node: int) -> bytes:
         status = os.statvfs(self._nodes[node].path)
@@ -273,8 +269,11 @@ class Files:
         return self._nodes[node].identity
 
     def note_refused_write(self, node: int, body: Body) -> None:
-        """Have the next opening of a file drop its cached pages. The kernel copies the bytes of a write() there before
-        it asks, and a node would find what it has failed to write. A failed writeback stays cached, as on any disk."""
+        """Mark a file's page cache as wrong after a failed FUSE_WRITE, so that the next open drops it.
+
+        The kernel caches the bytes of a write() before it sends the request, so a broker could otherwise read what it
+        failed to write. A failed writeback stays cached, as on any disk.
+        """
         _handle, _offset, _size, flags, *_ = fuse_protocol.WRITE.unpack_from(body)
         if not flags & fuse_protocol.WRITEBACK:
             self._nodes[node].is_cache_wrong = True
@@ -354,6 +353,22 @@ class Files:
 
 def _identity(status: os.stat_result) -> tuple[int, int]:
     return status.st_dev, status.st_ino
+
+
+def _set_times(path: str, valid: int, atime_ns: int, mtime_ns: int) -> None:
+    """Set a file's access and modification times. By the FUSE bit mask `valid`, each one stays as it is, becomes the
+    current time, or gets the given value."""
+    status = os.stat(path)
+    now = time.time_ns()
+    if not valid & fuse_protocol.SET_ATIME:
+        atime_ns = status.st_atime_ns
+    elif valid & fuse_protocol.SET_ATIME_NOW:
+        atime_ns = now
+    if not valid & fuse_protocol.SET_MTIME:
+        mtime_ns = status.st_mtime_ns
+    elif valid & fuse_protocol.SET_MTIME_NOW:
+        mtime_ns = now
+    os.utime(path, ns=(atime_ns, mtime_ns))
 
 
 def _name(body: Body) -> bytes:

@@ -57,7 +57,8 @@ class UnsyncedChanges:
         earlier.append((at_ns, length))
 
     def shortest_length(self, file: int, since_ns: int) -> int | None:
-        """Return the least length to which a file was truncated from this time on; None if it was not."""
+        """Return the least length to which a file was truncated from this time on; None if it was not. The recorded
+        truncations grow in both time and length, so the first match is the shortest."""
         return next((length for at_ns, length in self.truncations.get(file, ()) if at_ns >= since_ns), None)
 
     def sync(self, inode: int) -> None:
