@@ -8,7 +8,7 @@ import asyncio
 import math
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -58,6 +58,14 @@ class Outcome:
     sentinels: dict[Queue, Sentinel] = field(default_factory=dict)
     behind: dict[str, int] = field(default_factory=dict)
     ready: dict[str, bool] = field(default_factory=dict)
+
+
+class _Poll(NamedTuple):
+    """What the nodes and name servers have answered in one round of questions."""
+
+    views: Mapping[str, Views]
+    routed: RoutedLeaders
+    holding_groups: set[str]  # their leaders still hold messages back
 
 
 def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
@@ -126,9 +134,9 @@ class DrainPhase:
         self._recovery = recovery
         self._record_vanished = record_vanished
         self._read_keys = read_keys
-        self._is_whole = False  # all faults are healed, and all nodes run
+        self._is_healed_and_running = False  # all faults are healed, and all nodes run
         self._without_leader: set[str] = set()  # the groups that cannot get one, so that waiting is useless
-        self._counter = 0
+        self._marker_counter = 0
         self._turn = 0  # how often the reading of everything has begun
         self._is_catching_up = False  # whether a replica made progress when the last wait for readiness ended
 
@@ -138,18 +146,18 @@ class DrainPhase:
         Each step is recorded with its success, so a cluster that does not recover raises no exception.
         """
         outcome = Outcome()
-        self._step(DrainRule.LOAD_STOPPED, *await self._clients.stop_load())
+        self._record_step(DrainRule.LOAD_STOPPED, *await self._clients.stop_load())
         is_healed, healing = await self._cluster.heal_all()
-        self._step(DrainRule.HEALED, is_healed, healing)
+        self._record_step(DrainRule.HEALED, is_healed, healing)
         are_running, revival = await self._cluster.revive()
-        self._step(DrainRule.ALL_RUNNING, are_running, revival)
-        self._is_whole = is_healed and are_running
+        self._record_step(DrainRule.ALL_RUNNING, are_running, revival)
+        self._is_healed_and_running = is_healed and are_running
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
-        is_late = self._consuming_removes and not await self._clients.suspend_consumers(deadline_ns)
-        if is_late and not await self._suspend_late_consumers():
+        are_consumers_late = self._consuming_removes and not await self._clients.suspend_consumers(deadline_ns)
+        if are_consumers_late and not await self._suspend_late_consumers():
             # Two reads of a queue that consumers are emptying would differ, which would count against the system.
             outcome.ready = await self._wait_until_ready(self._remaining_s())
-            self._step(DrainRule.READ_BACK, False, _LATE_CONSUMERS)
+            self._record_step(DrainRule.READ_BACK, False, _LATE_CONSUMERS)
             outcome.behind = dict(await self._clients.consume_until({}, deadline_ns))
             return outcome
         await self._read_back(outcome, self._remaining_s())
@@ -157,11 +165,11 @@ class DrainPhase:
             await self._restart_if_hung(outcome, self._recovery)
         if self._bounds.restart_all:
             ok, detail = await self._cluster.restart_all()
-            self._step(DrainRule.RESTARTED, ok, detail)
+            self._record_step(DrainRule.RESTARTED, ok, detail)
             await self._read_back(outcome, self._same_for_all(self._bounds.recover_within.s))
         if self._consuming_removes:
             self._clients.resume_consumers()
-        await self._consume(outcome, is_late=is_late)
+        await self._await_consumers(outcome, is_late=are_consumers_late)
         self._retention(await self._cluster.views())
         return outcome
 
@@ -186,7 +194,7 @@ class DrainPhase:
         if self._lacks_topic(views):
             return
         self._retention(views)  # without this rule, the reading before the restart would prove no loss
-        self._step(DrainRule.ALL_RUNNING, *await self._cluster.restart_after(hangs))
+        self._record_step(DrainRule.ALL_RUNNING, *await self._cluster.restart_after(hangs))
         await self._read_back(outcome, self._same_for_all(recovery.joining_s))
 
     def _hangs(self, outcome: Outcome, recovery: Recovery) -> list[Hang]:
@@ -220,32 +228,34 @@ class DrainPhase:
         return have_left
 
     async def _read_back(self, outcome: Outcome, limits_s: Mapping[str, float]) -> None:
-        """Wait until the groups are ready, append an end marker to each queue, read up to it, and dump the replicas'
-        logs.
-
-        `limits_s` has each group's time to get ready. A workload without messages only reads its keys after the wait.
-        """
+        """Wait until the groups are ready, each for its time in `limits_s`; then read all messages or keys back."""
         self._turn += 1
         recovered_by_s = self._clock.monotonic() + max(limits_s.values())
         outcome.ready = await self._wait_until_ready(limits_s)
-        if self._turn == 1 and self._is_whole and self._record_vanished is not None:
+        if self._turn == 1 and self._is_healed_and_running and self._record_vanished is not None:
             await self._record_vanished(recovered_by_s)
-        is_topic_gone = not any(outcome.ready.values()) and self._lacks_topic(await self._cluster.views())
+        is_any_ready = any(outcome.ready.values())
+        is_topic_gone = not is_any_ready and self._lacks_topic(await self._cluster.views())
         budget = min(self._bounds.budget, LAST_TRY) if is_topic_gone else self._bounds.budget
         now_ns = self._clock.monotonic_ns()
-        budget_ns = now_ns + budget.ns
+        read_deadline_ns = now_ns + budget.ns
         if self._read_keys is not None:
-            deadline_ns = budget_ns if any(outcome.ready.values()) else min(budget_ns, now_ns + LAST_TRY.ns)
+            deadline_ns = read_deadline_ns if is_any_ready else min(read_deadline_ns, now_ns + LAST_TRY.ns)
             self._waits.note("not every key is read", deadline_ns)
-            self._step(DrainRule.READ_BACK, *await self._read_keys(self._turn, deadline_ns))
+            self._record_step(DrainRule.READ_BACK, *await self._read_keys(self._turn, deadline_ns))
             self._waits.end()
-            return
-        await self._sentinels(outcome, min(budget_ns, now_ns + int(max(limits_s.values()) * 1e9)))
-        self._waits.note("not everything is read back", budget_ns)
-        await self._drain(outcome, budget_ns, self._turn)
-        views = await self._caught_up_views(outcome, budget_ns)
+        else:
+            marker_deadline_ns = min(read_deadline_ns, now_ns + int(max(limits_s.values()) * 1e9))
+            await self._read_messages(outcome, marker_deadline_ns, read_deadline_ns)
+
+    async def _read_messages(self, outcome: Outcome, marker_deadline_ns: int, read_deadline_ns: int) -> None:
+        """Append an end marker to each queue, read up to it, and dump the replicas' logs once they have caught up."""
+        await self._place_end_markers(outcome, marker_deadline_ns)
+        self._waits.note("not everything is read back", read_deadline_ns)
+        await self._read_queues_twice(outcome, read_deadline_ns, self._turn)
+        views = await self._caught_up_views(outcome, read_deadline_ns)
         self._waits.end()
-        await self._dumps(views, outcome, self._turn)
+        await self._dump_replicas(views, outcome, self._turn)
 
     def _lacks_topic(self, views: Mapping[str, Views]) -> bool:
         """Return whether every member of every group answers that it does not have the topic. A broker for publish and
@@ -262,13 +272,13 @@ class DrainPhase:
         for each group whether it is Ready."""
         wait = ReadinessWait(self._bounds, limits_s, self._clock.monotonic())
         while True:
-            await self._poll_readiness(wait)
+            poll = await self._poll_readiness(wait)
             if wait.has_succeeded():
                 break
             self._is_catching_up = wait.is_catching_up()
             if not wait.unready_groups():
                 self._waits.end()
-            elif self._gives_up(wait):
+            elif self._gives_up(wait, poll):
                 break
             else:
                 self._show_unready(wait)
@@ -277,30 +287,35 @@ class DrainPhase:
             self._held_back.record_overdue(wait.now)
         return self._report_readiness(wait.reasons, wait.amounts, wait.steady_groups())
 
-    async def _poll_readiness(self, wait: ReadinessWait) -> None:
-        """Ask all nodes and name servers once, and update `wait` with their answers."""
+    async def _poll_readiness(self, wait: ReadinessWait) -> _Poll:
+        """Ask all nodes and name servers once, update `wait` with their answers, and return these."""
         groups = self._topology.groups
         views, routed = await asyncio.gather(self._cluster.views(), self._cluster.routed_leaders())
-        reasons = await self._reasons_not_ready(views, routed)
+        reasons = {group.name: self._cluster.reasons_not_ready(group, views[group.name], routed) for group in groups}
+        holding_groups = await self._add_held_messages(reasons, views)
         self._without_leader = {group.name for group in groups if self._cluster.cannot_get_leader(group)}
         for name in self._without_leader:
             reasons[name] = ()  # such a group is only awaited until its replicas have stopped growing
         lags = {group.name: replication_lag(self._cluster.members(group), views[group.name]) for group in groups}
         wait.note_poll(self._clock.monotonic(), reasons, self._unsettled_amounts(views), lags)
+        return _Poll(views, routed, holding_groups)
 
-    async def _reasons_not_ready(self, views: Mapping[str, Views], routed: RoutedLeaders) -> dict[str, tuple[str, ...]]:
-        """Return for each group why it is not Ready, including messages that its leader still holds back."""
-        reasons = {}
-        for group in self._topology.groups:
-            reasons[group.name] = self._cluster.reasons_not_ready(group, views[group.name], routed)
+    async def _add_held_messages(self, reasons: dict[str, tuple[str, ...]], views: Mapping[str, Views]) -> set[str]:
+        """Add unpublished delayed or uncommitted messages to the `reasons` why each group is not ready. Return the
+        groups that have such messages."""
+        holding_groups: set[str] = set()
         if self._held_back is not None:
             for name, answers in views.items():
-                reasons[name] += await self._held_back.reasons(name, answers, reasons[name], self._clock.monotonic())
-        return reasons
+                held = await self._held_back.reasons(name, answers, reasons[name], self._clock.monotonic())
+                if held:
+                    reasons[name] += held
+                    holding_groups.add(name)
+        return holding_groups
 
-    def _gives_up(self, wait: ReadinessWait) -> bool:
-        """Return whether to stop waiting for the groups that are not Ready."""
-        if self._waits_in_vain(wait.reasons):
+    def _gives_up(self, wait: ReadinessWait, poll: _Poll) -> bool:
+        """Return whether to stop waiting for the groups that are not ready: they only wait for nodes that cannot start,
+        or the time is over and no leader may still publish delayed or uncommitted messages."""
+        if self._waits_in_vain(wait.unready_groups(), poll):
             return True
         if self._held_back is not None and self._held_back.may_release(wait.extended_deadline(), wait.now):
             return False
@@ -327,27 +342,35 @@ class DrainPhase:
                 continue
             reasons = reasons_by_group[group.name]
             ready[group.name] = not reasons
-            problem = "; ".join(reasons)
-            if not problem and group.name not in steady:
-                problem = f"was not ready for {self._bounds.ready_for} without a break"
-            detail = problem or f"ready for {self._bounds.ready_for}"
-            if not problem and group.name in amounts:
-                detail += f"; its replicas report the ends {amounts[group.name]}, which alone proves nothing"
-            self._record.step(DrainRule.READY, group.name, not problem, detail, self._cluster.excluded())
+            ok = not reasons and group.name in steady
+            if ok:
+                detail = f"ready for {self._bounds.ready_for}"
+                if group.name in amounts:
+                    detail += f"; its replicas report the ends {amounts[group.name]}, which alone proves nothing"
+            else:
+                detail = "; ".join(reasons) or f"was not ready for {self._bounds.ready_for} without a break"
+            self._record.step(DrainRule.READY, group.name, ok, detail, self._cluster.excluded())
         return ready
 
-    def _waits_in_vain(self, reasons_by_group: Mapping[str, Sequence[str]]) -> bool:
+    def _waits_in_vain(self, unready_groups: Sequence[str], poll: _Poll) -> bool:
         """Return whether some nodes cannot start, and no group waits for anything else."""
         failed = set(self._cluster.failed())
-        if not failed:
+        groups = [group for group in self._topology.groups if group.name in unready_groups]
+        return bool(failed) and all(self._waits_only_for(failed, group, poll) for group in groups)
+
+    def _waits_only_for(self, failed: set[str], group: Group, poll: _Poll) -> bool:
+        """Return whether a group consists of `failed` nodes, or lacks nothing but their answers to be ready."""
+        members = set(self._cluster.members(group))
+        if members <= failed:
+            return True
+        if group.name in poll.holding_groups:
             return False
-        lasting_reasons = {f"{node} does not answer" for node in failed}
-        for group in self._topology.groups:
-            has_other_reason = not lasting_reasons.issuperset(reasons_by_group[group.name])
-            has_other_member = not failed.issuperset(self._cluster.members(group))
-            if has_other_reason and has_other_member:
-                return False
-        return True
+        answers = poll.views[group.name]
+        silent_members = (members & failed).difference(answers)
+        silent_name_servers = {node for node, leaders in poll.routed.items() if node in failed and leaders is None}
+        other_routes = {node: leaders for node, leaders in poll.routed.items() if node not in silent_name_servers}
+        reasons = self._cluster.reasons_not_ready(group, answers, other_routes)
+        return len(reasons) == len(silent_members)  # each silent member is one reason
 
     def _unsettled_amounts(self, views: Mapping[str, Views]) -> dict[str, list[int]]:
         """Return how much each replica holds, for the groups in which a follower may still be storing messages.
@@ -367,63 +390,65 @@ class DrainPhase:
 
     # --- D5 to D7
 
-    async def _sentinels(self, outcome: Outcome, deadline_ns: int) -> None:
+    async def _place_end_markers(self, outcome: Outcome, deadline_ns: int) -> None:
         """Send an end marker (sentinel) to each queue, and record which ones were acknowledged."""
         # A group that never became Ready may still accept sentinels, but must not use up the time of the others.
         ready_queues = [queue for queue in self._topology.queues if outcome.ready.get(queue.group)]
-        unserved_queues = [queue for queue in self._topology.queues if queue.group in self._without_leader]
-        other_queues = [queue for queue in self._topology.queues if queue not in (*ready_queues, *unserved_queues)]
+        leaderless_queues = [queue for queue in self._topology.queues if queue.group in self._without_leader]
+        unready_queues = [queue for queue in self._topology.queues if queue not in (*ready_queues, *leaderless_queues)]
         self._waits.note("a last message is not acknowledged", deadline_ns)
-        placed, missing = (
-            await self._clients.place_sentinels(ready_queues, deadline_ns, self._counter) if ready_queues else ((), ())
-        )
-        if other_queues:
-            short_deadline_ns = self._clock.monotonic_ns() + LAST_TRY.ns
-            self._waits.note("a last message is not acknowledged", min(short_deadline_ns, deadline_ns))
-            late_sentinels, late_missing = await self._clients.place_sentinels(
-                other_queues, min(short_deadline_ns, deadline_ns), self._counter
+        placed: tuple[Sentinel, ...] = ()
+        missing: tuple[Queue, ...] = ()
+        if ready_queues:
+            placed, missing = await self._clients.place_sentinels(ready_queues, deadline_ns, self._marker_counter)
+        if unready_queues:
+            short_deadline_ns = min(self._clock.monotonic_ns() + LAST_TRY.ns, deadline_ns)
+            self._waits.note("a last message is not acknowledged", short_deadline_ns)
+            late_placed, late_missing = await self._clients.place_sentinels(
+                unready_queues, short_deadline_ns, self._marker_counter
             )
-            placed = (*placed, *late_sentinels)
+            placed = (*placed, *late_placed)
             missing = (*missing, *late_missing)
         outcome.sentinels = {}
         self._note_placed(outcome, placed)
-        for queue in (*missing, *unserved_queues):
+        for queue in (*missing, *leaderless_queues):
             detail = "no end marker was acknowledged in time"
             self._record.step(DrainRule.END_MARKER, str(queue), False, detail, self._cluster.excluded())
 
     def _note_placed(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
         """Add acknowledged end markers to the `outcome`, and record each in the history."""
-        self._counter += 1_000_000  # so that later end markers get other values
+        self._marker_counter += 1_000_000  # so that later end markers get other values
         for sentinel in placed:
             outcome.sentinels[sentinel.queue] = sentinel
             place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
             detail = f"end marker{place}, acknowledged {sentinel.ack}"
             self._record.step(DrainRule.END_MARKER, str(sentinel.queue), True, detail, self._cluster.excluded())
 
-    async def _unread(self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int) -> set[Queue]:
+    async def _read_to_markers(self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int) -> set[Queue]:
         """Read the queues of these end markers, and return those in which the marker was not reached."""
         if not sentinels:
             return set()
         _, incomplete = await self._clients.drain(round_number, sentinels, deadline_ns)
         return set(incomplete)
 
-    async def _drain(self, outcome: Outcome, deadline_ns: int, turn: int) -> None:
+    async def _read_queues_twice(self, outcome: Outcome, deadline_ns: int, turn: int) -> None:
         """Read each queue twice up to its end marker (sentinel), and record whether that succeeded.
 
         A broker may lose a marker too, so a queue of a ready group gets a second one if the first is not found.
         """
         first_round = 2 * turn - 1  # turn 1 has the rounds 1 and 2; a turn after a restart has the next two
-        failed = await self._unread(first_round, tuple(outcome.sentinels.values()), deadline_ns)
-        if again := [queue for queue in outcome.sentinels if queue in failed and outcome.ready.get(queue.group)]:
+        unread = await self._read_to_markers(first_round, tuple(outcome.sentinels.values()), deadline_ns)
+        queues_to_retry = [queue for queue in outcome.sentinels if queue in unread and outcome.ready.get(queue.group)]
+        if queues_to_retry:
             deadline_ns = self._clock.monotonic_ns() + min(self._bounds.budget, LAST_TRY).ns
-            placed, _ = await self._clients.place_sentinels(again, deadline_ns, self._counter)
-            self._note_placed(outcome, placed)
-            failed -= {sentinel.queue for sentinel in placed}
-            failed |= await self._unread(first_round, placed, deadline_ns)
-        failed |= await self._unread(first_round + 1, tuple(outcome.sentinels.values()), deadline_ns)
-        failed |= set(self._topology.queues) - set(outcome.sentinels)
+            new_markers, _ = await self._clients.place_sentinels(queues_to_retry, deadline_ns, self._marker_counter)
+            self._note_placed(outcome, new_markers)
+            unread -= {sentinel.queue for sentinel in new_markers}
+            unread |= await self._read_to_markers(first_round, new_markers, deadline_ns)
+        unread |= await self._read_to_markers(first_round + 1, tuple(outcome.sentinels.values()), deadline_ns)
+        unread |= set(self._topology.queues) - set(outcome.sentinels)
         for queue in self._topology.queues:
-            ok = queue not in failed
+            ok = queue not in unread
             detail = "read twice up to its end marker" if ok else "was not read up to its end marker"
             self._record.step(DrainRule.READ_BACK, str(queue), ok, detail, self._cluster.excluded())
 
@@ -436,14 +461,17 @@ class DrainPhase:
         """
         deadline_ns = max(deadline_ns, self._clock.monotonic_ns() + self._bounds.recover_within.ns)
         with_sentinel = {queue.group for queue in outcome.sentinels}
-        ready = [g for g in self._topology.groups if outcome.ready.get(g.name) and g.name in with_sentinel]
-        goals: dict[str, int] = {}
+        awaited_names = {name for name in with_sentinel if outcome.ready.get(name)}
+        awaited = [group for group in self._topology.groups if group.name in awaited_names]
+        goals: dict[str, int] = {}  # by group: the log end that all replicas must reach
         while True:
             views = await self._cluster.views()
-            lagging = [group for group in ready if self._has_lagging_replica(group, views[group.name], goals)]
+            lagging = [group for group in awaited if self._has_lagging_replica(group, views[group.name], goals)]
             if not lagging:
-                indexed = {g.name: {node: _up_to_index(view) for node, view in views[g.name].items()} for g in ready}
-                return {**views, **indexed}
+                indexed = dict(views)
+                for name in awaited_names:
+                    indexed[name] = {node: _up_to_index(view) for node, view in views[name].items()}
+                return indexed
             if self._clock.monotonic_ns() >= deadline_ns:
                 return views
             self._waits.note("a replica does not answer, or lacks the last messages", deadline_ns)
@@ -461,47 +489,47 @@ class DrainPhase:
         lowest_indexed_end = min((_final_end(_up_to_index(answers[node])) for node in members), default=0)
         return lowest_indexed_end < goals.setdefault(group.name, highest_end)
 
-    async def _dumps(self, views: Mapping[str, Views], outcome: Outcome, turn: int) -> None:
+    async def _dump_replicas(self, views: Mapping[str, Views], outcome: Outcome, turn: int) -> None:
         """Dump the log of each replica, and record for each group whether all its dumps are complete."""
         for group in self._topology.groups:
-            sentinels = [sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name]
+            awaited_markers = [
+                sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name
+            ]
             if self._is_brief and not outcome.ready.get(group.name):
-                sentinels = []
+                awaited_markers = []
             results = []
             for node in self._cluster.members(group):
                 view = views[group.name].get(node)
-                results.append(
-                    (False, f"{node} does not answer")
-                    if view is None
-                    else await self._cluster.dump(group, view, sentinels, turn)
-                )
-            ok = bool(results) and all(complete for complete, _ in results)
-            self._record.step(
-                DrainRule.REPLICAS_READ,
-                group.name,
-                ok,
-                "; ".join(description for _, description in results),
-                self._cluster.excluded(),
-            )
+                if view is None:
+                    results.append((False, f"{node} does not answer"))
+                else:
+                    results.append(await self._cluster.dump(group, view, awaited_markers, turn))
+            ok = bool(results) and all(is_complete for is_complete, _ in results)
+            detail = "; ".join(description for _, description in results)
+            self._record.step(DrainRule.REPLICAS_READ, group.name, ok, detail, self._cluster.excluded())
 
     # --- D9, D10
 
-    async def _consume(self, outcome: Outcome, *, is_late: bool) -> None:
+    async def _await_consumers(self, outcome: Outcome, *, is_late: bool) -> None:
         """Wait until the consumers have passed the end markers, and record the result for each queue. `is_late` says
         that they have already missed an earlier deadline."""
         if not self._consumes:
             return
-        is_in_vain = not outcome.sentinels and await self._has_nothing_to_consume()
-        deadline_ns = self._clock.monotonic_ns() + (0 if is_in_vain else self._bounds.consume_within.ns)
-        goal = {queue: (sentinel.offset or 0) + 1 for queue, sentinel in outcome.sentinels.items()}
+        skips_wait = not outcome.sentinels and await self._has_nothing_to_consume()
+        deadline_ns = self._clock.monotonic_ns() + (0 if skips_wait else self._bounds.consume_within.ns)
+        goal_offsets = {queue: (sentinel.offset or 0) + 1 for queue, sentinel in outcome.sentinels.items()}
         self._waits.note("the consumers have not handled everything", deadline_ns)
-        settled, description = await self._cluster.settle(goal, deadline_ns)
-        self._step(DrainRule.CONSUMED, settled and not is_late, _LATE_CONSUMERS if is_late else description)
-        outcome.behind = dict(await self._clients.consume_until(goal, deadline_ns))
+        settled, description = await self._cluster.settle(goal_offsets, deadline_ns)
+        self._record_step(DrainRule.CONSUMED, settled and not is_late, _LATE_CONSUMERS if is_late else description)
+        outcome.behind = dict(await self._clients.consume_until(goal_offsets, deadline_ns))
         self._waits.end()
+        self._record_consumer_lags(outcome)
+
+    def _record_consumer_lags(self, outcome: Outcome) -> None:
+        """Record for each queue whether it has an end marker, and the consumer group has passed that."""
         for queue in self._topology.queues:
             lag = outcome.behind.get(str(queue), 0)
-            ok = lag == 0 and queue in goal
+            ok = lag == 0 and queue in outcome.sentinels
             problem = f"the consumer group lacks {lag}" if lag else "no end marker"
             detail = "consumed and committed" if ok else problem
             self._record.step(DrainRule.CONSUMED, str(queue), ok, detail, self._cluster.excluded())
@@ -532,9 +560,9 @@ class DrainPhase:
             detail = f"the checks compare what is missing with {', '.join(self._limits)}"
         else:
             detail = "nothing was trimmed"
-        self._step(DrainRule.RETAINED, not problems, detail)
+        self._record_step(DrainRule.RETAINED, not problems, detail)
 
-    def _step(self, rule: str, ok: bool, detail: str) -> None:
+    def _record_step(self, rule: str, ok: bool, detail: str) -> None:
         """Record in the history whether a step of the drain has succeeded for the cluster as a whole."""
         self._record.step(rule, EVERYTHING, ok, detail, self._cluster.excluded())
 

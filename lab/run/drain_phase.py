@@ -43,16 +43,17 @@ async def drain_run(load: LoadPhase, *, has_hit_stores: bool, before_end: Callab
 
 
 def _record_samples(load: LoadPhase) -> None:
-    """Record what the nodes and the workers have used of the machine."""
+    """Copy the samples of each process's CPU and memory use into the history; for a client worker, with the numbers of
+    its client threads."""
     recording = load.recording
-    for value in thinned(load.cluster.folder.metrics, recording.journal.start_ns):
-        clients = load.thread_numbers(value["node"])
-        recording.record.note("node-samples", {**value, "clients": clients} if clients else value)
+    for samples in thinned(load.cluster.folder.metrics, recording.journal.start_ns):
+        clients = load.thread_numbers(samples["node"])
+        recording.record.note("node-samples", {**samples, "clients": clients} if clients else samples)
 
 
 async def _read_back(load: LoadPhase) -> Outcome:
-    """Carry out the rules of the drain: heal all faults, wait until the cluster is ready, and read all messages
-    back."""
+    """Heal all faults, wait until the cluster is ready, and read all messages back. A run that is already known to be
+    invalid gets shorter time limits."""
     cluster = load.cluster
     record = load.recording.record
     data = "messages" if cluster.system.abilities.calls is None else "keys"
@@ -60,7 +61,8 @@ async def _read_back(load: LoadPhase) -> Outcome:
     claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
     record.differences(claims.differences)
     bounds = drain_bounds(cluster.plan.drain, cluster.system.declaration)
-    if violation := load.certain_violation():
+    violation = load.certain_violation()
+    if violation:
         bounds = brief_bounds(bounds, claims.election_s)
         record.note(EARLY_END, violation)
         load.show.line(f"{violation}, so the cluster gets only {bounds.recover_within} to recover")

@@ -64,7 +64,8 @@ class ReadinessWait:
         steady = {group for group, since in self._ready_since.items() if self.now - since >= ready_for_s}
         copying_until = min(self._amounts_changed_at + COPYING_S, self._deadline())
         if self.now < copying_until:
-            return steady.difference(self.amounts)
+            copying_groups = self.amounts.keys()
+            return steady.difference(copying_groups)
         return steady
 
     def has_succeeded(self) -> bool:
@@ -75,7 +76,8 @@ class ReadinessWait:
         """Return whether a replica has recently reduced its lag, or changed the amount that it holds."""
         if not self._is_stalled():
             return True
-        return bool(self.amounts) and self.now < self._amounts_changed_at + STALLED * self._limit_s()
+        stalled_after_s = STALLED * self._limit_s()
+        return bool(self.amounts) and self.now < self._amounts_changed_at + stalled_after_s
 
     def has_timed_out(self) -> bool:
         """Return whether the deadline has passed. While the lag of a replica shrinks, the extended one applies."""

@@ -48,8 +48,8 @@ class DrainTarget:
         healed = await self._schedule.heal_all()
         unproven = [record for record in healed if record.verified is not Verified.TRUE]
         problems = [f"{record.id} ({record.kind}) is not proven healed" for record in unproven]
-        changed = await self._cluster.network.baseline()
-        problems += [f"filter rule {rule}" for rule in changed]
+        changed_rules = await self._cluster.network.baseline()
+        problems += [f"filter rule {rule}" for rule in changed_rules]
         summary = f"{len(healed)} {'fault was' if len(healed) == 1 else 'faults were'} still open, and healed"
         return not problems, "; ".join(problems) or (summary if healed else "no fault was still open")
 
@@ -57,11 +57,27 @@ class DrainTarget:
         """Resume, restart or replace the nodes that do not run. Return whether all nodes answer now, with a
         description. Destroyed and removed nodes stay out of the cluster."""
         cluster = self._cluster
-        supervisor = self._cluster.supervisor
+        done, failed, started = await self._resume_and_start_nodes()
+        done += await cluster.operator.replace_destroyed()
+        failed += cluster.operator.unreplaced.values()
+        done += await cluster.operator.demote_strays()
+        failed += await self._describe_silent_nodes(started, has_other_failures=bool(failed))
+        for node in self.excluded():
+            fate = "removed" if node in cluster.roles.left else "destroyed"
+            done.append(f"{node} was {fate}, so it is not restarted")
+        return not failed, "; ".join([*failed, *done]) or "everything runs"
+
+    async def _resume_and_start_nodes(self) -> tuple[list[str], list[str], list[str]]:
+        """Resume the paused nodes, and start the dead ones unless they were removed from their group. Return what was
+        done, the errors, and the names of the started nodes."""
+        cluster = self._cluster
+        supervisor = cluster.supervisor
         done = []
-        failed = []
+        errors = []
         started = []
-        for node in (node for node in supervisor.nodes() if node not in cluster.topology.helpers):
+        for node in supervisor.nodes():
+            if node in cluster.topology.helpers:
+                continue
             state = supervisor.state(node)
             try:
                 if state is NodeState.PAUSED:
@@ -71,15 +87,8 @@ class DrainTarget:
                     started.append(node)
             except LeverError as error:
                 if supervisor.state(node) is not NodeState.RUNNING:  # else its own supervisor was faster
-                    failed.append(str(error))
-        done += await cluster.operator.replace_destroyed()
-        failed += cluster.operator.unreplaced.values()
-        done += await cluster.operator.demote_strays()
-        failed += await self._describe_silent_nodes(started, has_other_failures=bool(failed))
-        for node in self.excluded():
-            fate = "removed" if node in cluster.roles.left else "destroyed"
-            done.append(f"{node} was {fate}, so it is not restarted")
-        return not failed, "; ".join([*failed, *done]) or "everything runs"
+                    errors.append(str(error))
+        return done, errors, started
 
     async def _describe_silent_nodes(self, started: Sequence[str], *, has_other_failures: bool) -> list[str]:
         """Wait for the nodes that run or were just ``started``; return a message for each that does not answer.
@@ -92,8 +101,8 @@ class DrainTarget:
         is_only_failure = len(silent) == 1 and not has_other_failures and not self.excluded()
         messages = []
         for node in silent:
-            is_final = is_only_failure and cluster.restarts.has_crashed(node) and await self._exits_again(node)
-            messages.append(self._why_silent(node, is_final=is_final))
+            is_final = is_only_failure and cluster.restarts.has_crashed(node) and await self._is_in_crash_loop(node)
+            messages.append(self._report_silent_node(node, is_final=is_final))
         return messages
 
     def excluded(self) -> tuple[str, ...]:
@@ -185,7 +194,7 @@ class DrainTarget:
         for node in nodes:
             await change(node, supervisor.start, NodeState.RUNNING)
         failed += [
-            f"after all were restarted, {self._why_silent(node)}"
+            f"after all were restarted, {self._report_silent_node(node)}"
             for node in nodes
             if not await self._answers_in_time(node)
         ]
@@ -246,13 +255,14 @@ class DrainTarget:
         descriptions = dict.fromkeys(description for _, description in results)
         return all(is_settled for is_settled, _ in results), "; ".join(descriptions)
 
-    async def _exits_again(self, node: str) -> bool:
+    async def _is_in_crash_loop(self, node: str) -> bool:
         """Return whether a node is in a crash loop: its last `FINAL_EXITS` exits were unexpected, and its present
         process also exits before it answers. Waits for that until the time limit of a start."""
         cluster = self._cluster
         supervisor = self._cluster.supervisor
-        exits = [ended for ended in supervisor.exits if ended.node == node][-FINAL_EXITS:]
-        if not cluster.is_supervised(node) or sum(not ended.expected for ended in exits) < FINAL_EXITS:
+        last_exits = [ended for ended in supervisor.exits if ended.node == node][-FINAL_EXITS:]
+        crash_count = sum(not ended.expected for ended in last_exits)
+        if not cluster.is_supervised(node) or crash_count < FINAL_EXITS:
             return False
         deadline = cluster.clock.monotonic() + cluster.system.declaration.patience.start_s
         while supervisor.state(node) is NodeState.RUNNING and cluster.clock.monotonic() < deadline:
@@ -261,7 +271,7 @@ class DrainTarget:
             await asyncio.sleep(ANSWER_POLL_S)
         return supervisor.state(node) is NodeState.DEAD
 
-    def _why_silent(self, node: str, *, is_final: bool = False) -> str:
+    def _report_silent_node(self, node: str, *, is_final: bool = False) -> str:
         """Return the message for a node that does not answer. If it was restarted, also record a failed start.
 
         ``is_final`` says that further starts will not help.
