@@ -60,11 +60,7 @@ def _alert(alert: dict[str, Any]) -> tuple[str, bool, str, str] | None:
     """Return the title of a posted alert, whether it fires, its text and its identity; None if it is no alert."""
     labels = _object_at(alert, "labels")
     fields = alert | _object_at(alert, "annotations") | labels
-    name = _first_text(fields, NAMES)
-    state = alert.get("state") or alert.get("status")
-    if state_prefix := STATE_IN_TITLE.match(str(fields.get("title", ""))):
-        name = name.removeprefix(state_prefix[0])
-        state = state or state_prefix[1]
+    name, state = _name_and_state(alert, fields)
     looks_like_alert = isinstance(state, str) or "startsAt" in alert or "alertname" in fields
     if not name or not looks_like_alert:
         return None
@@ -77,6 +73,20 @@ def _alert(alert: dict[str, Any]) -> tuple[str, bool, str, str] | None:
     label_texts = sorted(f"{key}={value}" for key, value in labels.items())
     identity = " ".join([title, *label_texts])
     return title, firing, _first_text(fields, TEXTS), identity
+
+
+def _name_and_state(alert: dict[str, Any], fields: dict[str, Any]) -> tuple[str, object]:
+    """Return an alert's name and state. Grafana's title "[OK] Disk full" means ("Disk full", "OK").
+
+    `fields` has the alert's own keys, its annotations and its labels.
+    """
+    name = _first_text(fields, NAMES)
+    state = alert.get("state") or alert.get("status")
+    match = STATE_IN_TITLE.match(str(fields.get("title", "")))
+    if match is None:
+        return name, state
+    prefix, state_in_title = match.group(0, 1)
+    return name.removeprefix(prefix), state or state_in_title
 
 
 def _object_at(alert: dict[str, Any], key: str) -> dict[str, Any]:
@@ -104,17 +114,47 @@ def _has_ended(ends_at: object) -> bool:
 
 async def _read_body(reader: asyncio.StreamReader, fields: dict[str, str]) -> bytes:
     """Read the body of a request with these header fields. Raises ValueError if it is malformed or too large."""
-    is_chunked = fields.get("transfer-encoding", "").lower() == "chunked"
+    if fields.get("transfer-encoding", "").lower() != "chunked":
+        return await _read_limited(reader, int(fields.get("content-length", 0)), BODY_MAX)
     body = bytearray()
     while True:
-        size = int((await reader.readline()).split(b";")[0], 16) if is_chunked else int(fields.get("content-length", 0))
-        if not 0 <= size <= BODY_MAX - len(body):
-            raise ValueError(f"a body has {BODY_MAX} bytes at most")
-        body += await reader.readexactly(size)
-        if is_chunked:
-            await reader.readline()
-        if not is_chunked or not size:
+        size_line = await reader.readline()
+        chunk_size = int(size_line.split(b";")[0], 16)
+        body += await _read_limited(reader, chunk_size, BODY_MAX - len(body))
+        await reader.readline()  # the line break after the chunk
+        if chunk_size == 0:
             return bytes(body)
+
+
+async def _read_limited(reader: asyncio.StreamReader, size: int, allowed_size: int) -> bytes:
+    """Read `size` bytes of a body. Raises ValueError if that is negative or more than allowed."""
+    if not 0 <= size <= allowed_size:
+        raise ValueError(f"a body has {BODY_MAX} bytes at most")
+    return await reader.readexactly(size)
+
+
+async def _read_request(reader: asyncio.StreamReader, take: Callable[[bytes], None]) -> bytes:
+    """Read one HTTP request, pass the body of a POST to `take`, and return the status for the response."""
+    status = b"400 Bad Request"
+    with contextlib.suppress(OSError, ValueError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
+        async with asyncio.timeout(READ_S):
+            head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1")
+            fields = {}
+            for line in head.split("\r\n"):
+                name, _, value = line.partition(":")
+                fields[name.strip().lower()] = value.strip()
+            if head.startswith("POST "):
+                take(await _read_body(reader, fields))
+                status = b"200 OK"
+    return status
+
+
+async def _respond(writer: asyncio.StreamWriter, status: bytes) -> None:
+    """Send an HTTP response without a body, and close the connection."""
+    with contextlib.suppress(OSError):
+        writer.write(b"HTTP/1.1 " + status + b"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+        await writer.drain()
+        writer.close()
 
 
 async def serve_posts(sock: socket.socket, take: Callable[[bytes], None]) -> asyncio.Server:
@@ -124,29 +164,9 @@ async def serve_posts(sock: socket.socket, take: Callable[[bytes], None]) -> asy
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer one connection, or refuse it if too many requests are being read."""
         if slots.locked():
-            await respond(writer, b"503 Service Unavailable")
+            await _respond(writer, b"503 Service Unavailable")
             return
         async with slots:
-            await respond(writer, await read(reader))
-
-    async def read(reader: asyncio.StreamReader) -> bytes:
-        """Read one HTTP request, pass the body of a POST to `take`, and return the status for the response."""
-        answer = b"400 Bad Request"
-        with contextlib.suppress(OSError, ValueError, asyncio.IncompleteReadError, asyncio.LimitOverrunError):
-            async with asyncio.timeout(READ_S):
-                head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
-                fields = {
-                    key.strip().lower(): value.strip() for key, _, value in (line.partition(":") for line in head)
-                }
-                if head[0].startswith("POST "):
-                    take(await _read_body(reader, fields))
-                    answer = b"200 OK"
-        return answer
-
-    async def respond(writer: asyncio.StreamWriter, answer: bytes) -> None:
-        with contextlib.suppress(OSError):
-            writer.write(b"HTTP/1.1 " + answer + b"\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
-            await writer.drain()
-            writer.close()
+            await _respond(writer, await _read_request(reader, take))
 
     return await asyncio.start_server(serve, sock=sock)

@@ -55,7 +55,8 @@ class GroupOperator:
         """Have the name servers route no more sends to a group, and return what was done. Raises LeverError for the
         last group in use."""
         names = {one.name for one in self._cluster.topology.groups}
-        if not names - {group, *self._roles.unused_groups}:
+        others_in_use = names - {group, *self._roles.unused_groups}
+        if not others_in_use:
             raise LeverError(f"{group} is the last group in use")
         self._roles.unused_groups.add(group)
         for namesrv in self._cluster.topology.namesrvs:
@@ -71,20 +72,20 @@ class GroupOperator:
         clock = self._cluster.clock
         quiet_s = plan.load.route_poll.s + MARGIN_S
         deadline = clock.monotonic() + 2 * quiet_s + plan.drain.consume_within.s
-        stored = -1
+        stored: int | None = None
         unchanged_since = clock.monotonic()
         while True:
             leader = await self._leader(group)
-            now_stored, waiting = await self._calls.counts(leader) if leader else (-1, 0)
+            now_stored, backlog = await self._calls.counts(leader) if leader else (None, 0)
             if now_stored != stored or leader is None:
                 stored = now_stored
                 unchanged_since = clock.monotonic()
             is_quiet = clock.monotonic() - unchanged_since >= quiet_s
-            if is_quiet and not waiting:
+            if is_quiet and not backlog:
                 consumed = ", and all are consumed" if plan.load.consumes else ""
                 return f"it stays at {stored} messages{consumed}"
             if clock.monotonic() >= deadline:
-                reason = f"{waiting} of its messages are not consumed" if is_quiet else "it still gets messages"
+                reason = f"{backlog} of its messages are not consumed" if is_quiet else "it still gets messages"
                 raise LeverError(f"{group} was not stopped: {reason if leader else 'it has no leader'}")
             await asyncio.sleep(POLL_S)
 

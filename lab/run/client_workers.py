@@ -55,7 +55,8 @@ class ClientWorkers:
         self._pool.send(PlaceSentinels(tuple(queues), deadline_ns, first_counter))
         answers = await self._collect(SentinelsPlaced, deadline_ns)
         placed = tuple(sentinel for answer in answers for sentinel in answer.placed)
-        return placed, tuple(queue for queue in queues if all(sentinel.queue != queue for sentinel in placed))
+        marked_queues = {sentinel.queue for sentinel in placed}
+        return placed, tuple(queue for queue in queues if queue not in marked_queues)
 
     async def drain(
         self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int
@@ -68,8 +69,8 @@ class ClientWorkers:
         return complete, tuple(sentinel.queue for sentinel in sentinels if sentinel.queue not in complete)
 
     async def read_keys(self, reads: FinalReads) -> Unread:
-        """Have the final reads of a workload without messages made; return how many did not succeed, and why. Only one
-        worker makes them."""
+        """Have the keys of a key-value workload read a last time; return how many reads failed, and why. All workers
+        answer, but only one reads, so the answer with the most failures is the result."""
         self._pool.send(reads)
         answers = await self._collect(Unread, reads.deadline_ns)
         if len(answers) < len(self._pool.hosts):

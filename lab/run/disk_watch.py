@@ -33,7 +33,7 @@ class DiskWatch:
         self._acknowledged_before = acknowledged()
         self._use_before = DiskUse()
         self._checkpoint = ""
-        self._has_outlasted_blocks = False
+        self._serves_without_room = False
 
     async def begin(self) -> None:
         """Begin to count the nodes' disk requests, and trigger a checkpoint so that they write now and not in
@@ -55,7 +55,7 @@ class DiskWatch:
 
     async def await_use(self, clock: LoadClock, deadline_ns: int) -> None:
         """Wait for the nodes' first write or fsync, and then for the time `DISK_IN_USE`; at most until the deadline."""
-        while await self._use() == DiskUse():
+        while await self._use_since_begin() == DiskUse():
             if clock.now() >= deadline_ns or not await clock.rest(POLL_S):
                 return
         await clock.until(min(deadline_ns, clock.now() + DISK_IN_USE.ns))
@@ -66,28 +66,32 @@ class DiskWatch:
         Give up at the deadline, if the nodes do not use the disk, or if they acknowledge many messages despite refused
         writes. One refused write proves nothing, since its file may be unimportant.
         """
-        idle_ns = clock.now() + IDLE_NS
+        first_use_deadline_ns = clock.now() + IDLE_NS
         while not is_disturbed():
-            use = await self._use()
-            self._has_outlasted_blocks = use.no_space > 0 and self._fewest_new_messages() >= MESSAGES_PER_BLOCK
-            is_idle = use == DiskUse() and clock.now() >= idle_ns
-            if self._has_outlasted_blocks or is_idle or clock.now() >= deadline_ns or not await clock.rest(POLL_S):
+            use = await self._use_since_begin()
+            self._serves_without_room = use.no_space > 0 and self._fewest_new_messages() >= MESSAGES_PER_BLOCK
+            is_disk_unused = use == DiskUse() and clock.now() >= first_use_deadline_ns
+            if self._serves_without_room or is_disk_unused or clock.now() >= deadline_ns:
+                return False
+            is_load_running = await clock.rest(POLL_S)
+            if not is_load_running:
                 return False
         return True
 
     async def evidence(self) -> dict[str, object]:
-        """Return what the nodes have asked of their disks since `begin`."""
+        """Return the evidence for a disk fault's record: the nodes' disk requests since `begin` by kind, the checkpoint
+        that was triggered, and whether they kept serving on a full disk."""
         plan = self._cluster.plan
-        requests: dict[str, object] = {**(await self._use())._asdict()}
+        requests: dict[str, object] = {**(await self._use_since_begin())._asdict()}
         if has_effect(plan, Need.DISK_WITHOUT_FUSE) and not plan.simulated:
             requests["file_system"] = disk_of(plan)
-        return {**requests, "checkpoint": self._checkpoint, "served_without_room": self._has_outlasted_blocks}
+        return {**requests, "checkpoint": self._checkpoint, "served_without_room": self._serves_without_room}
 
     def _fewest_new_messages(self) -> int:
         """Return the smallest number of messages acknowledged since the watch began, among the queues that got any."""
         return min((self._acknowledged() - self._acknowledged_before).values(), default=0)
 
-    async def _use(self) -> DiskUse:
+    async def _use_since_begin(self) -> DiskUse:
         """Return the disk requests since `begin`. A power cut resets the counters; a negative difference is 0."""
         counts = zip(await self._total_use(), self._use_before, strict=True)
         return DiskUse(*(max(0, now - before) for now, before in counts))
@@ -98,4 +102,5 @@ class DiskWatch:
         if not isinstance(disks, CountingDisks):
             return DiskUse()
         uses = [await disks.use(node) for node in self._nodes]
-        return DiskUse(*map(sum, zip(*uses, strict=True)))
+        counts_by_kind = zip(*uses, strict=True)
+        return DiskUse(*map(sum, counts_by_kind))

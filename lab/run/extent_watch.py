@@ -68,7 +68,7 @@ class ExtentWatch:
         self._now_ns = now_ns
         self._tasks: list[asyncio.Task[None]] = []
         self._running_removals = 0
-        self._step_count = 0  # of the injections and healings so far
+        self._fault_change_count = 0  # of the injections and healings so far
         self._asleep_since: dict[tuple[str, SleepState], int] = {}  # by the id and the state of a command
 
     def start(self) -> None:
@@ -94,7 +94,7 @@ class ExtentWatch:
     async def before_removal(self) -> None:
         """Record what the topic holds before a command that may remove messages, and keep recording in the background
         while the command runs."""
-        await asyncio.wait([self._start_task(self._read_after_last_step())], timeout=PATIENCE_S)
+        await asyncio.wait([self._start_task(self._read_without_fault_change())], timeout=PATIENCE_S)
         self._running_removals += 1
         self._start_task(self._read_while_removing())
 
@@ -102,12 +102,12 @@ class ExtentWatch:
         """Record what a command has left in the topic. Repeat that a few times in the background, since the brokers may
         remove the messages later."""
         self._running_removals -= 1
-        await asyncio.wait([self._start_task(self._read_conclusively())], timeout=PATIENCE_S)
+        await asyncio.wait([self._start_task(self._read_until_end_is_known())], timeout=PATIENCE_S)
         self._start_task(self._read_after(LATER_PAUSES_S))
 
     def note_step(self) -> None:
         """Count an injection or a healing of a fault, which may outdate a reading of the topic that is under way."""
-        self._step_count += 1
+        self._fault_change_count += 1
 
     async def _cancel(self) -> None:
         for task in self._tasks:
@@ -125,12 +125,12 @@ class ExtentWatch:
             await asyncio.sleep(pause_s)
             await self._read()
 
-    async def _read_after_last_step(self) -> None:
+    async def _read_without_fault_change(self) -> None:
         """Record what the topic holds, and repeat that if a fault was injected or healed during the reading."""
-        earlier_steps = None
-        while earlier_steps != self._step_count:
-            earlier_steps = self._step_count
-            await self._read_conclusively()
+        count_before = None
+        while count_before != self._fault_change_count:
+            count_before = self._fault_change_count
+            await self._read_until_end_is_known()
 
     async def _read_while_removing(self) -> None:
         """Record readings for as long as a command runs that may remove messages."""
@@ -140,10 +140,11 @@ class ExtentWatch:
                 return
             await self._read()
 
-    async def _read_conclusively(self) -> None:
+    async def _read_until_end_is_known(self) -> None:
         """Record what the topic holds. Try up to `COUNTINGS` times, until the brokers report a queue's end position."""
         for _ in range(COUNTINGS):
-            if any(extent.end is not None for extent in (await self._read()).values()):
+            extents = await self._read()
+            if any(extent.end is not None for extent in extents.values()):
                 return
             await asyncio.sleep(COUNTING_PAUSE_S)
 
@@ -152,11 +153,11 @@ class ExtentWatch:
 
         The events also say since when each running command has been asleep, and so cannot have removed anything.
         """
-        read = self._cluster.system.abilities.extents
+        read_extents = self._cluster.system.abilities.extents
         self._observe_commands()
         asked_ns = self._now_ns()
         try:
-            extents = {} if read is None else await read()
+            extents = {} if read_extents is None else await read_extents()
         except TopicUnreadError:
             extents = await self._extents_of_deleted_topics()
         self._observe_commands()

@@ -5,7 +5,7 @@ import contextlib
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 from checkers.facts.restarts import ROLL
 from checkers.text.escaping import visible_line
@@ -145,6 +145,13 @@ class Course:
             stage.reach(at_ns)
 
 
+class _EpisodeLeader(NamedTuple):
+    """The leader at the beginning of an episode. Both names are empty before the first episode."""
+
+    planned: str = ""
+    actual: str = ""
+
+
 class FaultScheduler:
     """The faults of one run. ``after_permanent`` is called after each fault that is never healed (promotion,
     destruction). ``may_begin`` is awaited when a fault is due, and leaves it out by returning False."""
@@ -170,12 +177,12 @@ class FaultScheduler:
         self._make = make or make_fault
         self._after_permanent = after_permanent
         self._after_healing = after_healing
-        self._say: Callable[[str], None] = lambda line: None if say is None else say(visible_line(line))
+        self._print_line: Callable[[str], None] = lambda line: None if say is None else say(visible_line(line))
         self._open: list[FaultRun] = []
-        self._open_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
+        self._open_roll_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
         self._is_stopped: Callable[[], bool] = lambda: False
         self._progress_by_id = {fault.id: Course() for fault in faults}
-        self._episode_leaders = ("", "")  # of the present episode: as the plan names it, and in this run
+        self._episode_leader = _EpisodeLeader()
         self._has_given_up = False  # the cluster has not recovered for a step of an episode
         self.has_begun = False  # whether the injection of any fault has begun; an idle step is none
         self.healed_ns = 0  # when the last fault was over, in the time of the history
@@ -188,7 +195,7 @@ class FaultScheduler:
     @property
     def open_specs(self) -> tuple[str, ...]:
         """The active faults as they are written in plans."""
-        return tuple(_spec_text(active.fault) for active in (*self._open, *self._open_steps))
+        return tuple(_spec_text(active.fault) for active in (*self._open, *self._open_roll_steps))
 
     def _has_open_faults(self) -> bool:
         """Return whether a fault is injected and not healed. A step that only pauses the load does not count."""
@@ -242,19 +249,22 @@ class FaultScheduler:
 
         A rolling restart returns only at its end, and calls ``on_step`` whenever it has stopped a node.
         """
-        self.has_begun |= not fault.effects.has(Effect.STOPS_LOAD)
+        if not fault.effects.has(Effect.STOPS_LOAD):
+            self.has_begun = True
         fault_run = FaultRun(fault.id, self._make(fault), self._world)
         if isinstance(fault_run.fault, Roll):
             return await self._roll(fault_run, fault_run.fault, notes, on_step)
         if not fault_run.fault.permanent:
             self._open.append(fault_run)
-        asked_ns = self._world.now_ns()  # the beginning of the fault in reports; its proof takes longer
+        begin_ns = self._world.now_ns()  # the beginning of the fault in reports; its proof takes longer
         record = await self._recorder.half(fault_run, Action.INJECT, notes)
         if record.skipped:
             self._open = [other for other in self._open if other is not fault_run]
-            self._say(f"{fault.id} {fault.spec} at {asked_ns / 1e9:.1f} s: skipped ({record.evidence['reason']})")
+            self._print_line(
+                f"{fault.id} {fault.spec} at {begin_ns / 1e9:.1f} s: skipped ({record.evidence['reason']})"
+            )
             return record
-        self._say(f"{fault.id} {fault.spec} at {asked_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
+        self._print_line(f"{fault.id} {fault.spec} at {begin_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
         if fault_run.fault.permanent:
             self._note_healing(record)
             if self._after_permanent is not None:
@@ -269,27 +279,30 @@ class FaultScheduler:
         Each restart is recorded as a fault of its own, the first one with the ``notes``. ``on_step`` is called whenever
         a node was stopped.
         """
-        unused_notes = [notes]
+        pending_notes = notes
 
         async def run_step(step: FaultRun, action: Action) -> Record:
             """Stop (inject) or start (heal) a node of the rolling restart; print and return the record."""
+            nonlocal pending_notes
             title = f"{step.id} {step.fault.kind}:{step.fault.asked}"
             if action is Action.INJECT:
-                self._open_steps.append(step)
-                record = await self._recorder.half(step, action, unused_notes.pop() if unused_notes else None)
+                self._open_roll_steps.append(step)
+                step_notes = pending_notes
+                pending_notes = None  # only the first restart gets them
+                record = await self._recorder.half(step, action, step_notes)
                 on_step(record)
             else:
                 record = await self._recorder.half(step, action)
-                self._open_steps.remove(step)
+                self._open_roll_steps.remove(step)
                 self._note_healing(record)
-            self._say(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
+            self._print_line(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
             return record
 
         roll.surroundings = Surroundings(run_step, self._has_open_faults, lambda: self._is_stopped())
         record = await fault_run.inject()
         self._recorder.roll(record)
         if record.verified is not Verified.TRUE:
-            self._say(f"{fault_run.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
+            self._print_line(f"{fault_run.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
         return record
 
     async def heal_now(self, fault_id: str, notes: Mapping[str, object] | None = None) -> Record | None:
@@ -301,7 +314,9 @@ class FaultScheduler:
         record = await self._recorder.half(fault_run, Action.HEAL, notes)
         self._note_healing(record)
         spec = _spec_text(fault_run.fault)
-        self._say(f"{fault_id} {spec} healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
+        self._print_line(
+            f"{fault_id} {spec} healed at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})"
+        )
         return record
 
     async def heal_all(self) -> list[Record]:
@@ -343,7 +358,9 @@ class FaultScheduler:
             predecessor = self._progress_by_id[fault.after]
             await predecessor.over.reached.wait()
             self._progress_by_id[fault.id].is_abandoned = predecessor.is_abandoned
-            return not predecessor.is_abandoned and await predecessor.over.then(fault.delay_ns, load_clock)
+            if predecessor.is_abandoned:
+                return False
+            return await predecessor.over.then(fault.delay_ns, load_clock)
         if fault.during:
             return await self._progress_by_id[fault.during].begun.then(fault.delay_ns, load_clock)
         return await load_clock.until(zero_ns + fault.at_ns)
@@ -363,11 +380,13 @@ class FaultScheduler:
         return not load_clock.stopped.is_set()
 
     async def _keep_planned_distances(self, fault: FaultPlan, load_clock: LoadClock) -> None:
-        """Wait until each earlier fault that is still postponed may begin, plus the planned time between the two."""
+        """Keep the planned gaps between postponed faults: if this one was planned 3 s after another that is still
+        blocked, wait until 3 s after that one is unblocked."""
         postponed = []
         for earlier in self._faults:
             progress = self._progress_by_id[earlier.id]
-            if earlier.at_ns < fault.at_ns and progress.is_postponed and not progress.unblocked.reached.is_set():
+            is_still_blocked = progress.is_postponed and not progress.unblocked.reached.is_set()
+            if earlier.at_ns < fault.at_ns and is_still_blocked:
                 postponed.append((progress, fault.at_ns - earlier.at_ns))
         for progress, distance_ns in postponed:
             await progress.unblocked.then(distance_ns, load_clock)
@@ -396,35 +415,39 @@ class FaultScheduler:
             return notes
         if fault.await_recovery:
             notes["recovered"] = await service.recovery(load_clock)
-            if not notes["recovered"] and (fault.episode_leader or any(self._episode_leaders)):
+            is_in_episode = bool(fault.episode_leader or self._episode_leader.planned)
+            if is_in_episode and not notes["recovered"]:
                 self._has_given_up = True
-                self._say(f"{fault.id} and all later faults are left out, since the cluster has not recovered")
+                self._print_line(f"{fault.id} and all later faults are left out, since the cluster has not recovered")
                 return notes
         if fault.await_service_ns is not None:
             is_first = not self._has_open_faults()
             notes["service"] = await service.before_fault(load_clock, fault.await_service_ns, is_first=is_first)
         if fault.episode_leader:
-            self._episode_leaders = (fault.episode_leader, service.leader_beside(fault.episode_leader))
+            actual_leader = service.leader_beside(fault.episode_leader)
+            self._episode_leader = _EpisodeLeader(fault.episode_leader, actual_leader)
         return notes
 
     async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
         """Wait until the cluster is ready for a fault, inject it, and heal it when its end is due."""
         service = self._service
         notes = await self._await_cluster(fault, load_clock)
-        if self._has_given_up or (notes and load_clock.stopped.is_set()):
+        has_waited = bool(notes)
+        if self._has_given_up or (has_waited and load_clock.stopped.is_set()):
             return
         # If another node leads than the plan assumes, the two swap their names in the fault.
-        (fault,) = with_leader((fault,), *self._episode_leaders)
-        leaders = service.leaders() if service is not None and fault.until else frozenset()
+        (fault,) = with_leader((fault,), self._episode_leader.planned, self._episode_leader.actual)
+        leaders_before = service.leaders() if service is not None and fault.until else frozenset()
         progress = self._progress_by_id[fault.id]
         record = await self.inject_now(fault, notes, lambda step: progress.begun.reach(self.done_ns(step, load_clock)))
         injected_ns = self.done_ns(record, load_clock)
         # After a slow proof, the steps of an episode would otherwise all be due at once.
-        progress.begun.reach(load_clock.now() if any(self._episode_leaders) else injected_ns)
+        is_in_episode = bool(self._episode_leader.planned)
+        progress.begun.reach(load_clock.now() if is_in_episode else injected_ns)
         has_failed = not record.skipped and record.verified is not Verified.TRUE
         progress.is_abandoned = fault.effects.has(Effect.RESTARTS_PROCESS) and has_failed
         if fault.id in self.open and fault.has_end:
-            await self._heal_when_due(fault, record, leaders, injected_ns, load_clock)
+            await self._heal_when_due(fault, record, leaders_before, injected_ns, load_clock)
 
     async def _heal_when_due(
         self,
@@ -466,9 +489,11 @@ class FaultScheduler:
         The fault's `until` is the id of another fault that must begin, or a reaction of the cluster such as an
         election. ``record`` is that of the injection, and ``leaders`` has each (group, leader) from before it.
         """
-        if fault.until and fault.until not in REACTIONS:
+        ends_at_other_fault = bool(fault.until) and fault.until not in REACTIONS
+        if ends_at_other_fault:
+            timeout_s = None if end_ns is None else (end_ns - load_clock.now()) / 1e9
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(None if end_ns is None else (end_ns - load_clock.now()) / 1e9):
+                async with asyncio.timeout(timeout_s):
                     await self._progress_by_id[fault.until].begun.reached.wait()
             return None
         if end_ns is None:  # it has only outlasted other faults
@@ -491,9 +516,10 @@ def _needs_outcome_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
 
 
 def _needs_healing_of(fault: FaultPlan, earlier: FaultPlan, *, has_begun: bool) -> bool:
-    """Return whether ``earlier`` was planned to be healed before ``fault``, and may take its target away until then.
+    """Return whether ``fault`` must wait for the late healing of ``earlier``, which was planned to be over by then.
 
-    ``has_begun`` says whether the earlier fault was injected.
+    It must if ``earlier`` changes the members, or if it was injected (``has_begun``) and has stopped nodes while
+    ``fault`` needs a running target.
     """
     is_healed_before = earlier.heal_ns is not None and earlier.at_ns < earlier.heal_ns <= fault.at_ns
     if earlier.outlasts or not is_healed_before:  # a fault that outlasts others has no fixed end
@@ -509,6 +535,7 @@ def make_fault(fault: FaultPlan) -> Fault:
 
 
 def _spec_text(fault: Fault) -> str:
+    """Return a fault as plans write it, such as ``kill:leader``."""
     return f"{fault.kind}:{fault.asked}" if fault.asked else fault.kind
 
 

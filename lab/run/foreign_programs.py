@@ -39,13 +39,13 @@ def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
     load = plan.load
     if watched and monitor.command not in ("", OWN_MONITOR):
         frequency = "once, and it stays" if monitor.stays else f"every {monitor.every}"
-        shown = monitor.command if _has_inner_command(monitor.command) else masked_text(monitor.command)
-        yield f"the plan runs a command of its own, {frequency}: {shown}"
+        command_text = monitor.command if _has_inner_command(monitor.command) else masked_text(monitor.command)
+        yield f"the plan runs a command of its own, {frequency}: {command_text}"
     for step in plan.fault:
         if step.run is not None:
-            hides_code = any(_has_inner_command(word) for word in step.run)
-            shown = shlex.join(step.run if hides_code else masked_program_arguments(step.run))
-            yield f"the plan runs a command of its own, as a step: {shown}"
+            hides_code = any(_has_inner_command(argument) for argument in step.run)
+            command_text = shlex.join(step.run if hides_code else masked_program_arguments(step.run))
+            yield f"the plan runs a command of its own, as a step: {command_text}"
     if watched and monitor.webhook:
         yield f"the plan accepts alerts from other machines at {monitor.webhook}"
     yield from (f"the plan runs {program}" for program in product_of(plan).foreign_programs(plan))

@@ -40,7 +40,8 @@ class HoldingsWatch:
         Other brokers may give it back, so this keeps asking until the deadline, which is a time of the monotonic clock.
         """
         clock = self._cluster.clock
-        if not (vanished := await self._find_vanished()):
+        vanished = await self._find_vanished()
+        if not vanished:
             return
         deadline_s = max(deadline_s, clock.monotonic() + CONFIRM_S)
         while any(not absence.is_recreated for absence in vanished) and clock.monotonic() < deadline_s:
@@ -59,7 +60,10 @@ class HoldingsWatch:
         for (node, topic), before in self._before.items():
             has_own_store = not cluster.supervisor.was_emptied(node)  # else it may need minutes to copy the topic
             is_at_risk = node in members and has_own_store and cluster.restarts.has_crashed(node)
-            if is_at_risk and (now := await self._ask_holdings(node, topic)) is not None:
+            if not is_at_risk:
+                continue
+            now = await self._ask_holdings(node, topic)
+            if now is not None:
                 vanished += self._lost_holdings(node, topic, before, now)
         return vanished
 

@@ -59,7 +59,8 @@ class HostCommands:
         guide = self._cluster.system.abilities.guide
         tools = guide().tools if guide else {}
         for name, argv in tools.items():
-            if not (script := self._folder / name).exists():
+            script = self._folder / name
+            if not script.exists():
                 self._folder.mkdir(exist_ok=True)
                 script.write_text(f'#!/bin/sh\nexec {shlex.join(argv)} "$@"\n', "utf-8")
                 script.chmod(0o700)
@@ -130,7 +131,8 @@ class HostCommands:
     def _host(self, command: Command, target_node: str) -> str:
         """Return the host on which a command runs: the one that it names, its target's, or the first client host.
         Raises LeverError."""
-        host = target_node if command.host == TARGET_HOST else command.host or self._cluster.topology.clients[0]
+        requested_host = command.host or self._cluster.topology.clients[0]
+        host = target_node if command.host == TARGET_HOST else requested_host
         if host not in self._cluster.hosts.names():
             raise LeverError(f"no host is called {host or command.host}")
         return host

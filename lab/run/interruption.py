@@ -29,7 +29,11 @@ class Interruption:
 
     @contextlib.contextmanager
     def watching(self) -> Iterator[None]:
-        """Handle the signals while the present task runs the block. If the lab gives up, the block ends early."""
+        """Handle Ctrl-C and SIGTERM while the present task runs the block.
+
+        `fail` and `_give_up` cancel that task. The block then raises the error given to `fail`, or ends silently. Any
+        other cancellation is passed on.
+        """
         loop = asyncio.get_running_loop()
         self._task = asyncio.current_task()
         for number in SIGNALS:

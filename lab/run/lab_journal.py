@@ -3,6 +3,7 @@ states."""
 
 import json
 import math
+from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from itertools import groupby
@@ -30,9 +31,9 @@ PATTERN_LINES_MAX: Final = 20  # for one pattern in one node's files; more lines
 def started(clock_ns: int, clock: Clock = MACHINE_CLOCK) -> dict[str, Any]:
     """Return when the run began, by the monotonic clock (which nodes use in their logs, too) and by the calendar, and
     the command line if `lab` started it."""
-    began = datetime.fromtimestamp(clock.time(), UTC) - timedelta(
-        microseconds=(clock.monotonic_ns() - clock_ns) // 1000
-    )
+    now = datetime.fromtimestamp(clock.time(), UTC)
+    elapsed = timedelta(microseconds=(clock.monotonic_ns() - clock_ns) // 1000)
+    began = now - elapsed
     command = masked_command(typed_command())
     return {"clock_ns": clock_ns, "utc": began.isoformat(timespec="milliseconds"), "command": command}
 
@@ -152,8 +153,8 @@ class LabJournal:
                 self._write("log-pattern", value)
 
     def odd_setting(self, node: str, difference: str) -> None:
-        """Write that a broker runs with another setting than its file has, so that another configuration is tested than
-        the plan asks for."""
+        """Record that a broker runs with a setting that differs from its file, so the run does not test the planned
+        configuration."""
         self._write("log-pattern", {"node": node, "pattern": ODD_SETTING, "line": difference, "severity": "unknown"})
 
     def _write(self, event_name: str, value: object) -> None:
@@ -167,13 +168,14 @@ class LabJournal:
 def _matches(folder: Path, patterns: Sequence[LogPattern], files: Sequence[str]) -> Iterator[tuple[LogPattern, str]]:
     """Yield each line of a node's logs that contains a pattern, with that pattern; at most `PATTERN_LINES_MAX` lines
     for each. ``files`` are glob patterns for the logs in ``folder``."""
-    counts: dict[str, int] = {}
-    for path in [path for name in files for path in sorted(folder.glob(name))]:
+    match_counts: Counter[str] = Counter()
+    paths = [path for file_glob in files for path in sorted(folder.glob(file_glob))]
+    for path in paths:
         with path.open(encoding="utf-8", errors="replace") as lines:
             for line in lines:
                 for pattern in patterns:
-                    if pattern.needle in line and counts.get(pattern.name, 0) < PATTERN_LINES_MAX:
-                        counts[pattern.name] = counts.get(pattern.name, 0) + 1
+                    if pattern.needle in line and match_counts[pattern.name] < PATTERN_LINES_MAX:
+                        match_counts[pattern.name] += 1
                         yield pattern, _with_exception(line.strip(), lines)
 
 

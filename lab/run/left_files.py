@@ -25,7 +25,8 @@ def left_files(store: Path, near: str = "") -> tuple[tuple[str, int], ...]:
     With ``near``, the path in the store of an operation's file, they are its neighbours by name in the same folder.
     Otherwise, and if that folder has no file, they are those that were changed last.
     """
-    if near and (neighbours := sorted(_files_below(store, PurePath(near).parent, is_deep=False))):
+    neighbours = sorted(_files_below(store, PurePath(near).parent, is_deep=False)) if near else []
+    if neighbours:
         near_index = sum(file.path < near for file in neighbours)
         first_index = max(0, min(near_index - FILES_KEPT // 2, len(neighbours) - FILES_KEPT))
         kept = neighbours[first_index : first_index + FILES_KEPT]
@@ -46,6 +47,7 @@ def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[_F
     paths = (Path(parent, name) for parent, _, names in folders for name in names)
     for path in islice(paths, FILES_READ):
         with contextlib.suppress(OSError):
-            if stat.S_ISREG((status := path.lstat()).st_mode):
+            status = path.lstat()
+            if stat.S_ISREG(status.st_mode):
                 name = os.fsencode(path.relative_to(store)).decode(errors="replace")
                 yield _File(name, status.st_size, status.st_mtime_ns)

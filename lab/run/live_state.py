@@ -9,9 +9,9 @@ from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import Views
 from nemesis import world
 
-_RUNNING: Final = {True: Condition.UP, False: Condition.SILENT, None: Condition.RUNNING}
+_CONDITION_BY_ANSWER: Final = {True: Condition.UP, False: Condition.SILENT, None: Condition.RUNNING}
 """By whether the node has answered its newest question."""
-_STOPPED: Final = {
+_CONDITION_OF_STOPPED: Final = {
     world.NodeState.PAUSED: Condition.PAUSED,
     world.NodeState.DEAD: Condition.DOWN,
     world.NodeState.DESTROYED: Condition.DESTROYED,
@@ -22,10 +22,11 @@ def live_table(cluster: TestCluster) -> list[str]:
     """Return the lines of a table with the condition, the role, the log end and the isolation of each node."""
     started = [node for node in cluster.topology.nodes if cluster.supervisor.state(node) is not world.NodeState.ABSENT]
     state = ClusterState({node: _node_state(cluster, node) for node in started}, Links(cuts_between_living(cluster)))
-    ends = {node: end for node in started if (end := log_end(cluster.roles.last.get(node, {}))) is not None}
-    words = cluster.system.declaration.words
-    shown_words = Words(leader=words.leader, follower=words.follower, term=words.term, queue=words.queue)
-    return node_table(state, ends, cluster.topology.clients, shown_words)
+    reported_ends = {node: log_end(cluster.roles.last.get(node, {})) for node in started}
+    ends = {node: end for node, end in reported_ends.items() if end is not None}
+    terms = cluster.system.declaration.words
+    table_terms = Words(leader=terms.leader, follower=terms.follower, term=terms.term, queue=terms.queue)
+    return node_table(state, ends, cluster.topology.clients, table_terms)
 
 
 def cuts_between_living(cluster: TestCluster) -> Cuts:
@@ -50,11 +51,11 @@ def log_end(views: Views) -> int | None:
 
 def _node_state(cluster: TestCluster, node: str) -> NodeState:
     """Return a node's condition and its role in each group, from the state of its process and its last answer."""
-    running = _RUNNING[cluster.roles.has_answered.get(node)]
-    groups = {group.name for group in cluster.topology.groups} if cluster.system.has_leaders else set()
+    condition_if_running = _CONDITION_BY_ANSWER[cluster.roles.has_answered.get(node)]
+    groups_with_roles = {group.name for group in cluster.topology.groups} if cluster.system.has_leaders else set()
     roles = tuple(
         Role(group, LEADER if view.leads else FOLLOWER, view.term)
         for group, view in cluster.roles.last.get(node, {}).items()
-        if group in groups
+        if group in groups_with_roles
     )
-    return NodeState(_STOPPED.get(cluster.supervisor.state(node), running), roles)
+    return NodeState(_CONDITION_OF_STOPPED.get(cluster.supervisor.state(node), condition_if_running), roles)

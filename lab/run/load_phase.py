@@ -156,9 +156,11 @@ class LoadPhase:
         """Wait until the workers are ready and their consumers have joined the group. Raises SetupError."""
         try:
             await self.pool.collect(Ready, WORKER_READY_S + clients.start_s)
-            if join_s := clients.join_s:
+            join_s = clients.join_s
+            if join_s:
                 self.pool.send(JoinGroup(join_s))
-                if not all(answer.ok for answer in await self.pool.collect(Joined, join_s + WORKER_READY_S)):
+                answers = await self.pool.collect(Joined, join_s + WORKER_READY_S)
+                if not all(answer.ok for answer in answers):
                     self.show.line(f"the consumers are not ready after {join_s:g} s; the load begins without them")
         except TimeoutError as error:
             raise SetupError(f"not ready: {error}") from None
@@ -179,9 +181,9 @@ class LoadPhase:
         cluster = self.cluster
         plan = self.cluster.plan
         world = cluster.world(self.recording.journal.now)
-        calls = cluster.system.abilities.calls
-        reads = () if calls is None else calls.traits.reads
-        sends = JournalSends([cluster.folder.journal(host) for host in self.pool.hosts], reads)
+        keyed_workload = cluster.system.abilities.calls
+        read_operations = () if keyed_workload is None else keyed_workload.traits.reads
+        sends = JournalSends([cluster.folder.journal(host) for host in self.pool.hosts], read_operations)
         processes = NodesAndWorkers(world.processes, self.pool)
         world = dataclasses.replace(
             world,
@@ -238,8 +240,8 @@ class LoadPhase:
         if record.verified is not Verified.TRUE:
             return
         await self.clock.rest(self.cluster.plan.cluster.replace_after.s)
-        returning = () if self.scheduler is None else self.scheduler.open
-        for replacement in await self.cluster.operator.replace_destroyed(returning):
+        open_fault_ids = () if self.scheduler is None else self.scheduler.open
+        for replacement in await self.cluster.operator.replace_destroyed(open_fault_ids):
             self.report_operator(replacement)
 
     def report_operator(self, done: str) -> None:
@@ -288,22 +290,28 @@ class LoadPhase:
         self.pool.send(Guarantees(dict(by_address)))
 
     def _handle_progress(self) -> None:
-        """Handle a new report of a worker: stop the load if going on is pointless, and update the status line.
-
-        It is pointless if all sends are refused, if a group has not recovered in its time, or if none can recover.
-        A certain violation ends it between two faults, so that no operation stays half done.
-        """
+        """Handle a new report of a worker: stop the load if going on is pointless, and update the status line."""
         self._stop_if_refused()
-        if self.certain_violation() and self.scheduler is not None and not self.scheduler.open_specs:
-            self.stop()
-        if self.limits is not None and not self.clock.stopped.is_set():
-            self.limits.note_progress(self.pool.progress.values(), is_idle=self.pool.is_idle())
-            if self._is_recovering and self.limits.is_any_overdue():
-                self.stop()
-            if (self._is_recovering or self.cluster.plan.nemesis.adaptive) and self.limits.is_beyond_recovery():
-                self.stop()
+        self._stop_at_violation()
+        self._stop_if_not_recovering()
         if not isinstance(self.show, Silent):
             self._show_progress()
+
+    def _stop_at_violation(self) -> None:
+        """Stop the load if the run is certainly invalid, but only between two faults, so that none stays half done."""
+        if self.certain_violation() and self.scheduler is not None and not self.scheduler.open_specs:
+            self.stop()
+
+    def _stop_if_not_recovering(self) -> None:
+        """Stop the load if, after the last fault, a group has not recovered in its time or no group can recover.
+        With adaptive faults, the latter stops it at any time."""
+        if self.limits is None or self.clock.stopped.is_set():
+            return
+        self.limits.note_progress(self.pool.progress.values(), is_idle=self.pool.is_idle())
+        if self._is_recovering and self.limits.is_any_overdue():
+            self.stop()
+        if (self._is_recovering or self.cluster.plan.nemesis.adaptive) and self.limits.is_beyond_recovery():
+            self.stop()
 
     def _stop_if_refused(self) -> None:
         """Stop the load and report the error if the cluster has refused all sends before the first fault."""

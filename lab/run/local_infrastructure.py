@@ -67,7 +67,7 @@ class LocalInfrastructure:
         self._topology = topology
         self._folder = folder
         self._file_operations: Counter[str] = Counter()
-        self._may = may
+        self._prepared_abilities = may
         self._log_files = log_files
         self._with_limits = LIMITS in may or has_effect(plan, Need.RESOURCE_LIMITS)
         self._manifest = Manifest(folder.manifest)
@@ -84,7 +84,7 @@ class LocalInfrastructure:
         self.limits: Limits | None = None
         self.machines: Machines | None = None
         self.files: FileGate | None = None
-        self._gate: FileGate | None = None  # `files`, or one that only watches for syncfs(2)
+        self._file_gate: FileGate | None = None  # `files`, or one that only watches for syncfs(2)
         self._parent_thread: ParentThread | None = None
         self._supervisor: Supervisor | None = None
         self._network: LabNetwork | None = None
@@ -126,7 +126,7 @@ class LocalInfrastructure:
         if watches_files(self._plan):
             with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
             self.files = await self._open_file_gate(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
-        if MACHINES in self._may:
+        if MACHINES in self._prepared_abilities:
             self.machines = supervisor.machines = self._make_machines(self._parent_thread)
         if (file_system := disk_of(self._plan)) != "folder":
             await self._open_disks(self._parent_thread, supervisor, FileSystem(file_system))
@@ -151,14 +151,14 @@ class LocalInfrastructure:
             parent_thread,
             supervisor,
             file_system,
-            fails=without_fuse or disks_fail(self._plan) or FUSE in self._may,
+            fails=without_fuse or disks_fail(self._plan) or FUSE in self._prepared_abilities,
             log_files=self._log_files if without_fuse else None,
         )
         await stores.open(self._topology.nodes)
         self.power = stores.power
         self.failing_disks = stores.failing
         ignores_syncfs = any(map(stores.power.ignores_syncfs, self._topology.nodes))
-        if ignores_syncfs and self._gate is None and await asyncio.to_thread(can_hold_calls):
+        if ignores_syncfs and self._file_gate is None and await asyncio.to_thread(can_hold_calls):
             await self._open_file_gate([SYNCFS])  # a power cut must know whether a node relies on this call
 
     async def connected(self) -> None:
@@ -167,8 +167,8 @@ class LocalInfrastructure:
 
     async def settle(self) -> None:
         """Sync what the nodes have stored during their first start, and forget the file operations of that start."""
-        if self._gate is not None:  # the sync below does the work of the nodes' earlier syncfs(2) calls
-            self._gate.syncfs_callers.clear()
+        if self._file_gate is not None:  # the sync below does the work of the nodes' earlier syncfs(2) calls
+            self._file_gate.syncfs_callers.clear()
         if self._stores is not None:
             await self._stores.settle()
         if self.files is not None:  # no fault can come at the operations of the first start
@@ -215,9 +215,9 @@ class LocalInfrastructure:
             await self._stores.failing.let_go()
         if self._supervisor is not None:
             await self._supervisor.stop()
-        if self._gate is not None:
+        if self._file_gate is not None:
             await self.write_file_operations()
-            await self._gate.close()
+            await self._file_gate.close()
         if self.machines is not None:
             self.machines.close()
         if self.limits is not None:
@@ -231,7 +231,7 @@ class LocalInfrastructure:
         if self._parent_thread is not None:
             self._parent_thread.close()
         self.abandon()
-        if self._gate is not None and self._gate.has_failed:
+        if self._file_gate is not None and self._file_gate.has_failed:
             raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
 
     def abandon(self) -> None:
@@ -249,7 +249,7 @@ class LocalInfrastructure:
             await gate.open(self.processes.parent_thread)
         except (LeverError, OSError) as error:
             raise SetupError(f"the nodes' file operations cannot be watched: {error}") from None
-        self._gate = self.processes.file_gate = gate
+        self._file_gate = self.processes.file_gate = gate
         return gate
 
     def _make_machines(self, parent_thread: ParentThread) -> Machines:
@@ -265,7 +265,7 @@ class LocalInfrastructure:
         """Set up adjustable clocks and resource limits if faults may need them, since nodes must have them from their
         start. Raises SetupError."""
         try:
-            if PRELOAD in self._may or has_effect(self._plan, Need.OWN_CLOCK):
+            if PRELOAD in self._prepared_abilities or has_effect(self._plan, Need.OWN_CLOCK):
                 folder = new_folder()
                 self._manifest.will_create(Kind.FOLDER, folder)
                 supervisor.cleanup.remove_temporary(folder)

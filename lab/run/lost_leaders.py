@@ -12,10 +12,10 @@ def lost_leader(cluster: RunningCluster, roles: Roles, group: Group) -> LostLead
     or may still get one. A healing that brings a destroyed node back changes the answer."""
     replicas = [node for node in (*roles.replicas(group), *group.spares) if node not in roles.left]
     destroyed = tuple(node for node in replicas if cluster.supervisor.state(node) is NodeState.DESTROYED)
-    members = roles.members(group)
-    if not destroyed or any(_may_lead(cluster, roles, group, node) for node in members):
+    survivors = roles.members(group)
+    if not destroyed or any(_may_lead(cluster, roles, group, node) for node in survivors):
         return None
-    if not members:
+    if not survivors:
         return LostLeader(group.name, destroyed, Obstacle.NO_NODE)
     claims = cluster.system.claims({one.name: one.nodes for one in cluster.topology.groups})
     last_leader = roles.last_leader.get(group.name, "")
@@ -23,7 +23,8 @@ def lost_leader(cluster: RunningCluster, roles: Roles, group: Group) -> LostLead
         return LostLeader(group.name, (last_leader,), Obstacle.NOT_PROMOTED)
     if last_leader in destroyed and claims.successor == "never":
         return LostLeader(group.name, (last_leader,), Obstacle.NO_FAILOVER)
-    if claims.successor == "majority" and len(members) <= len(destroyed) and len(members) < claims.copies:
+    has_lost_half = len(survivors) <= len(destroyed)
+    if claims.successor == "majority" and has_lost_half and len(survivors) < claims.copies:
         return LostLeader(group.name, destroyed, Obstacle.NO_MAJORITY)
     return None
 

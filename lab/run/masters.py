@@ -74,15 +74,15 @@ class Masters:
         cluster = self._cluster
         deadline = self._cluster.clock.monotonic() + TOPIC_S
         routes = cluster.system.abilities.routes
-        groups = cluster.topology.groups
+        group_by_brokers = {group.nodes: group for group in cluster.topology.groups}  # partitions share their brokers
         queues = queues or cluster.plan.load.queues
         for topic in topics:
-            for group in {group.nodes: group for group in groups}.values():  # partitions share their brokers
+            for group in group_by_brokers.values():
                 while refusal := await self._create_topic(group, topic, queues):
-                    await self._wait(deadline, f"the topic {topic} was not accepted: {refusal}")
+                    await self._pause_before_retry(deadline, f"the topic {topic} was not accepted: {refusal}")
             for namesrv in cluster.topology.namesrvs:
                 while routes and not await routes.topic_known(namesrv, topic, len(cluster.topology.groups)):
-                    await self._wait(deadline, f"{namesrv} did not learn the route of {topic}")
+                    await self._pause_before_retry(deadline, f"{namesrv} did not learn the route of {topic}")
 
     async def _create_topic(self, group: Group, topic: str, queues: int) -> str:
         """Try once to create a topic through a group's leader, or through its first broker where no leader can be
@@ -97,7 +97,7 @@ class Masters:
         views = await self._cluster.system.observe(group.nodes[0], self._cluster.plan.load.topic)
         return views is not None and all(view.lacks_topic for view in views.values())
 
-    async def _wait(self, deadline: float, complaint: str) -> None:
+    async def _pause_before_retry(self, deadline: float, complaint: str) -> None:
         """Pause before the next attempt. Raises LeverError with the ``complaint`` if the deadline has passed."""
         if self._cluster.clock.monotonic() >= deadline:
             raise LeverError(f"{complaint} within {TOPIC_S:g} s")

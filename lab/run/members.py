@@ -41,7 +41,7 @@ class Members:
         self._calls = calls
         self._added: set[str] = set()  # spares that were made voters
         # Nodes whose removal was requested, successfully or not, and that were not added again.
-        self._may_be_out: set[str] = set()
+        self._possibly_removed: set[str] = set()
 
     async def configurations(self, group: str) -> Mapping[str, Configuration]:
         """Return the configuration that every running node of the group reports. Removed nodes are left out, because
@@ -83,7 +83,7 @@ class Members:
             steps.append(await self._ask_leader(node, "add", self._calls.add_member, _is_voter))
         self._tell_clients(node, is_member=True)
         self._added.add(node)
-        self._may_be_out.discard(node)
+        self._possibly_removed.discard(node)
         if node in self._roles.left:
             self._roles.left.remove(node)
         return "; ".join(steps)
@@ -95,9 +95,7 @@ class Members:
         group. If ``by`` names a node, the request goes to that node first.
         """
         self._group(node)  # raises unless the node is a broker
-        self._may_be_out.add(node)
-        for group in (group for group in self._cluster.topology.groups if node in (*group.nodes, *group.spares)):
-            self._guarantees.weaken(group, majority(self._fewest_voters(group)))  # before the change takes effect
+        self._weaken_guarantees_without(node)
         # A removal may have several steps with an election between them, and must not be left half done.
         recover_s = self._cluster.system.declaration.recover_s
         remove = self._calls.remove_member
@@ -110,6 +108,13 @@ class Members:
                 await asyncio.sleep(LINGER_S)
                 steps.append(await self._cluster.supervisor.terminate(node, TERMINATE_S))
         return "; ".join(steps)
+
+    def _weaken_guarantees_without(self, node: str) -> None:
+        """Before a node is removed, lower the copies that an acknowledgement promises to a majority of the rest."""
+        self._possibly_removed.add(node)
+        for group in self._cluster.topology.groups:
+            if node in (*group.nodes, *group.spares):
+                self._guarantees.weaken(group, majority(self._fewest_voters(group)))
 
     async def transfer(self, node: str) -> str:
         """Ask the present leader to transfer the leadership to this node. Raises LeverError."""
@@ -124,14 +129,17 @@ class Members:
         return [await self.leave(lost), await self.join(spare)]
 
     def _tell_clients(self, node: str, *, is_member: bool) -> None:
+        """Tell the clients that a node has joined or left, if the system's clients need to know that."""
         if (note_member := self._cluster.system.abilities.note_member) is not None:
             note_member(node, is_member)
 
     def _fewest_voters(self, group: Group) -> int:
         """Return the smallest possible number of voters of the group; a node whose disk is lost stays a voter until it
         is removed."""
-        voters = [*self._roles.replicas(group), *(node for node in group.spares if node in self._added)]
-        return max(1, sum(node not in self._may_be_out for node in voters))
+        added_spares = [node for node in group.spares if node in self._added]
+        voters = [*self._roles.replicas(group), *added_spares]
+        certain_voters = [node for node in voters if node not in self._possibly_removed]
+        return max(1, len(certain_voters))
 
     def _group(self, node: str) -> Group:
         group = self._cluster.topology.group_of(node)
@@ -179,7 +187,7 @@ class Members:
                 if leader is not None:
                     failed_calls.append(_FailedCall(leader.node, last_refusal))
                 if self._cluster.clock.monotonic() >= deadline or lost_leader(self._cluster, self._roles, group):
-                    final_error = error
+                    final_error = error  # raised in the next round, after a last look at the leader's status
             await asyncio.sleep(PAUSE_S)
 
     async def _leader(self, group: Group) -> View | None:

@@ -60,7 +60,8 @@ def _with_warnings(cluster: TestCluster, claims: Claims) -> Claims:
     if plan.cluster.tcp != FAST_HEAL:
         caveats.append(LINUX_TCP)
     caveats += shadowed_sentences(cluster.settings)
-    if claims.transactions != "checked-back" and (open_s := plan.load.transaction_time.s):
+    open_s = plan.load.transaction_time.s
+    if open_s and claims.transactions != "checked-back":
         caveats.append(f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open.")
     hazards = {f"{name}={hazard.value}": hazard.warning for name, hazard in possible_hazards(cluster.settings).items()}
     return msgspec.structs.replace(claims, caveats=caveats, restart_hazards=hazards)
