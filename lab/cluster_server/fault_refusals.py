@@ -49,16 +49,21 @@ class FaultRefusals:
         self._up_command = typed
 
     async def refuse_impossible(self, spec: FaultSpec, earlier: Sequence[FaultStep], world: World) -> None:
-        """Raise PlanError, with the remedy, unless the fault can be injected after these steps."""
+        """Raise PlanError, with the remedy, if a fault cannot follow the `earlier` ones: a plan could not have it, the
+        cluster or the machine lacks something for it, or its targets are in the wrong state."""
         if spec.effects.has(Need.SECOND_LINK) and self._cluster.plan.cluster.lines < 2:
             raise self._lack_error(spec, ONE_LINK)  # a plan's check would advise only a key of the plan
         self._refuse_like_a_plan(spec, earlier, has_load=world.producers is not None)
-        if lack := self._lack(spec, world):
+        if lack := self._missing_prerequisite(spec, world):
             raise self._lack_error(spec, lack)
         if ability := _missing_ability(spec, world):
             raise PlanError(f"{spec.text}: this machine cannot {ability} of these nodes; see `lab doctor`")
         if spec.effects.has(Effect.STOPS_LOAD, Effect.CHANGES_CONSUMERS) and world.producers is None:
             raise PlanError(f"{spec.text}: the cluster has no load; {self._load_advice()}")
+        await self._check_targets(spec, world)
+
+    async def _check_targets(self, spec: FaultSpec, world: World) -> None:
+        """Raise PlanError, with advice, if the present state of a fault's targets does not allow it."""
         try:
             await check_preconditions(spec, world)
         except TargetDownError as error:
@@ -78,9 +83,13 @@ class FaultRefusals:
         if mistakes:
             raise PlanError(mistakes[0].words)
 
-    def _lack(self, spec: FaultSpec, world: World) -> Lack | None:
+    def _missing_prerequisite(self, spec: FaultSpec, world: World) -> Lack | None:
         """Return what the fault needs and the cluster was started without, such as disks or a spare node; None if
         nothing."""
+        return self._missing_storage(spec, world) or self._missing_spare(spec, world)
+
+    def _missing_storage(self, spec: FaultSpec, world: World) -> Lack | None:
+        """Return what the cluster lacks if a fault needs separate disks or watched file operations; None if nothing."""
         plan = self._cluster.plan
         effects = spec.effects
         if effects.has(Need.DISK_WITHOUT_FUSE) and not has_effect(plan, Need.DISK_WITHOUT_FUSE):
@@ -92,13 +101,19 @@ class FaultRefusals:
             return NO_FILE_MOMENTS
         if effects.has(Need.WATCHED_WRITES) and not watches_writes:
             return NO_FILE_MOMENTS
-        late_groups = {*groups_of_faults(plan, Effect.ADDS_GROUP), *self._cluster.roles.unused_groups}
-        if effects.has(Effect.ADDS_GROUP) and late_groups.isdisjoint(spec.names):
+        return None
+
+    def _missing_spare(self, spec: FaultSpec, world: World) -> Lack | None:
+        """Return what the cluster lacks if a fault adds a broker group, a node or a consumer; None if nothing."""
+        plan = self._cluster.plan
+        effects = spec.effects
+        spare_groups = {*groups_of_faults(plan, Effect.ADDS_GROUP), *self._cluster.roles.unused_groups}
+        if effects.has(Effect.ADDS_GROUP) and spare_groups.isdisjoint(spec.names):
             return _unprepared(spec, f"{spec.names[0]} has had the topic since the start")
         if effects.has(Effect.ADDS_MEMBER) and not self._has_unused_spare(spec.names):
             return NO_SPARES
-        members = () if world.consumers is None else world.consumers.members()
-        if effects.has(Need.SPARE_CONSUMER) and all(member.duty is not Duty.SPARE for member in members):
+        consumers = () if world.consumers is None else world.consumers.members()
+        if effects.has(Need.SPARE_CONSUMER) and all(consumer.duty is not Duty.SPARE for consumer in consumers):
             return _unprepared(spec, "the load has no spare consumer")
         return None
 
@@ -133,10 +148,13 @@ def _unprepared(spec: FaultSpec, reason: str) -> Lack:
 
 
 def _missing_ability(spec: FaultSpec, world: World) -> str:
-    """Return what the fault needs and the machine cannot do. A background cluster has all that the machine can."""
-    levers = (
+    """Return what the fault needs and this machine cannot do, such as "shift the clocks"; empty if nothing."""
+    mechanisms = (
         (Need.FAILING_DISK, world.failing, "fail the disks"),
         (Need.OWN_CLOCK, world.clocks, "shift the clocks"),
         (Need.RESOURCE_LIMITS, world.limits, "limit the CPU time or memory"),
     )
-    return next((ability for need, lever, ability in levers if lever is None and spec.effects.has(need)), "")
+    for need, mechanism, ability in mechanisms:
+        if mechanism is None and spec.effects.has(need):
+            return ability
+    return ""

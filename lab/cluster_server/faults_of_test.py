@@ -87,12 +87,15 @@ class FaultsOfTest:
         Raises UnprovenError, after recording it, if its effect is not proven.
         """
         folder = self._process.folder
-        done = injection.done.replace(f"{folder.path}/", "")
-        times = FaultTimes(injection.id, injection.spec, done, injection.lasts, injection.t_ns, asked_ns=asked_ns)
+        description = injection.done.replace(f"{folder.path}/", "")
+        times = FaultTimes(
+            injection.id, injection.spec, description, injection.lasts, injection.t_ns, asked_ns=asked_ns
+        )
         times.programs = tuple(program.name for program in programs)
         times.hit = Hit.CLIENTS if programs else Hit[injection.hit]
         times.misses_replicas = injection.misses_replicas
-        is_already_healed = not (injection.lasts or injection.is_open)
+        is_permanent = injection.lasts
+        is_already_healed = not is_permanent and not injection.is_open
         if is_already_healed:
             times.healed_ns = self._healed_ns or time.monotonic_ns()
         self._recording.faults.append(times)
@@ -111,5 +114,6 @@ class FaultsOfTest:
         return programs
 
     def _follow_restarted_programs(self) -> None:
+        """Tell each of the test's programs about a healing, which may have given it a new process."""
         for program in self._recording.programs:
             program.note_healing()

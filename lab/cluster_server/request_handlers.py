@@ -132,7 +132,8 @@ class RequestHandlers:
         }
 
     async def answer(self, request: Request[Any]) -> object:
-        """Carry out one of the ``known`` requests, and return its answer."""
+        """Carry out a request with its handler, and return the answer. Faults are refused after the drain. Requests
+        that change the cluster run one at a time, except long ones, which would block the rest."""
         handler = self.known[type(request)]
         if type(request) in self._faults:
             self.run.refuse_after_drain()
@@ -154,6 +155,7 @@ class RequestHandlers:
     # --- the cluster
 
     async def _status(self, request: GetStatus) -> ClusterStatus:
+        """Return the state of all nodes, the active faults by id and as text, and the progress of the load."""
         status = await describe_nodes(self._cluster)
         status.faults = list(self._scheduler.open)
         status.broken = list(self._scheduler.open_specs)
@@ -166,7 +168,8 @@ class RequestHandlers:
         programs."""
         meta = self.run.begin_recording()
         self._programs.connections.close()
-        guide = guide_of() if (guide_of := self._cluster.system.abilities.guide) else ProgramGuide()
+        make_guide = self._cluster.system.abilities.guide
+        guide = make_guide() if make_guide else ProgramGuide()
         return RecordingStart(self.run.recording.journal.start_ns, meta, replace(guide, environment={}, tools={}))
 
     async def _start_program(self, request: StartProgram) -> StartedProgram:
@@ -193,6 +196,7 @@ class RequestHandlers:
         self._topics.reset(request.names)
 
     async def _follow(self, request: FollowTopic) -> FollowedTopic:
+        """Make faults choose their targets by the leaders of the requested topic; answer whether it exists yet."""
         return FollowedTopic(exists=await self._topics.follow(request.topic))
 
     async def _read(self, request: ReadTopic) -> TopicRead:
@@ -204,6 +208,7 @@ class RequestHandlers:
         return read
 
     async def _other_topics(self, request: ListOtherTopics) -> TopicNames:
+        """Return the names of the applications' topics, except the one in the request."""
         known = {*self._topics.created, *self._topics.incomplete()}
         return await other_topics(self._cluster, known, request.topic)
 
@@ -254,6 +259,7 @@ class RequestHandlers:
         return self.run.faults.healing_answer(await self._played.scheduler.heal_all())
 
     async def _inject_into_programs(self, request: InjectIntoPrograms) -> Injection:
+        """Kill or pause the named user programs; return the result with the names of those that were killed."""
         fault = self._programs.fault(request.fault, request.names)
         injection = await self.run.faults.inject_made(fault)
         injection.killed = list(fault.killed)

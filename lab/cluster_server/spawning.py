@@ -47,7 +47,10 @@ class Spawner:
     def start_program(
         self, launch: Launch, acknowledged: str | None, handled: str | None, topic: str | None
     ) -> Program:
-        """Start a user's program, with the patterns for the keys in its output. Raises PlanError."""
+        """Start a user's program, and note that no plan can replay this run. Raises PlanError.
+
+        `acknowledged` and `handled` are patterns that find the keys of sent and consumed messages in its output.
+        """
         request = self._request(launch, self._environment(launch))
         self._experiment.note_unplanned(f"it ran the program {request.name}")
         if topic is not None:
@@ -57,13 +60,16 @@ class Spawner:
     def start_command(
         self, launch: Launch, target: str | Node | None, exit_code: int | None, may_remove: str
     ) -> Program:
-        """Start an operator's command as a step of the run. It finds the vendor's tools. Raises PlanError."""
+        """Start an admin command with the vendor's tools on its PATH, and record it as a step that a plan can replay.
+
+        `target`, `exit_code` and `may_remove` are the keys of that step. Raises PlanError.
+        """
         environment = self._environment(launch)
         environment["PATH"] = os.pathsep.join([self._process.ask(FindTools()).folder, environment.get("PATH", "")])
         request = self._request(launch, environment)
         is_path = os.sep in os.fspath(launch.program)
-        run = [request.argv[0] if is_path else launch.program, *launch.arguments]
-        request.step = self._experiment.command_step(run, target, exit_code, may_remove)
+        recorded_argv = [request.argv[0] if is_path else launch.program, *launch.arguments]
+        request.step = self._experiment.command_step(recorded_argv, target, exit_code, may_remove)
         if launch.env or launch.cwd is not None:
             self._experiment.note_unplanned(f"it ran the program {request.name} with env or cwd")
         return self._start(request, acknowledged=None, handled=None)

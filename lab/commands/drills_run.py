@@ -15,7 +15,7 @@ from lab.batch.drills.figures import FILE, Column, figures_of, store_column
 from lab.batch.drills.rendering import column_title, render_figures, render_table
 from lab.batch.suite import Execution, Suite, TableRuns
 from lab.batch.suite_cells import VALID, Cell, CellRun, worst_run
-from lab.batch.suite_table import Labels, build_table, render_outcome, write_page
+from lab.batch.suite_table import Labels, Table, build_table, render_outcome, write_page
 from lab.commands.run_and_judge import carry_out, plan_of
 from lab.commands.suite_run import option_words, render_result, table_exit_code
 from lab.errors import ExitCode, PlanError, SetupError
@@ -69,9 +69,9 @@ def run_drills(
 
     def command(cell: Cell, run: CellRun | None) -> Sequence[str]:
         """Return the command line that repeats a cell's run with the same seed and rate."""
-        words = drills[cell.scenario].command(simulated=options.simulated).split()
-        drawn = run or cell
-        return (*words, "--seed", str(drawn.seed), "--rate", str(drawn.rate), *option_words(options))
+        argv = drills[cell.scenario].command(simulated=options.simulated).split()
+        settings = run or cell
+        return (*argv, "--seed", str(settings.seed), "--rate", str(settings.rate), *option_words(options))
 
     suite = Suite(cells=tuple(cell.key for cell in cells), repeat=repeat, options=option_words(options), nodes=digest())
     with TableRuns(out / RUNS_FILE, suite, out, execution, show) as runs:
@@ -82,14 +82,21 @@ def run_drills(
     outcomes = {cell.scenario: worst_run(runs.of(cell)).outcome for cell in cells if runs.of(cell)}
     column.figures.update((name, figures_of(outcome)) for name, outcome in outcomes.items() if outcome.ran)
     table = build_table(cells, runs.of, command, simulated=options.simulated, render=_outcome_text)
+    markdown, page = _write_results(table, column, out)
+    code = table_exit_code(table, refused=not all(outcome.ran for outcome in outcomes.values()))
+    return code, markdown if as_markdown else f"{render_result(table, page)}\ntable: {page.with_suffix('.md')}"
+
+
+def _write_results(table: Table, column: Column, out: Path) -> tuple[str, Path]:
+    """Store one system's figures (`column`) in `out`, and write the results as HTML and Markdown. Return the Markdown
+    and the path of the HTML page. Raises SetupError."""
     try:
-        document = render_table(store_column(out / FILE, column))
+        markdown = render_table(store_column(out / FILE, column))
         page = write_page(table, out, LABELS)
-        replace_file(page.with_suffix(".md"), f"{document}\n".encode())
+        replace_file(page.with_suffix(".md"), f"{markdown}\n".encode())
     except OSError as error:
         raise SetupError(f"cannot write the table of the drills: {error.strerror}") from None
-    code = table_exit_code(table, refused=not all(outcome.ran for outcome in outcomes.values()))
-    return code, document if as_markdown else f"{render_result(table, page)}\ntable: {page.with_suffix('.md')}"
+    return markdown, page
 
 
 def _possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, Plan]:
@@ -102,7 +109,8 @@ def _possible_plans(drills: Sequence[Drill], options: RunOptions) -> dict[str, P
             plans[drill.name] = plan_of(drill.plan, options)
         except PlanError as error:
             refusals.append(error)
-    if refusals and not (options.simulated and plans):
+    may_leave_out = options.simulated and bool(plans)
+    if refusals and not may_leave_out:
         raise refusals[0]
     return plans
 

@@ -18,19 +18,19 @@ OPERATIONS_NAMED: Final = 6
 
 
 def missing_model_text(path: Path) -> str:
-    """Return the request for a model, with those that fit the operations of a history. It is empty for a history of the
-    lab, and for a file that cannot be read as any history."""
+    """Return the error message that asks for --model, and suggests the models that know a history's operations. It is
+    empty for a history of the lab, and for a file that cannot be read as any history."""
     operations = _operation_names(path)
     if not operations:
         return ""
-    named = visible_line(listed([name[:40] for name in operations[:OPERATIONS_NAMED]]))
+    operations_text = visible_line(listed([name[:40] for name in operations[:OPERATIONS_NAMED]]))
     request = f"{path} is a history of another harness, so it needs --model."
     models = [model for model in NAMES if {*operations} <= {*functions(model)}]
     models = models or [model for model in NAMES if _has_synonyms(model, operations)]
     if not models:
-        return f"{request} It has {named}; the models are {', '.join(NAMES)}, or your own module:Class"
+        return f"{request} It has {operations_text}; the models are {', '.join(NAMES)}, or your own module:Class"
     command = shlex.join(["lab", "check", str(path), "--model", models[0]])
-    return f"{request} The models with {named}: {', '.join(models)}. For example:\n  {command}"
+    return f"{request} The models with {operations_text}: {', '.join(models)}. For example:\n  {command}"
 
 
 def _has_synonyms(model: str, operations: list[str]) -> bool:

@@ -21,14 +21,14 @@ def print_newer_work(shown: Path, runs: Path) -> None:
 def _newer_work(shown: Path, runs: Path) -> Iterator[str]:
     """Yield a clause for each cluster that is still up, and for the latest search if it is newer than the file
     `shown`."""
-    shown_s = _changed_s(shown) or _changed_s(shown.parent)
+    shown_changed_s = _changed_s(shown) or _changed_s(shown.parent)
     for cluster in running_clusters(runs):
         next_step = "`lab down` judges it" if cluster.journal(META).exists() else "`lab status` shows it"
         yield f"the cluster {cluster.path.name} is still up, and {next_step}"
-    results = max((runs / SEARCH).glob("*/results.jsonl"), key=_changed_s, default=None)
-    if results is not None and _changed_s(results) > shown_s:
-        result = max(results.parent.glob(f"*/{INDEX}"), default=results.parent)
-        yield f"a search has run since: {shlex.quote(str(result))}"
+    newest_results = max((runs / SEARCH).glob("*/results.jsonl"), key=_changed_s, default=None)
+    if newest_results is not None and _changed_s(newest_results) > shown_changed_s:
+        search_page = max(newest_results.parent.glob(f"*/{INDEX}"), default=newest_results.parent)
+        yield f"a search has run since: {shlex.quote(str(search_page))}"
 
 
 def _changed_s(path: Path) -> float:

@@ -49,7 +49,8 @@ def run_model(name: str | None, history: Path) -> Any:
 
 
 def _model_in_file(path: Path, workload: str) -> Any:
-    """Return the model of a workload file, or that of the named workload in a system file."""
+    """Execute a user's Python file, and return the consistency model of `System().workloads[workload]` in it, or else
+    that of its class `Workload`. Raises PlanError."""
     from lab.systems.system_files.calls.workload import FileWorkload
     from lab.systems.system_files.failure_texts import FileSource
     from lab.systems.system_files.source_files import executed_module, source_of
@@ -57,9 +58,10 @@ def _model_in_file(path: Path, workload: str) -> Any:
     file = FileSource(path.absolute(), source_of(path, "workload file"), is_shipped=False)
     module = executed_module(file)
     definition = getattr(module, "Workload", None)
-    if callable(system := getattr(module, "System", None)):
-        of_system = file.call_now("workloads", lambda: dict(getattr(system(), "workloads", {})))
-        definition = of_system.get(workload, definition)
+    system_class = getattr(module, "System", None)
+    if callable(system_class):
+        workloads_by_name = file.call_now("workloads", lambda: dict(getattr(system_class(), "workloads", {})))
+        definition = workloads_by_name.get(workload, definition)
     if definition is None:
         raise PlanError(f"--model {path}: it has neither a class Workload nor a System with the workload {workload}")
     return FileWorkload(file, definition).model

@@ -29,18 +29,16 @@ def node_log_lines(run: RunDir, node: str, should_follow: Callable[[], bool]) ->
     folder = _node_folder(run, node)
     secrets = secrets_of_run(run.path)
     tails: dict[Path, LogTails] = {}
-    shown_file = None
+    previous_path = None
     try:
         while True:
             is_last_round = not should_follow()  # asked before the reading, so that the last lines are not missed
-            for path in _log_files(folder):
-                if path not in tails:
-                    tails[path] = LogTails(run.path, [glob.escape(str(path.relative_to(run.path)))], from_start=True)
+            _open_new_logs(tails, run, folder)
             for path, tail in tails.items():
                 for line in tail.all_fresh(with_incomplete=is_last_round):
-                    if path != shown_file and len(tails) > 1:
+                    if path != previous_path and len(tails) > 1:
                         yield visible(f"==> {path.relative_to(folder)} <==")
-                    shown_file = path
+                    previous_path = path
                     yield visible(masked_text(line.decode(errors="replace").removesuffix("\r"), secrets))
             if is_last_round:
                 return
@@ -48,6 +46,14 @@ def node_log_lines(run: RunDir, node: str, should_follow: Callable[[], bool]) ->
     finally:
         for tail in tails.values():
             tail.close()
+
+
+def _open_new_logs(tails: dict[Path, LogTails], run: RunDir, node_folder: Path) -> None:
+    """Add a reader to `tails` for each of a node's log files that has none yet."""
+    for path in _log_files(node_folder):
+        if path not in tails:
+            pattern = glob.escape(str(path.relative_to(run.path)))
+            tails[path] = LogTails(run.path, [pattern], from_start=True)
 
 
 def _node_folder(run: RunDir, node: str) -> Path:

@@ -29,9 +29,9 @@ def timelines(history: History, load: Load) -> list[Timeline]:
     """Return for each replica group of a run its proven faults, changes of leader, sends and deliveries."""
     faults = [_proven_fault(window) for window in windows(history, phases(history)) if window.injected.holds]
     observed = observe(history)
-    is_promised = promises(history)
+    is_acknowledged = promises(history)
     claims = history.meta.claims
-    copy_s = claims.periodic_copy.period_s if claims.periodic_copy and not claims.fails_over else 0.0
+    copy_period_s = claims.periodic_copy.period_s if claims.periodic_copy and not claims.fails_over else 0.0
     found = []
     for name, group in history.meta.groups.items():
         queues = [number for number, queue in enumerate(history.queues) if split_queue(queue)[1] == name]
@@ -40,14 +40,14 @@ def timelines(history: History, load: Load) -> list[Timeline]:
             replicas=frozenset(group.voters or group.nodes),
             faults=faults,
             takeovers=_takeovers(observed.of_group(name)),
-            acknowledged=_sends(history, is_of_group & is_promised),
-            unanswered=_sends(history, is_of_group & ~is_promised & (history.sends.type != FAIL)),
+            acknowledged=_sends(history, is_of_group & is_acknowledged),
+            unanswered=_sends(history, is_of_group & ~is_acknowledged & (history.sends.type != FAIL)),
             held=_held_messages(history, queues) if load.handling_s else (),
-            rejected=_rejected_messages(history, is_of_group & is_promised) if load.reconsume_share else (),
+            rejected=_rejected_messages(history, is_of_group & is_acknowledged) if load.reconsume_share else (),
             clients=frozenset(history.meta.clients),
             message_bytes=load.message_bytes if load.sends_messages else 0,
             waiting_ns=_waiting_ns(load),
-            periodic_copy_ns=int(copy_s * NS_PER_S),
+            periodic_copy_ns=int(copy_period_s * NS_PER_S),
         )
         found.append(timeline)
     return found
@@ -60,70 +60,89 @@ def _waiting_ns(load: Load) -> int:
     return load.declared.longest_delay_s * NS_PER_S
 
 
-def _proven_fault(window: Window) -> ProvenFault:
+def _proven_fault(fault: Window) -> ProvenFault:
     """Convert a fault of the history into one of a timeline. If replication or fsyncs were stopped just before it, it
     begins with that stop."""
-    prior_stop = window.risk_window
-    evidence = window.evidence.get("inject")
+    prior_stop = fault.risk_window
+    evidence = fault.evidence.get("inject")
     trigger = evidence.get("moment") if isinstance(evidence, Mapping) else None
+    held_fsyncs = None
+    if prior_stop and prior_stop.stopped is Stopped.FSYNC:
+        held_fsyncs = Span(prior_stop.begin, prior_stop.end)
     return ProvenFault(
-        effects=window.effects,
-        targets=frozenset(window.targets),
-        begin=prior_stop.begin if prior_stop else window.inject_begin,  # an election may fall into the window
-        active=window.inject_end,
-        end=window.heal_begin,
-        cut=window.cut or frozenset(),
-        held_fsyncs=Span(prior_stop.begin, prior_stop.end)
-        if prior_stop and prior_stop.stopped is Stopped.FSYNC
-        else None,
+        effects=fault.effects,
+        targets=frozenset(fault.targets),
+        begin=prior_stop.begin if prior_stop else fault.inject_begin,  # an election may happen during the stop
+        active=fault.inject_end,
+        end=fault.heal_begin,
+        cut=fault.cut or frozenset(),
+        held_fsyncs=held_fsyncs,
         awaited_election=isinstance(trigger, Mapping) and trigger.get("word") == "elected",
     )
 
 
 def _takeovers(statuses: Iterable[Status]) -> list[Takeover]:
-    """Return when nodes began to lead. A missed answer ends no leadership, and a system need not have terms."""
+    """Return when nodes began to lead: each status in which a node is the leader, and has another role, term or process
+    than in its previous answer. Unanswered polls are ignored."""
     takeovers = []
-    last: dict[str, tuple[str, int | None, str | None]] = {}
+    previous_by_node: dict[str, tuple[str, int | None, str | None]] = {}
     for status in statuses:
         if not status.answered:
             continue
         state = (status.role, status.term, status.incarnation)
-        if status.role == "leader" and state != last.get(status.node):
+        if status.role == "leader" and state != previous_by_node.get(status.node):
             takeovers.append(Takeover(status.node, status.time))
-        last[status.node] = state
+        previous_by_node[status.node] = state
     return takeovers
 
 
 def _sends(history: History, is_wanted: Mask) -> list[Span]:
     """Return the start and end time of each completed send that the mask selects, apart from end markers."""
     sends = history.sends
-    rows = is_wanted & (sends.sentinel == 0) & (sends.returned >= 0)
-    times = history.events.time
-    return list(map(Span, times[sends.invoked[rows]].tolist(), times[sends.returned[rows]].tolist()))
+    is_end_marker = sends.sentinel != 0
+    is_completed = sends.returned >= 0
+    is_selected = is_wanted & is_completed & ~is_end_marker
+    time_by_event = history.events.time
+    begins = time_by_event[sends.invoked[is_selected]].tolist()
+    ends = time_by_event[sends.returned[is_selected]].tolist()
+    return list(map(Span, begins, ends))
+
+
+def _values_of_read(history: History, row: int) -> list[int]:
+    """Return the ids of the messages that one row of `history.reads` has delivered or handled."""
+    entry_rows = slice(history.reads.start[row], history.reads.stop[row])
+    values: list[int] = history.entries.value[entry_rows].tolist()
+    return values
 
 
 def _held_messages(history: History, queues: list[int]) -> list[Span]:
     """Return for each message and consumer group the time from its first delivery until it was first handled."""
     reads = history.reads
-    delivered: dict[tuple[int, int], int] = {}
-    handled: dict[tuple[int, int], int] = {}
-    for row in np.flatnonzero((reads.group >= 0) & (reads.type == OK) & np.isin(reads.queue, queues)):
-        times = handled if reads.kind[row] == HANDLE else delivered
-        for value in history.entries.value[reads.start[row] : reads.stop[row]].tolist():
-            times.setdefault((int(reads.group[row]), value), history.time_of(int(reads.returned[row])))
-    return [Span(time, handled.get(message, int(NEVER))) for message, time in delivered.items()]
+    has_group = reads.group >= 0
+    is_selected = has_group & (reads.type == OK) & np.isin(reads.queue, queues)
+    delivered_at: dict[tuple[int, int], int] = {}  # both by consumer group and message
+    handled_at: dict[tuple[int, int], int] = {}
+    for row in np.flatnonzero(is_selected).tolist():
+        first_times = handled_at if reads.kind[row] == HANDLE else delivered_at
+        for value in _values_of_read(history, row):
+            message = (int(reads.group[row]), value)
+            first_times.setdefault(message, history.time_of(int(reads.returned[row])))
+    return [Span(time, handled_at.get(message, int(NEVER))) for message, time in delivered_at.items()]
 
 
 def _rejected_messages(history: History, is_wanted: Mask) -> list[Span]:
     """Return the time from each failed handling of one of these sends until the same group got the message again."""
     reads = history.reads
     wanted = set(history.sends.value[is_wanted].tolist())
-    rows = np.flatnonzero((reads.group >= 0) & (reads.returned >= 0))
-    rejected_at: dict[tuple[int, int], int] = {}
+    has_group = reads.group >= 0
+    is_completed = reads.returned >= 0
+    rows = np.flatnonzero(has_group & is_completed)
+    rows_in_time_order = rows[np.argsort(reads.returned[rows])].tolist()
+    rejected_at: dict[tuple[int, int], int] = {}  # by consumer group and message
     waits = []
-    for row in rows[np.argsort(reads.returned[rows])]:
+    for row in rows_in_time_order:
         time = history.time_of(int(reads.returned[row]))
-        for value in wanted.intersection(history.entries.value[reads.start[row] : reads.stop[row]].tolist()):
+        for value in wanted.intersection(_values_of_read(history, row)):
             message = (int(reads.group[row]), value)
             if message in rejected_at:
                 waits.append(Span(rejected_at.pop(message), time))

@@ -23,8 +23,11 @@ SHARE: Final = 0.7
 
 
 def with_consumer_faults(plan: Plan, seed: int, possible: Sequence[str]) -> Plan:
-    """Return an adaptive plan, for most seeds with some of the ``possible`` ones of `CONSUMER_FAULTS`. Plans that
-    consist of operations or of crashes at file operations stay as they are."""
+    """Return the plan with up to `MOST_PER_RUN` of the ``possible`` consumer faults added to its random faults.
+
+    That happens with the probability `SHARE`, and never to a plan with only admin operations or only crashes at file
+    operations.
+    """
     rng = random_stream(seed, "consumer faults")
     if has_only_crashes(plan) or all(map(is_operation, plan.nemesis.faults)) or rng.random() >= SHARE:
         return plan

@@ -44,7 +44,9 @@ def _places_about_messages(plan: Plan) -> Iterator[Place]:
     defaults = Load(**SYSTEM_FILE_DEFAULTS["load"])
     for key in Load.__struct_fields__:
         value = getattr(plan.load, key)
-        if key not in LOAD_KEYS and value not in (getattr(defaults, key), getattr(Load(), key)):
+        is_about_messages = key not in LOAD_KEYS
+        default_values = (getattr(defaults, key), getattr(Load(), key))
+        if is_about_messages and value not in default_values:
             yield ("load", key)
     yield from (("judge", "bounds", bound) for bound in plan.judge.bounds if bound not in BOUNDS)
     if plan.judge.gates.get("deliveries"):

@@ -62,10 +62,22 @@ def _why_no_filter(deployment: Deployment, planned: list[Deployment], plan: Plan
     lasting = _lasting_labels(filters, (deployment, *planned), default_group=routes.groups[0])
     if sharing == DISJOINT:
         return _why_overlapping(group, deployment.labels, lasting)
-    dropped = sorted(set(labels).difference(*lasting.values()))
-    if dropped and (sharing == BOUND or product_of(plan).claims(plan).consuming_removes):
+    return _why_labels_must_stay(group, filters, lasting, plan)
+
+
+def _why_labels_must_stay(
+    group: str, filters: Mapping[str, set[str]], lasting: Mapping[str, set[str]], plan: Plan
+) -> str:
+    """Return why deployments take too many labels out of the consumers' filters; empty if they do not.
+
+    By consumer group, `filters` has the initial labels, and `lasting` those that no deployment takes away.
+    """
+    has_queue_per_group = plan.load.sharing == BOUND
+    all_labels = set[str]().union(*filters.values())
+    dropped = sorted(all_labels.difference(*lasting.values()))
+    if dropped and (has_queue_per_group or product_of(plan).claims(plan).consuming_removes):
         return f"no group would keep the label {dropped[0]}, and this topic discards messages that no group wants"
-    if sharing == BOUND and not lasting[group]:
+    if has_queue_per_group and not lasting[group]:
         return f"{group} must keep {' or '.join(sorted(filters[group]))}, by which the lab measures its queue"
     return ""
 
@@ -82,12 +94,15 @@ def _lasting_labels(
     return lasting
 
 
-def _why_overlapping(group: str, labels: Iterable[str], lasting: Mapping[str, set[str]]) -> str:
+def _why_overlapping(group: str, labels: Iterable[str], labels_by_group: Mapping[str, set[str]]) -> str:
     """Return why a group of a work queue cannot have these labels; empty if no other group keeps one of them."""
-    for other, kept in lasting.items():
-        if other != group and (taken := sorted(kept.intersection(labels))):
+    for other, other_labels in labels_by_group.items():
+        if other == group:
+            continue
+        shared = sorted(other_labels.intersection(labels))
+        if shared:
             return (
-                f"the filters of a work queue must not overlap, and {other} has the label {taken[0]}; "
+                f"the filters of a work queue must not overlap, and {other} has the label {shared[0]}; "
                 "leave it out, or first roll that group onto a filter without it"
             )
     return ""

@@ -43,7 +43,8 @@ def _why_load_unfit(situation: Situation, plan: Plan, envelope: Envelope) -> str
         LoadNeed.WAITING_MESSAGES: traits.is_delayed or traits.in_transactions,
         LoadNeed.REJECTIONS: envelope.claims.consumers_can_reject and plan.load.reconsume_share > 0,
     }
-    return next((f"it needs {need.value}" for need in is_met if need in situation.needs and not is_met[need]), "")
+    unmet = [need for need in is_met if need in situation.needs and not is_met[need]]
+    return f"it needs {unmet[0].value}" if unmet else ""
 
 
 def _step_mistakes(plan: Plan) -> Iterator[Mistake]:
@@ -70,13 +71,18 @@ def _is_repeated(step: FaultStep) -> bool:
 
 
 def _waiting_circle(plan: Plan, ids: list[str]) -> list[str]:
-    """Return the ids of faults whose beginnings and ends wait for each other; none if there are no such."""
-    order = TopologicalSorter[tuple[str, str]]()
+    """Return the ids of faults that would deadlock: a cycle in the graph of which beginning or end of a fault waits
+    for which others. Empty if there is no cycle."""
+    graph = TopologicalSorter[tuple[str, str]]()
     for name, step in zip(ids, plan.fault, strict=True):
-        order.add((name, "begin"), (step.after, "end"), (step.during, "begin"))
-        order.add((name, "end"), (name, "begin"), (step.until, "begin"), *((other, "end") for other in step.outlasts))
+        before_begin = [(step.after, "end"), (step.during, "begin")]
+        before_end = [(name, "begin"), (step.until, "begin")]
+        before_end += [(other, "end") for other in step.outlasts]
+        graph.add((name, "begin"), *before_begin)
+        graph.add((name, "end"), *before_end)
     try:
-        order.prepare()
+        graph.prepare()
     except CycleError as error:
-        return sorted({name for name, _ in error.args[1]})
+        cycle = error.args[1]
+        return sorted({name for name, _ in cycle})
     return []

@@ -43,7 +43,8 @@ def _complete_tables(tables: Mapping[str, Any]) -> dict[str, Any]:
     merged: dict[str, Any] = {}
     for name in dict.fromkeys(_base_names(tables)):
         text = (SHIPPED / f"{name}{SUFFIX}").read_text("utf-8") if name in PARTIAL_PLANS else shipped_text(name)
-        merged = _overlaid(merged, _complete_tables(as_meant(tomllib.loads(text))))
+        base_tables = as_meant(tomllib.loads(text))
+        merged = _overlaid(merged, _complete_tables(base_tables))
     for key in _NOT_INHERITED:
         merged.pop(key, None)
     merged = _overlaid(merged, tables)
@@ -52,11 +53,15 @@ def _complete_tables(tables: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _overlaid(base: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the tables of `base` with each key of `own` in place of the same key there. Lists are replaced whole."""
+    """Merge a plan's `own` tables over those of its `base`, key by key. Lists are replaced whole.
+
+    A setting in the plan's [broker] also removes that setting from the base's [master] and [slave].
+    """
     merged = dict(base)
-    if isinstance(of_all_brokers := own.get("broker"), Mapping):
+    broker_settings = own.get("broker")
+    if isinstance(broker_settings, Mapping):
         for role in {"master", "slave"} & base.keys():  # a role's value would overrule the new one
-            merged[role] = {key: value for key, value in base[role].items() if key not in of_all_brokers}
+            merged[role] = {key: value for key, value in base[role].items() if key not in broker_settings}
     for name, value in own.items():
         if isinstance(value, Mapping) and isinstance(base.get(name), Mapping):
             merged[name] = {**merged[name], **value}

@@ -28,7 +28,8 @@ def place_in_plan(tables: Mapping[str, Any], name: str) -> tuple[str, ...] | Non
     if place[0] == "fault":  # a list, whose entries have no names
         return None
     if key := _key_at(place):
-        return place if len(place) == 2 or isinstance(key.example, dict) else None
+        has_subkeys = isinstance(key.example, dict)
+        return place if len(place) == 2 or has_subkeys else None
     if ClusterTable(system=system).has_system_file:
         return None
     table_names = {key.table for key in plan_keys() if key.table}

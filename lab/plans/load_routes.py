@@ -54,9 +54,11 @@ def _joined(*names: str) -> str:
 
 def _with_bound_queues(routes: Routes) -> Routes:
     """Return the routes in which the first topic is an exchange, with a queue for each of its groups."""
-    queue_count = sum(one.topic == routes.topics[0].name for one in routes.subscriptions)
-    routes = _with_one_group_per_topic(routes)
-    return replace(routes, bound=tuple(routes.topic_names[:queue_count]))
+    exchange = routes.topics[0].name
+    queue_count = sum(subscription.topic == exchange for subscription in routes.subscriptions)
+    split_routes = _with_one_group_per_topic(routes)
+    queues = split_routes.topic_names[:queue_count]  # the parts of the first topic come first
+    return replace(split_routes, bound=tuple(queues))
 
 
 def _without_overlaps(routes: Routes) -> Routes:
@@ -66,14 +68,17 @@ def _without_overlaps(routes: Routes) -> Routes:
     kept = []
     for subscription in routes.subscriptions:
         free = free_labels[subscription.topic]
-        if taken := [label for label in free if subscription.accepts(label)]:
-            kept.append(replace(subscription, labels=tuple(filter(None, taken))))
+        taken = [label for label in free if subscription.accepts(label)]
+        if taken:
+            real_labels = tuple(label for label in taken if label)
+            kept.append(replace(subscription, labels=real_labels))
             free_labels[subscription.topic] = [label for label in free if label not in taken]
     return replace(routes, subscriptions=tuple(kept))
 
 
 def _with_one_group_per_topic(routes: Routes) -> Routes:
-    """Return the routes in which each further group of a topic has a topic of its own, with its filter's labels."""
+    """Split each topic that several consumer groups read into one topic for each group, and point the subscriptions at
+    the new topics."""
     topics: list[LoadTopic] = []
     subscriptions: list[Subscription] = []
     for topic in routes.topics:

@@ -29,6 +29,7 @@ def escaped_prose(text: str) -> str:
 
 
 def _escaped_match(match: re.Match[str]) -> str:
+    """Return a match as Markdown: code stays, an option gets backticks, and a markup character gets a backslash."""
     if match["code"]:
         return match[0]
     if match["option"]:

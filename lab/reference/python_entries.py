@@ -36,17 +36,21 @@ def class_entry(name: str, kind: type, *, internal: Collection[str] = (), has_co
     blocks.append(_description(_parsed_module(kind.__module__)[kind.__name__]))
     if issubclass(kind, BaseException | list):
         blocks.append(f"A subclass of {code(kind.__bases__[0].__name__)}.")
+    public = [member for member in members.values() if not member.name.startswith("_") and member.name not in internal]
+    blocks += _member_blocks(kind.__name__, public, has_default=has_constructor)
+    return "\n\n".join(blocks)
 
+
+def _member_blocks(class_name: str, members: Sequence[griffe.Object | griffe.Alias], *, has_default: bool) -> list[str]:
+    """Return the Markdown for a class's attributes, with their defaults if `has_default`, and then for its methods."""
     attributes = []
     methods = []
-    for member in members.values():
-        if member.name.startswith("_") or member.name in internal:
-            continue
+    for member in members:
         if isinstance(member, griffe.Attribute):
-            attributes.append(_attribute_row(member, has_default=has_constructor))
+            attributes.append(_attribute_row(member, has_default=has_default))
         elif isinstance(member, griffe.Function):
-            methods.append(f"#### `{kind.__name__}.{member.name}`\n\n{_call_text(member.name, member)}")
-    return "\n\n".join([*blocks, *_attribute_blocks(attributes), *methods])
+            methods.append(f"#### `{class_name}.{member.name}`\n\n{_call_text(member.name, member)}")
+    return [*_attribute_blocks(attributes), *methods]
 
 
 def _attribute_blocks(rows: Sequence[tuple[str, str]]) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """The tables of the workloads: what each does, on which systems it runs, and the classes for writing one."""
 
 from collections import ChainMap
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from lab.plans.plan import GRPC, POP, ROCKETMQ, ClusterTable, Load, Plan
@@ -24,20 +24,33 @@ _PLAN_OF_COLUMN: Final[Mapping[str, Plan]] = {
 
 def tables() -> Iterator[Table]:
     """Yield the table of the declarations, that of the workloads by system, and those of `brokerlab.workload`."""
-    workloads = WORKLOADS.values()
-    declarations = [(code(workload.name), workload.says, codes(workload.checks)) for workload in workloads]
-    rows = [_row(workload) for workload in workloads]
-    own_by_column = [product_of(plan).own_workloads(plan) for plan in _PLAN_OF_COLUMN.values()]
-    for name, says in sorted(ChainMap(*map(dict, own_by_column)).items()):
-        declarations.append((code(name), says, codes(CALLS.checks)))
-        rows.append([code(name), *("yes" if name in own else "no" for own in own_by_column)])
-    declarations.append((code(CALLS.name), CALLS.says, codes(CALLS.checks)))
-    takes_files = ["yes" if product_of(plan).takes_own_workloads else "no" for plan in _PLAN_OF_COLUMN.values()]
-    rows.append([code(CALLS.name), *takes_files])
-    yield Table("What the clients do", ("`load.workload`", "clients", "additional checks"), declarations)
-    yield Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), rows)
+    own_by_system = [dict(product_of(plan).own_workloads(plan)) for plan in _PLAN_OF_COLUMN.values()]
+    yield _description_table(ChainMap(*own_by_system))
+    yield _support_table(own_by_system)
     protocols = {"Workload": api.Workload, "Process": api.Process, "Client": api.Client}
     yield from class_tables(protocols, (api.Operation, api.Pause, api.Outcome), (api.Rejected, api.NotApplied))
+
+
+def _description_table(own_workloads: Mapping[str, str]) -> Table:
+    """Return the table that describes each workload: the built-in ones, the systems' own (given as descriptions by
+    name), and a user's workload file."""
+    rows = [(code(workload.name), workload.says, codes(workload.checks)) for workload in WORKLOADS.values()]
+    for name, description in sorted(own_workloads.items()):
+        rows.append((code(name), description, codes(CALLS.checks)))
+    rows.append((code(CALLS.name), CALLS.says, codes(CALLS.checks)))
+    return Table("What the clients do", ("`load.workload`", "clients", "additional checks"), rows)
+
+
+def _support_table(own_by_system: Sequence[Mapping[str, str]]) -> Table:
+    """Return the table of which workload runs on which system. `own_by_system` has each system's own workloads."""
+    rows = [_row(workload) for workload in WORKLOADS.values()]
+    own_names = {name for own in own_by_system for name in own}
+    for name in sorted(own_names):
+        cells = ["yes" if name in own else "no" for own in own_by_system]
+        rows.append([code(name), *cells])
+    takes_files = ["yes" if product_of(plan).takes_own_workloads else "no" for plan in _PLAN_OF_COLUMN.values()]
+    rows.append([code(CALLS.name), *takes_files])
+    return Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), rows)
 
 
 def _row(workload: Workload) -> list[str]:

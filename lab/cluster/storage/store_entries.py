@@ -106,10 +106,13 @@ def _entry(store: Path, path: Path, parent: Identity | None) -> Entry:
 def _born_ns(descriptor: int) -> int:
     """Return when an open file was created; 0 if that is not known."""
     answer = ctypes.create_string_buffer(STATX.size)
-    if not hasattr(_libc, "statx") or _libc.statx(descriptor, b"", EMPTY_PATH, BIRTH_TIME, answer):
+    if not hasattr(_libc, "statx"):
         return 0
-    filled, seconds, nanoseconds = STATX.unpack(answer.raw)
-    return int(seconds * 10**9 + nanoseconds) if filled & BIRTH_TIME else 0
+    has_failed = _libc.statx(descriptor, b"", EMPTY_PATH, BIRTH_TIME, answer) != 0
+    if has_failed:
+        return 0
+    filled_fields, seconds, nanoseconds = STATX.unpack(answer.raw)
+    return int(seconds * 10**9 + nanoseconds) if filled_fields & BIRTH_TIME else 0
 
 
 def _natural_order(name: str) -> str:

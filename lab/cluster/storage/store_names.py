@@ -24,7 +24,7 @@ class StoreNames:
 
     def __init__(self, store: Path, written: Sequence[Entry]) -> None:
         self._store = store
-        self._written = written
+        self._before_cut = written
         self._after_cut = entries_of(store)
         self.written_files = by_identity(written)
         self.durable_files = by_identity(self._after_cut)
@@ -33,17 +33,17 @@ class StoreNames:
 
     def redo_all(self) -> None:
         """Repeat the deletions, renames, links and creations that the power cut has undone."""
-        aside = Path(tempfile.mkdtemp(dir=self._store))
-        staying = {entry.link for entry in self._written} & {entry.link for entry in self._after_cut}
-        sources = self._move_aside(staying, aside)
-        self._restore_names(staying, sources)
-        shutil.rmtree(aside)
+        temporary_folder = Path(tempfile.mkdtemp(dir=self._store))
+        unchanged_links = {entry.link for entry in self._before_cut} & {entry.link for entry in self._after_cut}
+        path_by_file = self._move_aside(unchanged_links, temporary_folder)
+        self._restore_names(unchanged_links, path_by_file)
+        shutil.rmtree(temporary_folder)
         self.paths = {identity: entry.path for identity, entry in self.written_files.items()}
 
     def _move_aside(self, staying: set[_Link], aside: Path) -> dict[Identity, Path]:
         """Move all names but the `staying` ones into the temporary folder `aside`, and return each file's path there.
         A file that stays and needs a further name gets a hard link there."""
-        getting_a_name = {entry.identity for entry in self._written if entry.link not in staying}
+        getting_a_name = {entry.identity for entry in self._before_cut if entry.link not in staying}
         sources: dict[Identity, Path] = {}
         for number, old in enumerate(reversed(self._after_cut)):  # the content of a folder comes before the folder
             if old.link not in staying:
@@ -56,7 +56,7 @@ class StoreNames:
     def _restore_names(self, staying: set[_Link], sources: dict[Identity, Path]) -> None:
         """Create each name from before the power cut, apart from the `staying` ones, which exist. Its file comes from
         `sources`, or is created empty if the cut has lost it."""
-        for entry in self._written:
+        for entry in self._before_cut:
             if entry.link in staying:
                 continue
             path = self._store / entry.path
@@ -86,18 +86,27 @@ class StoreNames:
     def lost_changes(self) -> list[Change]:
         """Return the creations, new names and removals that a power cut has undone, by comparing the entries before and
         after it. The result does not apply after `redo_all`."""
+        return [*self._undone_additions(), *self._undone_removals()]
+
+    def _undone_additions(self) -> list[Change]:
+        """Return a change for each file that the power cut has lost, and for each lost rename or hard link."""
         changes = []
         durable_links = {entry.link for entry in self._after_cut}
-        for entry in self._written:
+        for entry in self._before_cut:
             was_created = entry.identity not in self.durable_files and entry is self.written_files[entry.identity]
             if entry.identity not in self.paths:
                 changes.append(creation(entry))
             elif entry.link not in durable_links and not was_created:
                 changes.append(Change(f"the new name {entry.path}", 0, entry.status.st_ctime_ns))
-        written_links = {entry.link for entry in self._written}
+        return changes
+
+    def _undone_removals(self) -> list[Change]:
+        """Return a change for each deleted name that the power cut has brought back, unless its folder was deleted."""
+        changes = []
+        links_before_cut = {entry.link for entry in self._before_cut}
         for old in self._after_cut:
             folder = self.written_files.get(old.parent or old.identity)
-            if old.link not in written_links and folder is not None:
+            if old.link not in links_before_cut and folder is not None:
                 changes.append(Change(f"the removal of {old.path}", 0, folder.status.st_mtime_ns))
         return changes
 
@@ -106,19 +115,12 @@ class StoreNames:
 
         The simulated crash `state` decides which of them are lost. Call this last, since it outdates `paths`.
         """
-        written_links = {entry.link for entry in self._written}
-        at_risk = [
-            entry
-            for entry in self._after_cut
-            if entry.parent is not None
-            and entry.link in written_links
-            and unsynced.has_name(entry.parent[0], os.fsencode(entry.path.name))
-        ]
-        holding_synced = self._folders_with_moved_content(unsynced)
+        at_risk = self._unsynced_survivors(unsynced)
+        kept_folders = self._folders_with_moved_content(unsynced)
         removed = []
         for rank, entry in enumerate(at_risk):
             path = self._store / entry.path
-            if entry.identity in holding_synced or not loses_committed_name(state, rank) or not os.path.lexists(path):
+            if entry.identity in kept_folders or not loses_committed_name(state, rank) or not os.path.lexists(path):
                 continue
             if entry.is_folder:
                 shutil.rmtree(path)
@@ -127,12 +129,26 @@ class StoreNames:
             removed.append(entry.path)
         return removed
 
+    def _unsynced_survivors(self, unsynced: UnsyncedChanges) -> list[Entry]:
+        """Return the entries that exist before and after the power cut, although their names were never synced."""
+        links_before_cut = {entry.link for entry in self._before_cut}
+        survivors = []
+        for entry in self._after_cut:
+            if entry.parent is not None and entry.link in links_before_cut:
+                folder_inode, _ = entry.parent
+                if unsynced.has_name(folder_inode, os.fsencode(entry.path.name)):
+                    survivors.append(entry)
+        return survivors
+
     def _folders_with_moved_content(self, unsynced: UnsyncedChanges) -> set[Identity]:
         """Return the folders into which a synced file was moved, and their ancestors. A simulated crash must keep them,
         since it would otherwise have to restore the file's old name."""
         folders: set[Identity] = set()
-        for entry in reversed(self._after_cut):
-            if entry.parent is not None and (entry.identity in folders or entry.parent[0] in unsynced.destinations):
+        for entry in reversed(self._after_cut):  # the content of a folder comes before the folder
+            if entry.parent is None:
+                continue
+            parent_inode, _ = entry.parent
+            if entry.identity in folders or parent_inode in unsynced.destinations:
                 folders.add(entry.parent)
         return folders
 

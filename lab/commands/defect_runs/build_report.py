@@ -34,7 +34,7 @@ class BuildReport:
         """Yield a row for each defect, with details below those that have shown or are undecided."""
         width = max(len(result.defect.id) for result in self.results)
         for result in self.results:
-            yield f"{result.defect.id:{width}}  {self._answer(result)}"
+            yield f"{result.defect.id:{width}}  {self._result_text(result)}"
             yield from (f"  {visible_line(detail)}" for detail in _details(result))
         if self.ruled_out:
             yield f"Not tried, since the release is outside their range: {listed([one.id for one in self.ruled_out])}."
@@ -44,7 +44,7 @@ class BuildReport:
         cases = []
         for result in self.results:
             details = "\n".join(_details(result))
-            cases.append(Case(_CLASS_NAME, result.defect.id, self._problem(result), self._answer(result), details))
+            cases.append(Case(_CLASS_NAME, result.defect.id, self._problem(result), self._result_text(result), details))
         for defect in self.ruled_out:
             message = f"not tried, since the release is outside its range: {versions_text(defect)}"
             cases.append(Case(_CLASS_NAME, defect.id, Problem.SKIPPED, message))
@@ -52,7 +52,8 @@ class BuildReport:
 
     def _is_accepted(self, defect: KnownLoss) -> bool:
         """Return whether the user accepts this entry, or another plan for the same defect."""
-        return (defect.same_as or defect.id) in {other.same_as or other.id for other in self.accepted}
+        accepted_ids = {accepted.same_as or accepted.id for accepted in self.accepted}
+        return (defect.same_as or defect.id) in accepted_ids
 
     def _problem(self, result: DefectResult) -> Problem | None:
         """Return the JUnit status of a tried defect; None, which means passed, if it did not show."""
@@ -60,7 +61,8 @@ class BuildReport:
             return Problem.SKIPPED if self._is_accepted(result.defect) else Problem.FAILURE
         return Problem.ERROR if result.presence is Presence.UNDECIDED else None
 
-    def _answer(self, result: DefectResult) -> str:
+    def _result_text(self, result: DefectResult) -> str:
+        """Return in a few words whether the runs have reproduced ("shown") a defect."""
         if result.presence is Presence.SHOWN:
             return "shown (accepted)" if self._is_accepted(result.defect) else "shown"
         if result.presence is Presence.NOT_SHOWN:

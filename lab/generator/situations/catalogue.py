@@ -39,7 +39,8 @@ def _why_not_synced(envelope: Envelope) -> str:
 
 def _why_kill_is_redundant(envelope: Envelope) -> str:
     """Return why killing all nodes needs no test of its own; empty if it needs one."""
-    return "the power cut of all nodes includes it" if envelope.reach.get("power") is Reach.ANY else ""
+    all_may_lose_power = envelope.reach.get("power") is Reach.ANY
+    return "the power cut of all nodes includes it" if all_may_lose_power else ""
 
 
 def _why_no_transfer(envelope: Envelope) -> str:
@@ -54,7 +55,8 @@ def _why_no_promotion(envelope: Envelope) -> str:
 
 def _why_no_failover(envelope: Envelope) -> str:
     """Return why neither a promotion nor a safe election can replace the leader; empty if one can."""
-    return _why_no_safe_election(envelope) if _why_no_promotion(envelope) else ""
+    can_promote = not _why_no_promotion(envelope)
+    return "" if can_promote else _why_no_safe_election(envelope)
 
 
 def _why_no_leader(envelope: Envelope) -> str:

@@ -15,7 +15,7 @@ from nemesis.targets import names_clients
 
 COMPACTED_BYTES: Final = 12_000_000
 """After so many bytes, a replication log has usually been compacted or rolled."""
-_WORDS: Final = {"destroy": "destroy,rejoin=yes"}
+_ENTRY_BY_KIND: Final = {"destroy": "destroy,rejoin=yes"}
 
 
 class LoadNeed(Enum):
@@ -59,11 +59,11 @@ class Situation:
 
     def refusal(self, envelope: Envelope) -> str:
         """Return why this situation cannot be tested within the faults that a system tolerates; empty if it can."""
-        for condition in self.conditions:
-            if reason := condition(envelope):
+        for why_unfit in self.conditions:
+            if reason := why_unfit(envelope):
                 return reason
-        for word in self.kinds(envelope):
-            if reason := _why_not_tolerated(kind_of(word), envelope):
+        for fault in self.kinds(envelope):
+            if reason := _why_not_tolerated(kind_of(fault), envelope):
                 return reason
         return ""
 
@@ -72,16 +72,16 @@ class Situation:
         are generated for placeholder nodes."""
         followers = tuple(f"follower-{number}" for number in range(1, envelope.claims.replicas))
         steps = self.steps(Outset(envelope, Load(), "leader", followers, "spare"))
-        return tuple(dict.fromkeys(_word_of(step.kind) for step in steps))
+        return tuple(dict.fromkeys(_nemesis_entry(step.kind) for step in steps))
 
 
-def _word_of(fault: str) -> str:
+def _nemesis_entry(fault: str) -> str:
     """Return a fault as an entry of ``nemesis.faults``: ``kill`` for ``kill:broker-a-0``. Faults of clients or ports
     stay whole."""
     kind = kind_of(fault)
     if names_clients(fault) or effects_of(fault).has(Need.PORT_FILTER):
         return fault
-    return _WORDS.get(kind, kind)
+    return _ENTRY_BY_KIND.get(kind, kind)
 
 
 def _why_not_tolerated(kind: str, envelope: Envelope) -> str:
@@ -92,9 +92,9 @@ def _why_not_tolerated(kind: str, envelope: Envelope) -> str:
     if is_operation(kind):
         refused = envelope.refused_operations
         return next((reason for operation, reason in refused.items() if kind in operation.kinds), "")
-    reach = envelope.reach.get(kind)
-    if reach is None:
+    tolerated_targets = envelope.reach.get(kind)
+    if tolerated_targets is None:
         return f"it needs the fault {kind}, but {envelope.left_out[kind]}"
-    if reach is Reach.ANY or (kind == "destroy" and reach is Reach.ONE):
+    if tolerated_targets is Reach.ANY or (kind == "destroy" and tolerated_targets is Reach.ONE):
         return ""
-    return f"the fault {kind} may hit {reach.value}"
+    return f"the fault {kind} may hit {tolerated_targets.value}"

@@ -49,8 +49,10 @@ def stale_returns_first(timeline: Timeline) -> bool:
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
         for absence in timeline.faults_with(*_ABSENCES):
             stale = timeline.taken_away(absence) - {leader}
-            running = timeline.replicas - timeline.down_at(absence.end + AT_ONCE_NS // 2)
-            if running and running <= stale and _has_missed_sends(timeline, absence, crash):
+            just_after_return = absence.end + AT_ONCE_NS // 2
+            running = timeline.replicas - timeline.down_at(just_after_return)
+            only_stale_run = bool(running) and running <= stale
+            if only_stale_run and _has_missed_sends(timeline, absence, crash):
                 return True
     return False
 
@@ -60,7 +62,8 @@ def followers_lose_power(timeline: Timeline) -> bool:
     them then took over."""
     for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
         for power in _power_cuts_in_fsync(timeline):
-            if timeline.taken_away(power) == timeline.replicas - {leader} and power.is_active_at(crash.active):
+            hits_all_followers = timeline.taken_away(power) == timeline.replicas - {leader}
+            if hits_all_followers and power.is_active_at(crash.active):
                 return True
     return False
 
@@ -69,7 +72,8 @@ def voters_restart(timeline: Timeline) -> bool:
     """Return whether all other replicas crashed right after they had replaced a leader that was cut off."""
     for cut, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
         for crash in timeline.faults_with(Effect.ENDS_PROCESS):
-            if not cut.is_active_at(crash.begin) or timeline.taken_away(crash) != timeline.replicas - {leader}:
+            hits_all_others = timeline.taken_away(crash) == timeline.replicas - {leader}
+            if not (hits_all_others and cut.is_active_at(crash.begin)):
                 continue
             elections = timeline.takeovers_in(crash.begin - AT_ONCE_NS, crash.active)
             if crash.awaited_election or any(takeover.node != leader for takeover in elections):
@@ -121,14 +125,14 @@ def consumers_hold_messages(timeline: Timeline) -> bool:
 def retry_across_leaders(timeline: Timeline) -> bool:
     """Return whether a send began while the leader's answers to all clients were dropped, and was acknowledged only
     after a change or restart of the leader."""
-    for fault in timeline.faults_with(Effect.CUTS_NETWORK):
-        leader = timeline.leader_at(fault.begin)
-        is_one_way = [(leader, host) in fault.cut and (host, leader) not in fault.cut for host in timeline.clients]
-        if not (is_one_way and all(is_one_way)):
+    for partition in timeline.faults_with(Effect.CUTS_NETWORK):
+        if not _drops_only_answers(timeline, partition):
             continue
         for change in timeline.faults_with(Effect.TRANSFERS_LEADERSHIP, Effect.ENDS_PROCESS):
-            sends = [send for send in timeline.acknowledged if fault.active < send.begin < change.begin < fault.end]
-            if any(timeline.takeovers_in(change.begin, send.end) for send in sends):
+            if change.begin >= partition.end:
+                continue
+            sends_before = [send for send in timeline.acknowledged if partition.active < send.begin < change.begin]
+            if any(timeline.takeovers_in(change.begin, send.end) for send in sends_before):
                 return True
     return False
 
@@ -149,20 +153,29 @@ def pending_at_failover(timeline: Timeline) -> bool:
 def rejected_at_failover(timeline: Timeline) -> bool:
     """Return whether a message that a consumer had rejected still awaited its redelivery when the leader crashed or was
     replaced during a replication lag."""
-    failovers = [lag.end for lag in _lags_before_failover(timeline)]
+    failover_times = [lag.end for lag in _lags_before_failover(timeline)]
     for cut, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
-        failovers += [one.time for one in timeline.takeovers_in(cut.active, cut.end) if one.node != leader]
-    return any(wait.begin < time < wait.end for wait, time in product(timeline.rejected, failovers))
+        failover_times += [one.time for one in timeline.takeovers_in(cut.active, cut.end) if one.node != leader]
+    return any(wait.begin < time < wait.end for wait, time in product(timeline.rejected, failover_times))
 
 
 def _failovers(timeline: Timeline, effect: Effect) -> list[tuple[ProvenFault, str]]:
-    """Return the faults of a leader during which a successor acknowledged, each with that leader."""
-    return [pair for pair in timeline.faults_of_leader(effect) if timeline.has_successor_acknowledged(*pair)]
+    """Return (fault, old leader) for each fault with this effect during which a new leader acknowledged sends."""
+    faults = timeline.faults_of_leader(effect)
+    return [(fault, leader) for fault, leader in faults if timeline.has_successor_acknowledged(fault, leader)]
 
 
 def _separates(timeline: Timeline, partition: ProvenFault, leader: str) -> bool:
     """Return whether a partition drops the leader's packets to at least one replica."""
     return any((leader, node) in partition.cut for node in timeline.replicas)
+
+
+def _drops_only_answers(timeline: Timeline, partition: ProvenFault) -> bool:
+    """Return whether a partition drops the leader's packets to all clients, but lets theirs reach the leader."""
+    leader = timeline.leader_at(partition.begin)
+    answer_links = {(leader, client) for client in timeline.clients}
+    request_links = {(client, leader) for client in timeline.clients}
+    return bool(timeline.clients) and answer_links <= partition.cut and request_links.isdisjoint(partition.cut)
 
 
 def _has_missed_sends(timeline: Timeline, lag: ProvenFault, crash: ProvenFault) -> bool:
@@ -183,12 +196,13 @@ def _has_sends_in(timeline: Timeline, span: Span) -> bool:
 
 
 def _lags_before_failover(timeline: Timeline) -> list[Span]:
-    """Return the times from a fault of the leader's links to its crash during that fault, if another node took over."""
-    of_links = timeline.faults_with(Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK)
+    """Return the periods of replication lag that ended in a failover. Each begins with a network fault of the leader,
+    and ends when the leader crashes during that fault."""
+    network_faults = timeline.faults_with(Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK)
     lags = []
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
         if timeline.leader_at(crash.end + AT_ONCE_NS) == leader:
             continue
-        active = [fault for fault in of_links if fault.is_active_at(crash.begin)]
+        active = [fault for fault in network_faults if fault.is_active_at(crash.begin)]
         lags += [Span(fault.active, crash.begin) for fault in active if leader in timeline.taken_away(fault)]
     return lags

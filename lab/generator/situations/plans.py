@@ -29,15 +29,22 @@ def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:
     Only situations that need the same kind of load share a run, and at most one that must come last (`ends_run`).
     """
     load_needs = wanted[0].needs & _SEPARATE_LOADS
-    fitting = [one for one in SITUATIONS if one in wanted and one.needs & _SEPARATE_LOADS == load_needs]
-    runs = [[one] for one in fitting if one.ends_run]
-    while len(runs) * MOST_PER_RUN < len(fitting):
-        runs.append([])
-    for situation in fitting:
-        if not situation.ends_run:
-            min(runs, key=len).append(situation)
+    with_same_load = [one for one in SITUATIONS if one in wanted and one.needs & _SEPARATE_LOADS == load_needs]
+    runs = _spread_over_runs(with_same_load)
     chosen = next(run for run in runs if wanted[0] in run)
     return tuple(sorted(chosen, key=SITUATIONS.index))
+
+
+def _spread_over_runs(situations: Sequence[Situation]) -> list[list[Situation]]:
+    """Divide situations evenly among as few runs as possible. No two that must end their run share one."""
+    runs = [[situation] for situation in situations if situation.ends_run]
+    while len(runs) * MOST_PER_RUN < len(situations):
+        runs.append([])
+    for situation in situations:
+        if not situation.ends_run:
+            shortest_run = min(runs, key=len)
+            shortest_run.append(situation)
+    return runs
 
 
 def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[Situation]) -> Plan:
@@ -45,13 +52,8 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
 
     ``base`` must have the workload, the consumers and the retries that the situations need.
     """
-    needs = frozenset[LoadNeed]().union(*(situation.needs for situation in chosen))
     faults = fault_words(chosen, envelope)
-    loaded = replace(base, load=_load_for(base.load, needs)) if base.load.sends_messages else base
-    restarts_leader = any(PROMOTE not in situation.kinds(envelope) for situation in chosen)
-    if base.load.sends_messages:
-        timeout = send_timeout(envelope, restarts_leader=restarts_leader)
-        loaded = replace(loaded, load=with_unset(loaded.load, Load(), operation_timeout=timeout))
+    loaded = _with_fitting_load(base, envelope, chosen)
     plan = replace(
         search_plan(loaded, envelope, seed),
         cluster=base.cluster,
@@ -62,9 +64,26 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
         procedure = envelope.claims.return_procedure
         returns = procedure.returns if procedure and base.cluster.returns == WITH_STORE else ""
         plan = replace(plan, cluster=promoting_cluster(base.cluster, returns))
+    return _with_filled_stores(plan) if "power" in faults else plan
+
+
+def _with_fitting_load(plan: Plan, envelope: Envelope, situations: Sequence[Situation]) -> Plan:
+    """Return the plan with the load and the send timeout that these situations need, where it has the defaults."""
+    if not plan.load.sends_messages:
+        return plan
+    needs = frozenset(need for situation in situations for need in situation.needs)
+    load = _load_for(plan.load, needs)
+    restarts_leader = any(PROMOTE not in situation.kinds(envelope) for situation in situations)
+    timeout = send_timeout(envelope, restarts_leader=restarts_leader)
+    return replace(plan, load=with_unset(load, Load(), operation_timeout=timeout))
+
+
+def _with_filled_stores(plan: Plan) -> Plan:
+    """Return a plan that sends enough for a log compaction before its first fault (aging). A plan with small messages
+    or with its own aging stays as it is."""
     has_large_messages = plan.load.sends_messages and plan.load.message_bytes >= max(MESSAGE_BYTES)
-    if "power" in faults and has_large_messages and not plan.aging.is_wanted:
-        plan = replace(plan, aging=replace(plan.aging, messages=sends_until_compaction(plan.load)))
+    if has_large_messages and not plan.aging.is_wanted:
+        return replace(plan, aging=replace(plan.aging, messages=sends_until_compaction(plan.load)))
     return plan
 
 
@@ -87,5 +106,6 @@ def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     if LoadNeed.RETRIES in needs:
         load = with_unset(load, Load(), operation_timeout=RETRYING_TIMEOUT)
     if LoadNeed.CONSUMERS in needs and load.consumes:
-        load = with_unset(load, Load(), handling=Duration.seconds(round(BUSY_SHARE * load.consumers / load.rate, 3)))
+        handling_s = round(BUSY_SHARE * load.consumers / load.rate, 3)
+        load = with_unset(load, Load(), handling=Duration.seconds(handling_s))
     return load

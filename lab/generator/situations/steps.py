@@ -35,7 +35,7 @@ RELEASE_S: Final = 12.0  # until a broker has released the messages that waited 
 def leader_cut_off(outset: Outset) -> list[FaultStep]:
     """Return steps that cut the leader off from all but the clients, and later make it the leader again, so that
     clients read what it has kept."""
-    return _then_led_by(outset, outset.leader, _until_rerouted(outset, "away", _isolation(outset.leader)))
+    return _then_transfer_to(outset, outset.leader, _until_rerouted(outset, "away", _isolation(outset.leader)))
 
 
 def leader_paused(outset: Outset) -> list[FaultStep]:
@@ -44,15 +44,20 @@ def leader_paused(outset: Outset) -> list[FaultStep]:
 
 
 def smallest_quorum(outset: Outset) -> list[FaultStep]:
-    """Return steps that let only a minimal quorum get the newest messages, and then kill the leader for the
-    election."""
+    """Return steps that let only a minimal quorum get the newest messages, and then kill the leader.
+
+    Where the next leader comes from an in-sync set, it is enough to isolate the other (`stale`) followers until the
+    kill. `LAST` is the id of the step that ends last.
+    """
     if outset.envelope.claims.successor != "in-sync":
         return _smallest_voting_quorum(outset)
     stale, _ = _stale_and_holders(outset)
     timeout = _failover_timeout(outset)
     return [
         _step("stale", _isolation(*stale), until=LAST),
-        _until_sends(outset, LAST, _kill(outset.leader), during="stale", outlasts=("stale",), await_service=timeout),
+        _step_until_sends(
+            outset, LAST, _kill(outset.leader), during="stale", outlasts=("stale",), await_service=timeout
+        ),
     ]
 
 
@@ -69,12 +74,14 @@ def _smallest_voting_quorum(outset: Outset) -> list[FaultStep]:
     late_answers = f"line:{outset.leader},way=in,to={_joined(*outset.followers)},delay={1000 * delay_s:.0f}ms"
     cut = _cut_between(outset.leader, stale)
     cut_s = SETTLING_DELAYS * delay_s
+    kill_holders_s = cut_s + 0.7 * delay_s  # before their confirmations arrive
+    kill_leader_s = cut_s + 2.2 * delay_s  # after these have arrived
     down_s = 2 * delay_s + _head_start_s(outset)
     return [
         _step("slow", late_answers, until=LAST),
-        _step("holders", _kill(*holders), down_s, during="slow", at_s=cut_s + 0.7 * delay_s),
+        _step("holders", _kill(*holders), down_s, during="slow", at_s=kill_holders_s),
         _step("cut", cut, outset.envelope.election_s / 2, during="slow", at_s=cut_s, outlasts=("holders",)),
-        _until_sends(outset, LAST, kill_leader, during="slow", at_s=cut_s + 2.2 * delay_s, outlasts=("slow", "cut")),
+        _step_until_sends(outset, LAST, kill_leader, during="slow", at_s=kill_leader_s, outlasts=("slow", "cut")),
     ]
 
 
@@ -93,7 +100,7 @@ def stale_returns_first(outset: Outset) -> list[FaultStep]:
         ]
     return [
         _step("stale", _kill(*stale), until=LAST),
-        _until_sends(outset, LAST, _kill(outset.leader), outlasts=("holders",), **when_stale),
+        _step_until_sends(outset, LAST, _kill(outset.leader), outlasts=("holders",), **when_stale),
         _step("holders", _kill(*holders), _head_start_s(outset), during=LAST, outlasts=("stale",)),
     ]
 
@@ -102,7 +109,7 @@ def followers_lose_power(outset: Outset) -> list[FaultStep]:
     """Cut the followers' power while their fsyncs wait, and let them go on without the leader."""
     return [
         _step("power", f"power:{_joined(*outset.followers)},window=fsync", 2 * DOWN_S),
-        _until_sends(outset, LAST, _kill(outset.leader), during="power", outlasts=("power",)),
+        _step_until_sends(outset, LAST, _kill(outset.leader), during="power", outlasts=("power",)),
     ]
 
 
@@ -132,16 +139,20 @@ def caught_up_replica_leads(outset: Outset) -> list[FaultStep]:
     follower = outset.followers[0]
     sends = sends_until_compaction(outset.load)
     limit_s = _failover_timeout(outset).s + 2 * sends / outset.load.rate
-    return _then_led_by(outset, follower, _step("away", _kill(follower), limit_s, until=SENDS, sends=sends))
+    return _then_transfer_to(outset, follower, _step("away", _kill(follower), limit_s, until=SENDS, sends=sends))
 
 
 def leader_loses_disk(outset: Outset) -> list[FaultStep]:
-    """Destroy the leader's store. It returns only after the election, since it might vote for a stale replica."""
+    """Return steps that destroy the leader's store, and later make that node the leader again.
+
+    It returns only after the election, since it might vote for a stale replica. A system with an in-sync set first gets
+    time to take its followers back into that set.
+    """
     destruction = f"destroy:{outset.leader},rejoin=yes,window=replication"
     step = _step("away", destruction, 2 * _failover_timeout(outset).s, until=SENDS)
     if outset.envelope.claims.successor == "in-sync":
         step = replace(step, at=rounded_duration(REJOINING_S), await_service=_failover_timeout(outset))
-    return _then_led_by(outset, outset.leader, step)
+    return _then_transfer_to(outset, outset.leader, step)
 
 
 def partition_after_member_change(outset: Outset) -> list[FaultStep]:
@@ -152,7 +163,7 @@ def partition_after_member_change(outset: Outset) -> list[FaultStep]:
     partition = _step("away", cut, claims.election_s, until=SENDS, after="add", await_recovery=True)
     return [
         _step("add", f"add:{outset.group}" if outset.group else "add"),
-        *_then_led_by(outset, outset.spare, partition),
+        *_then_transfer_to(outset, outset.spare, partition),
     ]
 
 
@@ -166,11 +177,12 @@ def consumers_hold_messages(outset: Outset) -> list[FaultStep]:
 
 def retry_across_leaders(outset: Outset) -> list[FaultStep]:
     """Drop the answers to the clients, and replace the leader, so that the retries of stored sends reach another."""
-    cut = _step(LAST, "partition:one-way-in:clients", outlasts=("leader",))
-    if not (outset.followers and "transfer" in outset.envelope.reach):
-        return [cut, _step("leader", _kill(outset.leader), DOWN_S, during=LAST, at_s=0.5)]
+    drop_answers = _step(LAST, "partition:one-way-in:clients", outlasts=("leader",))
+    can_transfer = bool(outset.followers) and "transfer" in outset.envelope.reach
+    if not can_transfer:
+        return [drop_answers, _step("leader", _kill(outset.leader), DOWN_S, during=LAST, at_s=0.5)]
     return [
-        _step("answers", cut.kind, outlasts=("transfer",)),
+        _step("answers", drop_answers.kind, outlasts=("transfer",)),
         _step("transfer", f"transfer:{outset.followers[0]}", during="answers", at_s=0.5),
         # Some clients retry only when their connection breaks.
         _step(LAST, _kill(outset.leader), DOWN_S, during="transfer", at_s=0.3, outlasts=("answers",)),
@@ -185,7 +197,11 @@ def promotion_during_lag(outset: Outset) -> list[FaultStep]:
 
 
 def pending_at_failover(outset: Outset) -> list[FaultStep]:
-    """Stop the copying of the log, but not the periodic copies of the broker's progress, and then fail over."""
+    """Return steps that stop the replication of the log, and then fail over.
+
+    If followers also copy the broker's progress periodically, only the log's port is blocked, so that their copy of the
+    progress gets ahead of their log.
+    """
     claims = outset.envelope.claims
     if claims.periodic_copy is None:
         return _failover_after(outset, _cut_between(outset.leader, outset.followers), DOWN_S)
@@ -224,18 +240,20 @@ def _failover_after(outset: Outset, lag: str, lag_s: float) -> list[FaultStep]:
     ]
 
 
-def _then_led_by(outset: Outset, node: str, fault: FaultStep) -> list[FaultStep]:
-    """Return a fault, and after the recovery from it a transfer to this node, if the system has transfers."""
+def _then_transfer_to(outset: Outset, node: str, fault: FaultStep) -> list[FaultStep]:
+    """Return an episode's last steps: the `fault`, and after the recovery a transfer of the leadership to `node`, if
+    the system can do that."""
     if "transfer" not in outset.envelope.reach:
         return [replace(fault, id=LAST)]
     return [fault, _step(LAST, f"transfer:{node}", after=fault.id, await_recovery=True)]
 
 
 def _stale_and_holders(outset: Outset) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Divide the followers into those without which sends are still acknowledged, and the others."""
+    """Split the followers into those that will miss messages and those that will hold them. The first are half of them
+    (at least one), but no more than may fail while sends are still acknowledged."""
     claims = outset.envelope.claims
-    spare_count = min(claims.replicas - claims.needed_replicas, max(1, len(outset.followers) // 2))
-    return outset.followers[:spare_count], outset.followers[spare_count:]
+    stale_count = min(claims.replicas - claims.needed_replicas, max(1, len(outset.followers) // 2))
+    return outset.followers[:stale_count], outset.followers[stale_count:]
 
 
 def _failover_timeout(outset: Outset) -> Duration:
@@ -248,7 +266,7 @@ def _head_start_s(outset: Outset) -> float:
     return HEAD_START_SHARE * outset.envelope.election_s
 
 
-def _until_sends(outset: Outset, name: str, fault: str, **keys: Any) -> FaultStep:
+def _step_until_sends(outset: Outset, name: str, fault: str, **keys: Any) -> FaultStep:
     """Return a step whose fault lasts until sends are acknowledged again, at most for the time of a failover."""
     return _step(name, fault, _failover_timeout(outset).s, until=SENDS, **keys)
 
