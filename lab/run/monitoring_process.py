@@ -48,8 +48,8 @@ class MonitoringProcess:
         self._process: asyncio.subprocess.Process | None = None
         self._webhook_url = ""
         self._has_output = asyncio.Event()
-        self._is_check = bool(monitor.command) and monitor.command != OWN_MONITOR and not monitor.stays
-        self._messages: list[str] = []
+        self._is_periodic_check = bool(monitor.command) and monitor.command != OWN_MONITOR and not monitor.stays
+        self._posted_messages: list[str] = []
         """What the check command has posted in its current run."""
         self._usual_lines: set[str] | None = None
         """The lines of the check command's first run, without their numbers."""
@@ -61,20 +61,24 @@ class MonitoringProcess:
         Returns after the monitor's first poll, as far as that is visible. A monitor reports a node as missing only if
         it has seen it once.
         """
+        await self._open_webhooks()
+        self._record_event("monitor", {"command": self._monitor.command, "every_s": self._monitor.every.s})
+        if not self._monitor.command:
+            return
+        if self._is_periodic_check:
+            await self._check()
+            self._tasks.append(asyncio.create_task(self._check_repeatedly()))
+        else:
+            await self._start_lasting_monitor()
+
+    async def _open_webhooks(self) -> None:
+        """Listen for posted alerts on the monitoring's host, and also at the plan's address if it names one."""
         with self._hosts.run_inside(self._host):
             webhook = socket.create_server(("127.0.0.1", 0))
         await self._listen(webhook)
         self._webhook_url = f"http://127.0.0.1:{webhook.getsockname()[1]}/"
         if self._monitor.webhook:
             await self._listen(_listening_socket(self._monitor.webhook))
-        self._record_event("monitor", {"command": self._monitor.command, "every_s": self._monitor.every.s})
-        if not self._monitor.command:
-            return
-        if self._is_check:
-            await self._check()
-            self._tasks.append(asyncio.create_task(self._check_repeatedly()))
-        else:
-            await self._start_lasting_monitor()
 
     async def _start_lasting_monitor(self) -> None:
         """Start a monitor that keeps running, and follow its output. For `lab monitor`, wait for its first line."""
@@ -93,7 +97,7 @@ class MonitoringProcess:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
         if self._process is not None:
-            await _end(self._process)
+            await _end_process_group(self._process)
         for server in self._servers:
             server.close()
 
@@ -103,10 +107,14 @@ class MonitoringProcess:
     def _handle_post(self, body: bytes) -> None:
         """Record the alerts in a post to the webhook. A plain message counts as an alert only if the monitoring is a
         periodic check command, whose next run can end that alert."""
-        if self._record_alerts_in(body) or not (message := message_in(body)):
+        has_structured_alerts = self._record_alerts_in(body)
+        if has_structured_alerts:
             return
-        if self._is_check:
-            self._messages.append(message)
+        message = message_in(body)
+        if not message:
+            return
+        if self._is_periodic_check:
+            self._posted_messages.append(message)
             self._record_alert(name=CHECK, firing=True, text=message, identity=CHECK)
         else:
             self._report_ignored_output(
@@ -154,10 +162,8 @@ class MonitoringProcess:
             "BROKERLAB_WEBHOOK": self._webhook_url,
             "PYTHONUNBUFFERED": "1",
         }
-        path = [
-            os.environ.get("PATH", os.defpath),
-            os.path.dirname(sys.executable),
-        ]  # the folder of `lab` and `mqadmin`
+        tools_folder = os.path.dirname(sys.executable)  # has `lab` and `mqadmin`
+        path = [os.environ.get("PATH", os.defpath), tools_folder]
         return {**os.environ, **variables, "PATH": os.pathsep.join(path)}
 
     async def _spawn(self) -> asyncio.subprocess.Process:
@@ -202,13 +208,13 @@ class MonitoringProcess:
     async def _check(self) -> None:
         """Run the check command once. An exit code other than 0, a printed alarm or a posted message begins an alert;
         the next run without any of them ends it."""
-        self._messages.clear()
+        self._posted_messages.clear()
         process = await self._spawn()
         try:
             async with asyncio.timeout(CHECK_TIMEOUT_S):
                 output, _ = await process.communicate()
         except TimeoutError:
-            await _end(process)
+            await _end_process_group(process)
             self._record_event(
                 "monitor-failed", f"the check command took more than {CHECK_TIMEOUT_S:g} s and was killed"
             )
@@ -221,11 +227,15 @@ class MonitoringProcess:
         self._record_check_result(text, process.returncode)
 
     def _record_check_result(self, output: str, exit_code: int | None) -> None:
-        """Begin or end the check command's alert. Warn of new output that may be an alarm which the plan does not
-        name."""
+        """Record the result of one run of the user's check command.
+
+        Its alert fires if the command has failed, has posted a message, or has printed the plan's alarm text. Without
+        such a text, a new line in the output of a successful run may be an overlooked alarm, and causes a warning.
+        """
         lines = output.splitlines()
         alarm_text = self._monitor.alarm
-        alarms = [*self._messages, *(line for line in lines if alarm_text and alarm_text in line)]
+        alarm_lines = [line for line in lines if alarm_text in line] if alarm_text else []
+        alarms = self._posted_messages + alarm_lines
         is_firing = bool(alarms) or exit_code != 0
         alert_text = "\n".join(alarms) or output or f"exit code {exit_code}"
         self._record_alert(name=CHECK, firing=is_firing, text=alert_text, identity=CHECK)
@@ -256,10 +266,12 @@ def _listening_socket(address: str) -> socket.socket:
         raise SetupError(f"monitor.webhook: cannot listen on {address}: {error.strerror}") from None
 
 
-async def _end(process: asyncio.subprocess.Process) -> None:
-    """End the command and all processes that it started."""
-    if process.returncode is not None and start_ticks(process.pid) is not None:
-        return  # it ended long ago, and another process has its id now
+async def _end_process_group(process: asyncio.subprocess.Process) -> None:
+    """End a command and all processes that it started: with SIGTERM, and with SIGKILL if it outlasts `STOP_S`."""
+    has_exited = process.returncode is not None
+    is_pid_reused = has_exited and start_ticks(process.pid) is not None
+    if is_pid_reused:
+        return
     for number in (signal.SIGTERM, signal.SIGKILL):
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, number)

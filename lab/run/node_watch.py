@@ -4,7 +4,7 @@ log files. Implements `nemesis.world.Watch`."""
 import asyncio
 from collections.abc import Callable, Collection, Sequence
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from checkers.node_logs.json_lines import readable_line
 from lab.cluster.processes.log_tails import LogTails
@@ -25,6 +25,48 @@ SHOWN_MOST: Final = 300  # characters of a log line in a fault's record
 Found = TypeVar("Found")
 
 
+class _Leadership(NamedTuple):
+    """In which of its starts, and in which term, a node leads a group."""
+
+    incarnation: int
+    term: int
+
+
+class _ElectionDetector:
+    """Compares each status of a node with its previous one. An empty ``group`` stands for any group."""
+
+    def __init__(self, cluster: RunningCluster, group: str) -> None:
+        self._cluster = cluster
+        self._wanted_group = group
+        self._leaderships: dict[str, dict[str, _Leadership]] = {}  # by node and group
+
+    def new_election(self, node: str, status_by_group: Views | None) -> Election | None:
+        """Return an election if a node has become the leader of the wanted group since its previous status, or leads it
+        again in a new term or after a restart."""
+        if status_by_group is None:  # no answer
+            self._leaderships.setdefault(node, {})
+            return None
+        led_before = self._leaderships.get(node)
+        led_now = self._led_groups(node, status_by_group)
+        self._leaderships[node] = led_now
+        if led_before is None:  # the first status is only the baseline
+            return None
+        for group, leadership in led_now.items():
+            is_wanted = not self._wanted_group or group == self._wanted_group
+            if is_wanted and led_before.get(group) != leadership:
+                return Election(node, group, leadership.term)
+        return None
+
+    def _led_groups(self, node: str, status_by_group: Views) -> dict[str, _Leadership]:
+        """Return the groups that a node says it leads, each with the node's incarnation and the term."""
+        incarnation = self._cluster.supervisor.incarnation(node)
+        return {
+            group: _Leadership(incarnation, status.term or 0)
+            for group, status in status_by_group.items()
+            if status.leads
+        }
+
+
 class NodeWatch:
     """Asks and reads only while a fault waits. ``folder_of`` returns the folder of a node."""
 
@@ -38,26 +80,10 @@ class NodeWatch:
 
         A node's first answer only shows what it led before. A node that gives no first answer counts as a follower.
         """
-        leaderships: dict[str, dict[str, tuple[int, int]]] = {}  # by node and group: incarnation and term
-
-        def newly_leading(node: str, views: Views | None) -> Election | None:
-            """Remember which groups a node leads. Return an election if it leads the wanted group, and did not in its
-            previous answer, or did so in another term or before a restart."""
-            if views is None:
-                leaderships.setdefault(node, {})
-                return None
-            incarnation = self._cluster.supervisor.incarnation(node)
-            before = leaderships.get(node)
-            leaderships[node] = {name: (incarnation, view.term or 0) for name, view in views.items() if view.leads}
-            if before is None:
-                return None
-            for name, (_, term) in leaderships[node].items():
-                is_wanted = group in ("", name)
-                if is_wanted and before.get(name) != (incarnation, term):
-                    return Election(node, name, term)
-            return None
-
-        return await self._poll_until_found(nodes or self._brokers(), newly_leading, lambda node: ELECTION_POLL_S)
+        detector = _ElectionDetector(self._cluster, group)
+        return await self._poll_until_found(
+            nodes or self._brokers(), find=detector.new_election, pause_s=lambda node: ELECTION_POLL_S
+        )
 
     async def lagging(self, lag: Lag, nodes: Collection[str]) -> Sighting:
         """Wait until one of the ``nodes`` (empty: any broker) is behind its leader or is catching up, as ``lag`` says;
@@ -70,13 +96,16 @@ class NodeWatch:
         def first_lagging(*_: object) -> Sighting | None:
             """Return the first watched member that lags, with the evidence."""
             for node in watched:
-                if node not in self._roles.left and (evidence := progress.lag_of(node, lag, now(), since_s)):
+                is_removed = node in self._roles.left
+                evidence = "" if is_removed else progress.lag_of(node, lag, now(), since_s)
+                if evidence:
                     return Sighting(node, evidence)
             return None
 
         def pause_s(node: str) -> float:
             """Return the pause between two polls of a node. It is shorter while a watched node is behind."""
-            return CLOSE_POLL_S if node in watched and progress.lag_of(node, Lag.BEHIND, now(), since_s) else POLL_S
+            is_behind = node in watched and progress.lag_of(node, Lag.BEHIND, now(), since_s)
+            return CLOSE_POLL_S if is_behind else POLL_S
 
         return await self._poll_until_found(self._brokers(), first_lagging, pause_s)
 
@@ -87,8 +116,10 @@ class NodeWatch:
         try:
             while True:
                 for node, tail in tails.items():
-                    if (line := next(filter(pattern.matches, tail.fresh()), None)) is not None:
-                        return Sighting(node, readable_line(line.decode(errors="replace").strip())[:SHOWN_MOST])
+                    for line in tail.fresh():
+                        if pattern.matches(line):
+                            text = readable_line(line.decode(errors="replace").strip())
+                            return Sighting(node, text[:SHOWN_MOST])
                 await asyncio.sleep(LOG_POLL_S)
         finally:
             for tail in tails.values():

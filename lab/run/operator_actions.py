@@ -21,7 +21,7 @@ class Operator:
         self._guarantees = guarantees
         self._members = members
         self._promotion = cluster.system.abilities.promotion
-        self._spares: dict[str, str] = {}  # destroyed node: the spare that replaces it
+        self._replacements: dict[str, str] = {}  # destroyed node: the spare that replaces it
         self.unreplaced: dict[str, str] = {}  # destroyed nodes that could not be replaced yet, with the reason
         self._replacing = asyncio.Lock()  # faults may overlap, and each destroyed node must be replaced only once
 
@@ -54,32 +54,42 @@ class Operator:
 
     async def _replace(self, node: str, returning: Collection[str]) -> Sequence[str]:
         """Start an empty spare in place of a destroyed node; return a description of each step, or of the failure.
-
-        Return nothing if the node is replaced already, if one of the faults ``returning`` will start it again, or if
-        its group has no spare or cannot take one.
-        """
-        system = self._cluster.system
-        supervisor = self._cluster.supervisor
-        group = self._cluster.topology.group_of(node)
-        is_replaced = node in self._spares and node not in self.unreplaced
-        if group is None or is_replaced or supervisor.destroyed_by(node) in returning:
-            return ()
-        has_leader = self._promotion is not None and any(map(self._promotion.is_appointed, self._roles.members(group)))
-        if self._members is None and not has_leader:
-            return ()
-        spare = self._spares.get(node) or self._roles.take_spare(group)
+        Return nothing if the node gets no spare now."""
+        spare = self._spare_for(node, returning)
         if spare is None:
             return ()
-        self._spares[node] = spare
+        self._replacements[node] = spare
         try:
-            if self._members is not None:
-                steps = await self._members.replace(node, spare)
-            else:
-                supervisor.declare(system.prepare(spare))
-                follower = system.declaration.words.follower
-                steps = (f"{await supervisor.start(spare)} as an empty {follower} in place of {node}",)
+            steps = await self._start_replacement(node, spare)
         except LeverError as error:
             self.unreplaced[node] = f"{node} was not replaced: {error}"
             return (self.unreplaced[node],)
         self.unreplaced.pop(node, None)
         return steps
+
+    def _spare_for(self, node: str, restarting_faults: Collection[str]) -> str | None:
+        """Return the spare that shall replace a destroyed node: that of a failed attempt, or else a free one.
+
+        Return None if the node is replaced already, if one of the ``restarting_faults`` will start it again, or if its
+        group has no spare or cannot take one.
+        """
+        group = self._cluster.topology.group_of(node)
+        is_replaced = node in self._replacements and node not in self.unreplaced
+        if group is None or is_replaced or self._cluster.supervisor.destroyed_by(node) in restarting_faults:
+            return None
+        has_leader = self._promotion is not None and any(map(self._promotion.is_appointed, self._roles.members(group)))
+        can_change_members = self._members is not None
+        if can_change_members or has_leader:
+            return self._replacements.get(node) or self._roles.take_spare(group)
+        return None
+
+    async def _start_replacement(self, node: str, spare: str) -> Sequence[str]:
+        """Bring a spare into a node's group, by a membership change if the system has one, or else just by starting it.
+        Return a description of each step. Raises LeverError."""
+        if self._members is not None:
+            return await self._members.replace(node, spare)
+        system = self._cluster.system
+        supervisor = self._cluster.supervisor
+        supervisor.declare(system.prepare(spare))
+        started = await supervisor.start(spare)
+        return (f"{started} as an empty {system.declaration.words.follower} in place of {node}",)

@@ -51,17 +51,16 @@ class Overtime:
         self._count_complete_ns = 0  # from then on the count includes all acknowledgements from before the restart
 
     def note_healing(self, record: Record) -> None:
-        """After a healing, begin anew to count the acknowledgements that show the recovery, and set their deadline.
-
-        Without `recover_s`, only healings that restart nodes count. The end of a pause of the load only renews an
-        existing deadline.
-        """
-        effects = effects_of(f"{record.kind}:{record.asked}")
+        """When a fault is healed, restart the count of acknowledgements that show the recovery, and their deadline."""
+        fault_spec = f"{record.kind}:{record.asked}"
+        effects = effects_of(fault_spec)
+        counts_after_any_fault = self._recover_s is not None
         allowed_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
         deadline_ns = self._now_ns() + int(allowed_s * 1e9)
-        if effects.has(Effect.STOPS_LOAD):
-            self._deadline_ns = deadline_ns if self._deadline_ns else 0
-        elif restarts_nodes(effects) or self._recover_s is not None:
+        if effects.has(Effect.STOPS_LOAD):  # nothing was sent meanwhile, so an existing deadline begins again
+            if self._deadline_ns:
+                self._deadline_ns = deadline_ns
+        elif restarts_nodes(effects) or counts_after_any_fault:
             self._acknowledged_at_restart = self._acknowledged()
             self._deadline_ns = deadline_ns
             self._count_complete_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
@@ -69,13 +68,25 @@ class Overtime:
     async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int, waits: Waits | None = None) -> None:
         """Wait until enough sends for a verdict are acknowledged, both in all and since the last restart, or until the
         deadline or the end of the load. ``gates`` has the minimum counts that differ from the defaults."""
-        needed = needed_sends(gates, "recovered_send_ok", groups)
-        # Workers report late, so wait until the count includes all acknowledgements from before the restart.
-        if needed and (lag_ns := self._count_complete_ns - self._now_ns()) > 0 and await clock.rest(lag_ns / 1e9):
-            self._acknowledged_at_restart = self._acknowledged()
-        goal = max(_gate(gates, "send_ok"), self._acknowledged_at_restart + needed)
-        waits = waits or Waits()
-        while self._acknowledged() < goal and self._now_ns() < self._deadline_ns and await clock.rest(POLL_S):
+        needed_since_restart = needed_sends(gates, "recovered_send_ok", groups)
+        if needed_since_restart:
+            await self._await_count_at_restart(clock)
+        needed_in_all = _gate(gates, "send_ok")
+        goal = max(needed_in_all, self._acknowledged_at_restart + needed_since_restart)
+        status_line = waits or Waits()
+        while self._acknowledged() < goal and self._now_ns() < self._deadline_ns:
+            is_load_running = await clock.rest(POLL_S)
+            if not is_load_running:
+                break
             lacking = max(goal - self._acknowledged(), 0)
-            waits.note(f"the load goes on for {lacking:,.0f} more acknowledgements", self._deadline_ns)
-        waits.end()
+            status_line.note(f"the load goes on for {lacking:,.0f} more acknowledgements", self._deadline_ns)
+        status_line.end()
+
+    async def _await_count_at_restart(self, clock: LoadClock) -> None:
+        """Just after a restart, wait for the workers' late reports, and count those as from before the restart."""
+        remaining_ns = self._count_complete_ns - self._now_ns()
+        if remaining_ns <= 0:
+            return
+        is_load_running = await clock.rest(remaining_ns / 1e9)
+        if is_load_running:
+            self._acknowledged_at_restart = self._acknowledged()

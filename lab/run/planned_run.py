@@ -74,7 +74,7 @@ class Run:
         self.timings = Timings()
         self._began = began
         self._before_end = before_end
-        self._meter = None if plan.simulated else PhaseMeter(began, on_phase_end)
+        self._phase_meter = None if plan.simulated else PhaseMeter(began, on_phase_end)
         self._faults = fault_schedule(plan, checked.seed)
         self.cluster = cluster = TestCluster(checked, folder, infrastructure=infrastructure)
         self.recording = RunRecording(cluster, awaits_meta=True)
@@ -124,10 +124,10 @@ class Run:
 
     def store_phases(self) -> None:
         """Write phases.json, when the run is judged. A simulated run has none, since it depends only on its plan."""
-        if self._meter is not None:
-            self._meter.end(Phase.JUDGING)
+        if self._phase_meter is not None:
+            self._phase_meter.end(Phase.JUDGING)
             with contextlib.suppress(OSError):  # no verdict depends on it
-                self.folder.phases.write_bytes(msgspec.json.encode(self._meter.phases))
+                self.folder.phases.write_bytes(msgspec.json.encode(self._phase_meter.phases))
 
     # --- inside the loop
 
@@ -171,8 +171,9 @@ class Run:
 
     def _faults_of_clients(self) -> list[str]:
         """Return the faults that hit client hosts, including those that an adaptive plan may draw."""
-        drawn = self.plan.nemesis.faults if self.plan.nemesis.adaptive else ()
-        return [fault for fault in (*drawn, *(fault.spec for fault in self._faults)) if names_clients(fault)]
+        adaptive_specs = self.plan.nemesis.faults if self.plan.nemesis.adaptive else ()
+        scheduled_specs = [fault.spec for fault in self._faults]
+        return [spec for spec in (*adaptive_specs, *scheduled_specs) if names_clients(spec)]
 
     def _record_meta(self) -> None:
         """Record the history's first event, which describes the run, and tell the load the minimum activity (gates)
@@ -183,24 +184,34 @@ class Run:
         record_late_groups(self.cluster, self.recording.record)
 
     async def _run_load(self) -> None:
-        """Run the load with the plan's faults."""
-        plan = self.plan
+        """Begin the clients' load, let it age the stores, run the plan's faults beside it, and end it. The end of each
+        phase is noted for the run's timings."""
         load = self._load
-        service = None
-        if plan.awaits_service or plan.nemesis.situations:
-            service = ServiceWatch(self.cluster, load.pool.progress.values, load.report_operator, load.pool.is_idle)
+        service = self._make_service_watch()
         scheduler = self._make_scheduler(service)
         self._end_phase(Phase.TOPICS)
         load.begin(scheduler, is_idle=any(fault.begins_idle for fault in self._faults))
         self.timings.started = self._elapsed_s()
-        aging = "until the stores have aged, and then " if plan.aging.is_wanted else ""
-        self.show.line(f"load begins: {plan.load.rate} {plan.load.declared.unit}/s {aging}for {plan.time_limit}")
+        self._announce_load()
         await load.age_stores()
         faults = asyncio.get_running_loop().create_task(self._run_faults(scheduler))
         faults.add_done_callback(lambda _: self._end_phase(Phase.FAULTS))
-        await self._end_load(faults, service if plan.awaits_service else None)
+        await self._end_load(faults, service if self.plan.awaits_service else None)
         self._end_phase(Phase.RECOVERY)
         self.timings.load_ended = self._elapsed_s()
+
+    def _make_service_watch(self) -> ServiceWatch | None:
+        """Return the object that waits until the cluster serves its clients; None if the plan has no such waits."""
+        load = self._load
+        if self.plan.awaits_service or self.plan.nemesis.situations:
+            return ServiceWatch(self.cluster, load.pool.progress.values, load.report_operator, load.pool.is_idle)
+        return None
+
+    def _announce_load(self) -> None:
+        """Show a line such as "load begins: 200 sends/s for 30s"."""
+        plan = self.plan
+        aging = "until the stores have aged, and then " if plan.aging.is_wanted else ""
+        self.show.line(f"load begins: {plan.load.rate} {plan.load.declared.unit}/s {aging}for {plan.time_limit}")
 
     def _make_scheduler(self, service: ServiceWatch | None) -> FaultScheduler:
         """Return the scheduler that injects the plan's faults. ``service`` lets faults wait until the clients are
@@ -239,12 +250,16 @@ class Run:
         """
         load = self._load
         reached_limit = await load.clock.until(self.plan.time_limit.ns)
-        if not reached_limit or not self.plan.is_open_ended:
+        if not reached_limit:  # the run was interrupted
             load.stop()
-            if not reached_limit or not product_of(self.plan).overtime_ns:
+            await faults
+            return
+        if not self.plan.is_open_ended:
+            load.stop()
+            if not product_of(self.plan).overtime_ns:
                 await faults
                 return
-            load.renew_clock()
+            load.renew_clock()  # the stopped clock keeps further faults from beginning; the overtime needs a new one
         await load.run_overtime(faults, None if service is None else service.recovery)
 
     def _fail(self, error: SetupError) -> None:
@@ -259,8 +274,8 @@ class Run:
 
     def _end_phase(self, phase: Phase) -> None:
         """Record the time and the CPU use of a phase that has just ended. A simulated run measures none."""
-        if self._meter is not None:
-            self._meter.end(phase)
+        if self._phase_meter is not None:
+            self._phase_meter.end(phase)
 
     def _elapsed_s(self) -> float:
         """Return the seconds since the run was requested."""

@@ -17,23 +17,23 @@ class PresentState:
 
     def __init__(self, cluster: TestCluster) -> None:
         self._cluster = cluster
-        self._held: dict[str, Collection[str]] = {}  # by the id of a fault
-        self._outdated: dict[str, Views | None] = {}  # by node: its last answer when it was released
-        self._goals: dict[str, int] = {}  # by group: the end that its replicas must reach to be level
+        self._nodes_by_fault: dict[str, Collection[str]] = {}  # by the id of a fault
+        self._discarded_answers: dict[str, Views | None] = {}  # by node: its last answer when it was released
+        self._catch_up_ends: dict[str, int] = {}  # by group: the end that its replicas must reach to be level
 
     def hold(self, fault_id: str, nodes: Collection[str]) -> None:
         """Keep other faults from choosing these nodes."""
-        self._held[fault_id] = nodes
+        self._nodes_by_fault[fault_id] = nodes
 
     def release(self, fault_id: str) -> None:
         """Let other faults choose the nodes of a fault that is over, and discard these nodes' earlier answers."""
-        self.forget_answers(self._held.pop(fault_id, ()))
+        self.forget_answers(self._nodes_by_fault.pop(fault_id, ()))
 
     def forget_answers(self, nodes: Iterable[str]) -> None:
         """Use nothing of what these nodes have answered so far."""
         for node in nodes:
-            self._outdated[node] = self._cluster.roles.last.get(node)
-        self._goals.clear()
+            self._discarded_answers[node] = self._cluster.roles.last.get(node)
+        self._catch_up_ends.clear()
 
     def of(self, group: Group) -> ClusterState:
         """Return what is needed to choose the target of a fault in this group: its members and its leader, the leaders
@@ -48,7 +48,7 @@ class PresentState:
 
     def leader(self, group: Group) -> str | None:
         """Return the group's leader with the newest term, among the running nodes that no fault holds; or None."""
-        leading = [view for view in self._views(group) if view.leads]
+        leading = [view for view in self._current_statuses(group) if view.leads]
         return max(leading, key=lambda view: view.term or 0).node if leading else None
 
     def led_by(self, nodes: Iterable[str]) -> list[Group]:
@@ -60,22 +60,23 @@ class PresentState:
         """Return whether every replica answers, follows one leader, and has all that this leader had at some time since
         the last fault."""
         # Every group is tested, since its first test fixes the log end that its replicas must reach.
-        have_caught_up = [self._is_level(group) for group in self._cluster.roles.used_groups()]
+        have_caught_up = [self._has_caught_up(group) for group in self._cluster.roles.used_groups()]
         return all(have_caught_up)
 
     def has_followers(self, group: Group) -> bool:
         """Return whether a group's replicas have caught up, and its leader says that every follower has confirmed its
         whole log. That holds only while no messages arrive. A leader that reports no such count (None) passes."""
-        confirmed = [view.followers_caught_up for view in self._views(group) if view.leads]
+        counts_of_leaders = [view.followers_caught_up for view in self._current_statuses(group) if view.leads]
         follower_count = len(self._cluster.members(group)) - 1
-        return self._is_level(group) and confirmed in ([None], [follower_count])
+        have_all_confirmed = len(counts_of_leaders) == 1 and counts_of_leaders[0] in (None, follower_count)
+        return self._has_caught_up(group) and have_all_confirmed
 
-    def _is_level(self, group: Group) -> bool:
+    def _has_caught_up(self, group: Group) -> bool:
         """Return whether all members of a group serve, follow one leader, and have reached the group's goal.
 
         The goal is the leader's log end at the first call that finds such a leader.
         """
-        views = self._views(group)
+        views = self._current_statuses(group)
         if len(views) < len(self._cluster.members(group)):
             return False
         if any(view.gave_up or not view.serves for view in views):
@@ -85,21 +86,22 @@ class PresentState:
         leader = _undisputed_leader(views)
         if leader is None:
             return False
-        goal = self._goals.setdefault(group.name, leader.end or 0)
+        goal = self._catch_up_ends.setdefault(group.name, leader.end or 0)
         return all(view.end >= goal for view in views if view.end is not None)
 
-    def _views(self, group: Group) -> list[View]:
+    def _current_statuses(self, group: Group) -> list[View]:
         """Return the last status of each running member that no fault holds, unless `forget_answers` has discarded
         it."""
         last = self._cluster.roles.last
         return [
             view
             for node, view in self._cluster.last_views(group).items()
-            if self._is_free(node) and last[node] is not self._outdated.get(node)
+            if self._is_free(node) and last[node] is not self._discarded_answers.get(node)
         ]
 
     def _is_free(self, node: str) -> bool:
-        is_held = any(node in nodes for nodes in self._held.values())
+        """Return whether a node runs, and no active fault has reserved it."""
+        is_held = any(node in nodes for nodes in self._nodes_by_fault.values())
         return not is_held and self._cluster.supervisor.state(node) is NodeState.RUNNING
 
 

@@ -18,7 +18,7 @@ from lab.plan_checks.seed_and_versions import seed_of
 from lab.plans.mistakes import Source
 from lab.plans.plan import Plan
 from lab.plans.planfile import plan_tables, write_plan
-from lab.plans.topology import topology_of
+from lab.plans.topology import Topology, topology_of
 from lab.run.foreign_programs import render_foreign_programs
 from lab.systems import product_of
 from nemesis.catalogue import parse
@@ -67,14 +67,23 @@ def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Se
     lines = [*_render_topology(resolved), "", *_render_schedule(resolved, faults)]
     if plan.seed is None:
         lines += ["", f"The seed was drawn just now; --seed {seed} keeps it."]
+    lines += _render_remarks(remarks, missing)
+    unmasked_text = write_plan(resolved)
+    text = masked_plan(unmasked_text)
+    if text != unmasked_text:
+        lines += ["", "Passwords are masked here; put them in before you run a copy of this text."]
+    return text + "\n" + "\n".join(f"# {line}".rstrip() for line in lines)
+
+
+def _render_remarks(remarks: Sequence[str], missing: str) -> list[str]:
+    """Return the lines of two optional paragraphs: the remarks, and what this machine lacks to run the plan."""
+    lines: list[str] = []
     if remarks:
         lines += ["", *map(visible_line, remarks)]
     if missing:
         lines += ["", "It cannot run on this machine yet, and was checked only in part:"]
         lines += map(visible_line, missing.split("\n"))
-    if (text := masked_plan(write_plan(resolved))) != write_plan(resolved):
-        lines += ["", "Passwords are masked here; put them in before you run a copy of this text."]
-    return text + "\n" + "\n".join(f"# {line}".rstrip() for line in lines)
+    return lines
 
 
 def _json_preview(plan: Plan, faults: Sequence[FaultPlan], remarks: Sequence[str], missing: str) -> str:
@@ -111,17 +120,12 @@ def _render_topology(plan: Plan) -> Iterator[str]:
     for a compose file whose services are not known yet."""
     topology = topology_of(plan)
     load = plan.load
-    if product_of(plan).survey is not None and not plan.cluster.services:
+    is_compose_file = product_of(plan).survey is not None
+    if is_compose_file and not plan.cluster.services:
         return
     if topology.namesrvs:
         yield f"name servers  {' '.join(topology.namesrvs)}"
-    # Groups that share their nodes are partitions, which the system places when it runs.
-    is_placed_later = len(topology.groups) > 1 and len({group.nodes for group in topology.groups}) == 1
-    if is_placed_later:
-        yield f"{topology.broker_role + 's':<13} {' '.join(topology.brokers)}: {len(topology.groups)} partitions"
-    for group in () if is_placed_later else topology.groups:
-        spares = f" (spare: {' '.join(group.spares)})" if group.spares else ""
-        yield f"{group.name:<13} {' '.join(group.nodes)}{spares}"
+    yield from _render_brokers(topology)
     for role, nodes in topology.others.items():
         yield f"{role + 's':<13} {' '.join(nodes)}"
     if topology.helpers:
@@ -136,12 +140,33 @@ def _render_topology(plan: Plan) -> Iterator[str]:
         yield f"{zone:<13} {' '.join(hosts)}"
 
 
+def _render_brokers(topology: Topology) -> Iterator[str]:
+    """Yield a line with the nodes of each replica group. Groups that share all their nodes are partitions, which the
+    system places when it runs; they get one line together."""
+    distinct_node_sets = {group.nodes for group in topology.groups}
+    if len(topology.groups) > 1 and len(distinct_node_sets) == 1:
+        yield f"{topology.broker_role + 's':<13} {' '.join(topology.brokers)}: {len(topology.groups)} partitions"
+        return
+    for group in topology.groups:
+        spares = f" (spare: {' '.join(group.spares)})" if group.spares else ""
+        yield f"{group.name:<13} {' '.join(group.nodes)}{spares}"
+
+
+def _render_load_start(plan: Plan) -> Iterator[str]:
+    """Yield the timeline's first lines. If the load ages the stores first, time 0 is the end of that."""
+    aging = plan.aging
+    if not aging.is_wanted:
+        yield f"{'0s':>8}           load begins"
+        return
+    message_goal = f"{aging.messages:,} messages" if aging.messages else ""
+    goals = ", ".join(goal for goal in (message_goal, aging.until) if goal)
+    yield f"{'':>18} load begins, and ages the stores for up to {aging.within}: {goals}"
+    yield f"{'0s':>8}           the stores have aged"
+
+
 def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]:
     """Yield the preview's timeline: the beginning of the load, a line for each fault, and the end of the load."""
-    if (aging := plan.aging).is_wanted:
-        goals = ", ".join(filter(None, (f"{aging.messages:,} messages" if aging.messages else "", aging.until)))
-        yield f"{'':>18} load begins, and ages the stores for up to {aging.within}: {goals}"
-    yield f"{'0s':>8}           {'the stores have aged' if plan.aging.is_wanted else 'load begins'}"
+    yield from _render_load_start(plan)
     permanent_ids = {fault.id for fault in faults if parse(fault.spec).permanent}
     for fault in faults:
         yield _render_fault(fault, permanent_ids)

@@ -42,32 +42,33 @@ class ProgressLine:
         The most important parts come first, for narrow terminals.
         """
         progress = tuple(progress)
-        done = sum(worker.ok for worker in progress)
-        weak = sum(worker.weak for worker in progress)
-        unknown = sum(worker.info for worker in progress)
-        failed = sum(worker.fail for worker in progress)
-        parts = [] if self.is_aging or self._limit is None else [self._remaining_text(self._limit - now_ns)]
-        rejected = sum(worker.rejected for worker in progress)
-        reads = 0 if self._workload.traits.model is None else sum(worker.polled for worker in progress)
-        rate = self._rate(now_ns, done + unknown + failed + rejected + reads)
+        acknowledged = sum(worker.ok - worker.weak for worker in progress)
+        other_outcomes = self._other_outcomes(progress)
+        rate = self._rate(now_ns, ended=acknowledged + sum(other_outcomes.values()))
+        parts = []
+        if self._limit is not None and not self.is_aging:
+            parts.append(self._remaining_text(self._limit - now_ns))
         parts.append(f"{rate:,.0f} {self._workload.unit}/s")
-        parts.append(f"{done - weak:,} acknowledged")
+        parts.append(f"{acknowledged:,} acknowledged")
         if faults:
             parts.append(f"now {' and '.join(faults)}")
         parts.append(self._leaders_text(leaders))
-        errors = sum(worker.refusals.unknown for worker in progress)
-        others = {
-            "with a weaker answer": weak,
-            "unanswered": unknown - errors,
-            "answered with an error": errors,
-            "refused": failed,
-            "rejected": rejected,
-            "reads": reads,
-        }
-        for name, count in others.items():
-            if count:
-                parts.append(f"{count:,} {name}")
+        parts += [f"{count:,} {label}" for label, count in other_outcomes.items() if count]
         return " · ".join(parts)
+
+    def _other_outcomes(self, progress: Sequence[Progress]) -> dict[str, int]:
+        """Count the workers' operations that have ended without a full acknowledgement, by their label in the line."""
+        unknown = sum(worker.info for worker in progress)
+        unknown_after_error = sum(worker.refusals.unknown for worker in progress)
+        sends_messages = self._workload.traits.model is None
+        return {
+            "with a weaker answer": sum(worker.weak for worker in progress),
+            "unanswered": unknown - unknown_after_error,
+            "answered with an error": unknown_after_error,
+            "refused": sum(worker.fail for worker in progress),
+            "rejected": sum(worker.rejected for worker in progress),
+            "reads": 0 if sends_messages else sum(worker.polled for worker in progress),
+        }
 
     def _leaders_text(self, leaders: Sequence[str]) -> str:
         """Return a text such as "n1 leads" or "no leader"."""
@@ -96,9 +97,11 @@ def leaders_of(groups: Sequence[Group], answers: Mapping[str, Views], running: I
     """Return the nodes that lead a group according to their last answers: of the running nodes that say so, the one
     with the newest term."""
     running_nodes = set(running)
+    running_answers = [by_group for node, by_group in answers.items() if node in running_nodes]
     leaders = []
     for group in groups:
-        views = [views[group.name] for node, views in answers.items() if node in running_nodes and group.name in views]
-        if leading := [view for view in views if view.leads]:
+        views = [by_group[group.name] for by_group in running_answers if group.name in by_group]
+        leading = [view for view in views if view.leads]
+        if leading:
             leaders.append(max(leading, key=lambda view: view.term or 0).node)
     return list(dict.fromkeys(leaders))

@@ -32,14 +32,24 @@ def reasons_not_ready(
     if len(leaders) != 1:
         return (*reasons, _render_leaders(leaders, words))
     (leader,) = leaders
-    reasons += [difference for view in answers for difference in _differences(view, leader, members, words)]
-    if leader.followers_caught_up is not None and leader.followers_caught_up < len(answers) - 1:
-        reasons += [f"{node} copies from {other}, which is no {words.leader}" for node, other in leader.stray_followers]
-        reasons.append(
-            f"{leader.followers_caught_up} of {len(answers) - 1} {plural(words.follower)} have acknowledged the "
-            f"{words.leader}'s end {leader.end}"
-        )
-    return (*reasons, *_wrong_routes(group, leader, routed, words))
+    for view in answers:
+        reasons += _differences(view, leader, members, words)
+    reasons += _unconfirmed_followers(leader, len(answers) - 1, words)
+    reasons += _wrong_routes(group, leader, routed, words)
+    return tuple(reasons)
+
+
+def _unconfirmed_followers(leader: View, follower_count: int, words: Words) -> list[str]:
+    """Return reasons if a leader reports that not all its followers have acknowledged the end of its log."""
+    caught_up = leader.followers_caught_up
+    if caught_up is None or caught_up >= follower_count:
+        return []
+    reasons = [f"{node} copies from {other}, which is no {words.leader}" for node, other in leader.stray_followers]
+    followers = plural(words.follower)
+    reasons.append(
+        f"{caught_up} of {follower_count} {followers} have acknowledged the {words.leader}'s end {leader.end}"
+    )
+    return reasons
 
 
 def reasons_not_level(
@@ -54,8 +64,8 @@ def reasons_not_level(
 ) -> tuple[str, ...]:
     """Return why the replicas of a group under load have not caught up; empty if they have.
 
-    Such replicas are never equal. So they must reach the end that their leader had when all of them first followed it,
-    which is kept in ``goals`` under the group's name.
+    All members must serve, follow one leader, and reach the log end that it had when they first did so. ``goals``
+    keeps that end between calls. ``views`` has each node's status, and ``routed`` each name server's leaders.
     """
     answers = [views[node] for node in members if node in views]
     reasons = [f"{node} does not answer" for node in members if node not in views]
@@ -67,11 +77,15 @@ def reasons_not_level(
         goals.pop(group.name, None)
         return tuple(reasons)
     (leader,) = [view for view in answers if view.leads]
-    leader_end = leader.end or 0
-    goal = min(goals.setdefault(group.name, leader_end), leader_end)  # a new leader may have a shorter log
-    behind = [view for view in answers if view.end is not None and view.end < goal]
-    reasons += [f"{view.node} ends at {view.end}, the {words.leader} at {leader.end}" for view in behind]
-    return (*reasons, *_wrong_routes(group, leader, routed, words))
+    goal = goals.setdefault(group.name, leader.end or 0)
+    return (*_lagging_replicas(answers, leader, goal, words), *_wrong_routes(group, leader, routed, words))
+
+
+def _lagging_replicas(replicas: Sequence[View], leader: View, goal: int, words: Words) -> list[str]:
+    """Return a reason for each replica whose log ends before the position ``goal``."""
+    reachable_goal = min(goal, leader.end or 0)  # a new leader may have a shorter log
+    behind = [view for view in replicas if view.end is not None and view.end < reachable_goal]
+    return [f"{view.node} ends at {view.end}, the {words.leader} at {leader.end}" for view in behind]
 
 
 def _leader_disputes(answers: Sequence[View], words: Words) -> list[str]:
@@ -79,7 +93,7 @@ def _leader_disputes(answers: Sequence[View], words: Words) -> list[str]:
     leaders = [view for view in answers if view.leads]
     if len(leaders) != 1:
         return [_render_leaders(leaders, words)]
-    return [difference for view in answers for difference in _other_leaders(view, leaders[0], words)]
+    return [difference for view in answers for difference in _disagreements_about_leader(view, leaders[0], words)]
 
 
 def _render_leaders(leaders: Sequence[View], words: Words) -> str:
@@ -99,7 +113,7 @@ def _wrong_routes(group: Group, leader: View, routed: RoutedLeaders, words: Word
     return reasons
 
 
-def _other_leaders(view: View, leader: View, words: Words) -> list[str]:
+def _disagreements_about_leader(view: View, leader: View, words: Words) -> list[str]:
     """Describe how a node disagrees with the leader about the term and about who leads."""
     differences = []
     if (view.term, view.term_id) != (leader.term, leader.term_id):
@@ -111,19 +125,27 @@ def _other_leaders(view: View, leader: View, words: Words) -> list[str]:
 
 def _differences(view: View, leader: View, members: Sequence[str], words: Words) -> list[str]:
     """Describe how a replica differs from its leader in term, log end, commit position and members."""
-    differences = _other_leaders(view, leader, words)
+    differences = _disagreements_about_leader(view, leader, words)
     if None not in (view.end, leader.end) and view.end != leader.end:
         differences.append(f"{view.node} ends at {view.end}, the {words.leader} at {leader.end}")
     if view.commit is None and leader.commit is not None:
         differences.append(f"{view.node} does not say what is committed")
     if view.commit not in (None, view.end):
         differences.append(f"{view.node} has committed {view.commit} of {view.end}")
-    if view.voters is not None and (not view.is_settled or set(view.voters) != set(members) or view.learners):
-        membership = "+".join([*sorted(view.voters), *(f"{node} (learner)" for node in sorted(view.learners))])
-        differences.append(
-            f"{view.node} says that the members are {membership}{'' if view.is_settled else ', not committed'}"
-        )
-    return differences
+    return differences + _membership_differences(view, members)
+
+
+def _membership_differences(view: View, members: Sequence[str]) -> list[str]:
+    """Describe the membership that a replica reports, unless it is committed, with exactly these ``members`` as voters
+    and no learners."""
+    if view.voters is None:
+        return []
+    if view.is_settled and set(view.voters) == set(members) and not view.learners:
+        return []
+    learners = [f"{node} (learner)" for node in sorted(view.learners)]
+    membership = "+".join(sorted(view.voters) + learners)
+    suffix = "" if view.is_settled else ", not committed"
+    return [f"{view.node} says that the members are {membership}{suffix}"]
 
 
 def replication_lag(members: Sequence[str], views: Views) -> int | None:

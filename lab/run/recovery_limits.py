@@ -38,17 +38,17 @@ class RecoveryLimits:
         self._now_ns = now_ns
         self._healed_ns = healed_ns
         self._acknowledged: Counter[str] = Counter()
-        self._served_ns: dict[str, int] = {}
+        self._last_acknowledged_ns: dict[str, int] = {}
         self._missing_topic: _MissingTopic | None = None
         self._starts_before_load = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
-        self._timers_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
+        self._longest_timer_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
         self._needs_majority = claims.successor == "majority"
 
     @property
     def joining_s(self) -> float:
         """How long the groups may take to get ready once all nodes answer after a restart."""
-        return max(self._timers_s, JOINING_SHARE * self._cluster.system.declaration.recover_s)
+        return max(self._longest_timer_s, JOINING_SHARE * self._cluster.system.declaration.recover_s)
 
     def note_progress(self, progress: Iterable[Progress], *, is_idle: bool) -> None:
         """Update when each group last acknowledged a send, from the newest report of each worker.
@@ -61,7 +61,7 @@ class RecoveryLimits:
                 counts[Queue.parse(queue).group] += count
         for group in self._cluster.topology.groups:
             if is_idle or not self._acknowledged or counts[group.name] != self._acknowledged[group.name]:
-                self._served_ns[group.name] = self._now_ns()
+                self._last_acknowledged_ns[group.name] = self._now_ns()
         self._acknowledged = counts
         self._track_missing_topic()
 
@@ -76,16 +76,17 @@ class RecoveryLimits:
         start of a node. A single node that has lost its topic gets only `LONE_NODE_S`.
         """
         cluster = self._cluster
-        if (missing_s := self._topic_missing_s()) is not None:
-            return LONE_NODE_S - missing_s
-        by_timers_s = max(cluster.plan.drain.recover_within.s, self._timers_s) - self._silent_s(group)
-        by_start_s = max(cluster.system.declaration.recover_s, self._timers_s) - self._since_start_s()
-        return max(by_timers_s, by_start_s)
+        topic_missing_s = self._topic_missing_s()
+        if topic_missing_s is not None:
+            return LONE_NODE_S - topic_missing_s
+        allowed_silence_s = max(cluster.plan.drain.recover_within.s, self._longest_timer_s)
+        allowed_after_start_s = max(cluster.system.declaration.recover_s, self._longest_timer_s)
+        return max(allowed_silence_s - self._silent_s(group), allowed_after_start_s - self._since_start_s())
 
     def has_outlasted_timers(self, group: str) -> bool:
         """Return whether a replica group has been waited for longer than the system's longest timer, plus a margin, so
         that no timeout explains its silence."""
-        return self.waited_s(group) >= self._timers_s
+        return self.waited_s(group) >= self._longest_timer_s
 
     def is_any_overdue(self) -> bool:
         """Return whether some replica group of the topic has used up its time to recover without acknowledging a
@@ -118,7 +119,8 @@ class RecoveryLimits:
             return
         incarnation = cluster.supervisor.incarnation(node)
         is_answering = cluster.supervisor.state(node) is NodeState.RUNNING and cluster.roles.has_answered.get(node)
-        if not is_answering or not any(view.lacks_topic for view in cluster.roles.last.get(node, {}).values()):
+        lacks_topic = is_answering and any(view.lacks_topic for view in cluster.roles.last.get(node, {}).values())
+        if not lacks_topic:
             self._missing_topic = None
         elif self._missing_topic is None or self._missing_topic.incarnation != incarnation:
             self._missing_topic = _MissingTopic(incarnation, self._now_ns())
@@ -134,14 +136,13 @@ class RecoveryLimits:
     def _silent_s(self, group: str) -> float:
         """Return the seconds since a group last acknowledged a send, or since the last healing if that is later."""
         now_ns = self._now_ns()
-        return (now_ns - max(self._served_ns.get(group, now_ns), self._healed_ns())) / 1e9
+        return (now_ns - max(self._last_acknowledged_ns.get(group, now_ns), self._healed_ns())) / 1e9
 
     def _since_start_s(self) -> float:
         """Return the time since a node was last started under load; infinite if none was."""
         cluster = self._cluster
-        starts_ns = [
-            start_ns
-            for node in cluster.topology.nodes
-            for start_ns in cluster.supervisor.starts.get(node, [])[self._starts_before_load.get(node, 0) :]
-        ]
+        starts_ns: list[int] = []
+        for node in cluster.topology.nodes:
+            count_before_load = self._starts_before_load.get(node, 0)
+            starts_ns += cluster.supervisor.starts.get(node, [])[count_before_load:]
         return (cluster.clock.monotonic_ns() - max(starts_ns)) / 1e9 if starts_ns else float("inf")

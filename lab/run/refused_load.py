@@ -25,22 +25,23 @@ class RefusalWatch:
         self._unit = unit
         self._workers = workers
         self._now_s = now_s
-        self._first_s: float | None = None
-        self._refused = 0
+        self._first_refusal_s: float | None = None
+        self._refused_at_last_report = 0
 
     def error(self) -> SendsRefusedError | None:
         """Return the error that ends the run if servers have answered every send so far with an error, and still do so
         after `PATIENCE_S`. Call this after each report of a worker."""
         refused = self._count_if_all_refused()
-        if refused <= self._refused:
+        if refused <= self._refused_at_last_report:
             return None
-        self._refused = refused
-        if self._first_s is None:
-            self._first_s = self._now_s()
-        refusing_s = self._now_s() - self._first_s
+        self._refused_at_last_report = refused
+        if self._first_refusal_s is None:
+            self._first_refusal_s = self._now_s()
+        refusing_s = self._now_s() - self._first_refusal_s
         if refusing_s < PATIENCE_S or refused < LEAST_REFUSALS:
             return None
-        answer = max((worker.refusals for worker in self._workers()), key=lambda refusals: refusals.count).last_answer
+        most_refused_worker = max(self._workers(), key=lambda worker: worker.refusals.count)
+        answer = most_refused_worker.refusals.last_answer
         return SendsRefusedError(
             f"the cluster refused all {refused:,} {self._unit} of the first {refusing_s:.0f} s, before any fault, "
             f"so nothing was judged; its last answer: {visible_line(answer)}"
@@ -56,11 +57,12 @@ class RefusalWatch:
 
     def _is_undecided(self) -> bool:
         """Return whether all sends so far were refused, and it is too early to tell whether that will last."""
-        is_recent = self._first_s is not None and self._now_s() - self._first_s < PATIENCE_S + MARGIN_S
+        is_recent = self._first_refusal_s is not None and self._now_s() - self._first_refusal_s < PATIENCE_S + MARGIN_S
         return is_recent and self._count_if_all_refused() > 0
 
     def _count_if_all_refused(self) -> int:
         """Return the number of refused sends; 0 if any has ended otherwise, as by a timeout or a lost connection."""
         workers = self._workers()
         refused = sum(worker.refusals.count for worker in workers)
-        return refused if refused == sum(worker.ok + worker.fail + worker.info for worker in workers) else 0
+        ended = sum(worker.ok + worker.fail + worker.info for worker in workers)
+        return refused if refused == ended else 0

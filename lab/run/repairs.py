@@ -30,14 +30,13 @@ class NodeRepairs:
     def begin(self, ended: NodeExit) -> asyncio.Task[None] | None:
         """If a node has failed to start after a crash, and logged an error for which its vendor has a repair command,
         record the failure and return the task that repairs and starts it. Otherwise return None."""
-        if not self._cluster.plan.cluster.repair or not (fault_id := self._restarts.crash_before(ended)):
+        if not self._cluster.plan.cluster.repair:
+            return None
+        fault_id = self._restarts.crash_before(ended)
+        if not fault_id:
             return None
         node = ended.node
-        error_line = self._restarts.complaint(node)
-        known_error = next(
-            (known_error for known_error in self._cluster.supervisor.spec(node).repairs if known_error in error_line),
-            None,
-        )
+        known_error = self._repairable_error(node)
         if known_error is None or (node, fault_id) in self._repaired:
             return None
         self._repaired.add((node, fault_id))
@@ -45,27 +44,38 @@ class NodeRepairs:
         self._restarts.awaiting_repair.add(node)
         return asyncio.get_running_loop().create_task(self._repair(node, fault_id, known_error))
 
-    async def _repair(self, node: str, fault_id: str, sign: str) -> None:
-        """Start a node with the repair command for the logged error ``sign``, and record the command's result.
+    def _repairable_error(self, node: str) -> str | None:
+        """Return the error text with a repair command that a node has logged as the cause of its failure, if any."""
+        error_line = self._restarts.complaint(node)
+        commands_by_error = self._cluster.supervisor.spec(node).repairs
+        return next((error for error in commands_by_error if error in error_line), None)
 
-        The command is a part of this one start, since only the node's own processes see its store.
-        """
+    async def _repair(self, node: str, fault_id: str, known_error: str) -> None:
+        """Run the repair command for an error that a node has logged, and record its exit code and output."""
+        spec = self._cluster.supervisor.spec(node)
+        if not await self._start_with_repair(node, spec, known_error):
+            return
+        exit_code = await self._exit_code(spec)
+        if exit_code is not None:
+            run = RepairRun(node=node, fault=fault_id, sign=known_error, exit_code=exit_code, output=self._output(spec))
+            self._restarts.record(REPAIR, msgspec.to_builtins(run))
+
+    async def _start_with_repair(self, node: str, spec: NodeSpec, known_error: str) -> bool:
+        """Start a node once with the command line that repairs an error, and return whether it was started. Later
+        starts use its usual ``spec``. The repair is part of a start, since only the node's processes see its store."""
         supervisor = self._cluster.supervisor
-        spec = supervisor.spec(node)
-        repairing = replace(spec, argv=spec.repairs[sign])
+        repairing = replace(spec, argv=spec.repairs[known_error])
         try:
             (spec.folder / REPAIR_EXIT_CODE).unlink(missing_ok=True)
             supervisor.declare(repairing)
             await supervisor.start(node)
         except (LeverError, OSError):  # the failed start stays without a repair
-            return
+            return False
         finally:
             self._restarts.awaiting_repair.discard(node)
             if supervisor.spec(node) is repairing:
                 supervisor.declare(spec)
-        if (exit_code := await self._exit_code(spec)) is not None:
-            run = RepairRun(node=node, fault=fault_id, sign=sign, exit_code=exit_code, output=self._output(spec))
-            self._restarts.record(REPAIR, msgspec.to_builtins(run))
+        return True
 
     async def _exit_code(self, spec: NodeSpec) -> int | None:
         """Wait for the end of a node's repair command, and return its exit code; None if the node ends before that."""

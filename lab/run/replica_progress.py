@@ -17,7 +17,7 @@ class _Answer:
     incarnation: int
     end: int
     is_behind: bool
-    gained_from: int | None  # its previous end, if it was behind then and has gained without arriving
+    catching_up_from: int | None  # its previous end, if it was behind then and has gained without arriving
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,13 +43,14 @@ class ReplicaProgress:
             if end is None or is_outside_group:
                 answers.pop(group, None)
                 continue
-            if end == 0 and view.leader == "":  # many nodes tell no end while they know no leader
+            knows_no_leader = view.leader == ""
+            if end == 0 and knows_no_leader:  # many nodes then report 0 in place of their real end
                 continue
             if view.leads:
                 self._note_leader_end(group, view.term or 0, end, now_s)
             is_behind = end < self._required_end(group, now_s)
-            gained_from = self._gained_from(group, answers.get(group), incarnation, end)
-            answers[group] = _Answer(now_s, incarnation, end, is_behind, gained_from)
+            catching_up_from = self._previous_end_if_catching_up(group, answers.get(group), incarnation, end)
+            answers[group] = _Answer(now_s, incarnation, end, is_behind, catching_up_from)
 
     def _note_leader_end(self, group: str, term: int, end: int, now_s: float) -> None:
         """Remember a leader's log end, unless its term is outdated. Of the ends older than `BEHIND_S`, keep one."""
@@ -61,7 +62,9 @@ class ReplicaProgress:
         while len(ends) > 1 and ends[1].at_s <= now_s - BEHIND_S:
             ends.popleft()
 
-    def _gained_from(self, group: str, previous: _Answer | None, incarnation: int, end: int) -> int | None:
+    def _previous_end_if_catching_up(
+        self, group: str, previous: _Answer | None, incarnation: int, end: int
+    ) -> int | None:
         """Return a replica's previous end if it is catching up: it was behind, has grown, and still lacks something."""
         if previous is None or not previous.is_behind or previous.incarnation != incarnation:
             return None
@@ -78,11 +81,14 @@ class ReplicaProgress:
         from ``since_s`` on.
         """
         for group, answer in self._answers.get(node, {}).items():
-            if lag is Lag.BEHIND and answer.end < (due := self._required_end(group, now_s)):
-                return f"its end in {group} is {answer.end}, and its leader's was {due} at least {BEHIND_S:g} s ago"
-            if lag is Lag.CATCHING_UP and answer.gained_from is not None and answer.at_s >= since_s:
-                goal = self._leader_ends[group][-1].end
-                return f"its end in {group} grew from {answer.gained_from} to {answer.end}, and its leader's is {goal}"
+            if lag is Lag.BEHIND:
+                due = self._required_end(group, now_s)
+                if answer.end < due:
+                    return f"its end in {group} is {answer.end}, and its leader's was {due} at least {BEHIND_S:g} s ago"
+            if lag is Lag.CATCHING_UP and answer.catching_up_from is not None and answer.at_s >= since_s:
+                leader_end = self._leader_ends[group][-1].end
+                growth = f"from {answer.catching_up_from} to {answer.end}"
+                return f"its end in {group} grew {growth}, and its leader's is {leader_end}"
         return ""
 
     def _required_end(self, group: str, now_s: float) -> int:

@@ -66,12 +66,12 @@ class NodeRestarts:
         self._is_supervised = is_supervised
         self.record: Callable[[str, object], object] = lambda f, value: None
         self.newest_plan = cluster.plan  # of the node that was changed last
-        self._plans: dict[str, list[Plan]] = {}  # of each changed node: its plans, the present one last
+        self._plan_history: dict[str, list[Plan]] = {}  # of each changed node: its plans, the present one last
         self._pending_changes: dict[str, tuple[str, Change]] = {}  # the former version and the change, until it has run
         self._log_sizes: dict[tuple[str, int], dict[Path, int]] = {}  # by node and incarnation, before its start
         self._former_versions: set[str] = set()  # those with which some node has run before a change
         self._no_rollback_to: set[str] = set()  # those of them that were left before the upgrade was finalized
-        self._failed: dict[str, int] = {}  # by node: the incarnation that did not come back
+        self._failed_incarnations: dict[str, int] = {}  # by node: the incarnation that did not come back
         self._given_up: set[str] = set()  # the drain has found that no supervisor can start them
         # The nodes that were started after a crash with the store that they had left.
         self._crashed: dict[str, _LastCrash] = {}
@@ -97,13 +97,13 @@ class NodeRestarts:
     def change(self, node: str, change: Change) -> None:
         """Give a stopped node another version or other settings for its next starts. If that fails, it keeps its former
         ones, and LeverError is raised."""
-        plans = self._plans.setdefault(node, [self._cluster.plan])
+        plans = self._plan_history.setdefault(node, [self._cluster.plan])
         previous_version = self.version(node)
         try:
             plan = product_of(plans[-1]).changed(plans[-1], change)
-            self._declare(node, plan)
+            self._configure_next_start(node, plan)
         except LabError as error:
-            self._declare(node, plans[-1])
+            self._configure_next_start(node, plans[-1])
             raise LeverError(str(error)) from None
         plans.append(plan)
         self._former_versions.add(previous_version)
@@ -112,10 +112,10 @@ class NodeRestarts:
     def undo(self, node: str) -> None:
         """Take back the last change of a stopped node's version or settings. Raises LeverError."""
         failed_version = self.version(node)
-        self._plans[node].pop()
+        self._plan_history[node].pop()
         self._pending_changes.pop(node, None)
         try:
-            self._declare(node, self._plans[node][-1])
+            self._configure_next_start(node, self._plan_history[node][-1])
         except LabError as error:
             raise LeverError(f"{node} stays with {failed_version}: {error}") from None
 
@@ -126,15 +126,19 @@ class NodeRestarts:
         """
         reported = await self._changes().reported(node, change)
         self._pending_changes.pop(node, None)
+        self._copy_plan_to_spares(node)
+        return reported
+
+    def _copy_plan_to_spares(self, node: str) -> None:
+        """Give a node's present version and settings to those spares of its group that were never started."""
         group = self._cluster.topology.group_of(node)
         state = self._cluster.supervisor.state
         spares = group.spares if group else ()
         for spare in spares:
             if state(spare) is NodeState.ABSENT:
-                present_plan = self._plans[node][-1]
-                self._plans[spare] = [present_plan]
+                present_plan = self._plan_history[node][-1]
+                self._plan_history[spare] = [present_plan]
                 self._changes().use(spare, present_plan)
-        return reported
 
     def why_unsupported(self, version: str, next_version: str) -> str:
         """Return why the vendor does not support going from one version to the other; empty if it does."""
@@ -161,7 +165,8 @@ class NodeRestarts:
         raised = await self._features().finalize(node)
         is_unchanged = raised.items() <= before.items()
         if not is_unchanged:
-            self._no_rollback_to = self._former_versions - set(map(self.version, self._cluster.topology.nodes))
+            running_versions = {self.version(node) for node in self._cluster.topology.nodes}
+            self._no_rollback_to = self._former_versions - running_versions
         return raised
 
     def _features(self) -> Features:
@@ -169,7 +174,7 @@ class NodeRestarts:
             raise LeverError("an upgrade of this system has no final step")
         return features
 
-    def _declare(self, node: str, plan: Plan) -> None:
+    def _configure_next_start(self, node: str, plan: Plan) -> None:
         """Configure a node's next start with the version and the settings of this plan."""
         self._changes().use(node, plan)
         self.newest_plan = plan
@@ -193,12 +198,9 @@ class NodeRestarts:
         topology = cluster.topology
         declaration = cluster.system.declaration
         non_brokers = [node for node in topology.nodes if node not in (*topology.brokers, *topology.spares)]
+        port_probes = (cluster.supervisor.port(node, cluster.supervisor.spec(node).ping_s) for node in non_brokers)
         views, routed, ports = await asyncio.gather(
-            roles.ask_all(),
-            roles.routed_leaders(),
-            asyncio.gather(
-                *(cluster.supervisor.port(node, cluster.supervisor.spec(node).ping_s) for node in non_brokers)
-            ),
+            roles.ask_all(), roles.routed_leaders(), asyncio.gather(*port_probes)
         )
         reasons = [
             f"{node} does not answer"
@@ -218,27 +220,35 @@ class NodeRestarts:
         Return "" if no handover is needed or possible. Raises LeverError if no other node takes over in time.
         """
         cluster = self._cluster
-        group = self._cluster.topology.group_of(node)
-        if cluster.system.declaration.hands_over_at_exit:
-            return ""
-        is_refused = any(kind in cluster.system.declaration.refused_faults for kind in kinds_with(Need.HAND_OVER))
-        members = None if is_refused else self._members
-        step_down = cluster.system.abilities.step_down
-        can_hand_over = members is not None or step_down is not None
-        if group is None or not can_hand_over or not await self._leads(node):
+        group = cluster.topology.group_of(node)
+        if group is None or not self._hands_over_on_request() or not await self._leads(node):
             return ""
         others = [other for other in self._roles.members(group) if other != node]
         running = [other for other in others if cluster.supervisor.state(other) is NodeState.RUNNING]
         if not running:
             return ""
-        if step_down is not None:
-            asked = await step_down(node)
-        elif members is not None:
-            successor = next((other for other in running if other in successors), running[0])
-            asked = await members.transfer(successor)
+        successor = next((other for other in running if other in successors), running[0])
+        description = await self._request_handover(node, successor)
         if not await self._await_takeover(node, running):
-            raise LeverError(f"{asked}, and no other node took over within {HANDOVER_S:g} s")
-        return asked
+            raise LeverError(f"{description}, and no other node took over within {HANDOVER_S:g} s")
+        return description
+
+    def _hands_over_on_request(self) -> bool:
+        """Return whether a leader can be asked to give up its leadership, and does not do so by itself at its exit."""
+        system = self._cluster.system
+        if system.declaration.hands_over_at_exit:
+            return False
+        is_transfer_refused = any(kind in system.declaration.refused_faults for kind in kinds_with(Need.HAND_OVER))
+        can_transfer = self._members is not None and not is_transfer_refused
+        return can_transfer or system.abilities.step_down is not None
+
+    async def _request_handover(self, leader: str, successor: str) -> str:
+        """Ask a leader to step down or, without such a call, for a transfer to ``successor``. Return what was done."""
+        step_down = self._cluster.system.abilities.step_down
+        if step_down is not None:
+            return await step_down(leader)
+        assert self._members is not None
+        return await self._members.transfer(successor)
 
     async def _await_takeover(self, node: str, others: Sequence[str]) -> bool:
         """Wait until one of the `others` leads in place of `node`; return False after `HANDOVER_S`."""
@@ -266,8 +276,8 @@ class NodeRestarts:
         others_lead = [await self._leads(other) for other in others]
         if not any(others_lead):
             return False
-        views = await self._roles.ask(node)
-        if views is None or len(views) <= 1:
+        status_by_partition = await self._roles.ask(node)
+        if status_by_partition is None or len(status_by_partition) <= 1:
             return True
         # With several partitions the others have led some before, so this node must lead none.
         return not await self._leads(node)
@@ -300,8 +310,9 @@ class NodeRestarts:
         cluster = self._cluster
         load = self._cluster.plan.load
         deadline = cluster.clock.monotonic() + self.recover_s
-        while await create_load_topics(cluster.system, node, load):
-            if cluster.clock.monotonic() >= deadline:
+        while True:
+            refusal = await create_load_topics(cluster.system, node, load)
+            if not refusal or cluster.clock.monotonic() >= deadline:
                 return
             await asyncio.sleep(cluster.system.declaration.poll_s)
 
@@ -312,18 +323,26 @@ class NodeRestarts:
         emptied = set(filter(self.is_ephemeral, nodes))
         deadline = cluster.clock.monotonic() + self.recover_s
         for members in dict.fromkeys(group.nodes for group in cluster.topology.groups):
-            while emptied.issuperset(members) and cluster.clock.monotonic() < deadline:
-                leaders = [node for node in members if await self._leads(node)]
-                load = cluster.plan.load
-                refusal = await create_load_topics(cluster.system, (leaders or members)[0], load)
-                if not refusal:
-                    break
-                await asyncio.sleep(cluster.system.declaration.poll_s)
+            if emptied.issuperset(members):
+                await self._recreate_topics(members, deadline)
+
+    async def _recreate_topics(self, members: Sequence[str], deadline: float) -> None:
+        """Create the load's topics at a group's leader, or else at its first member. Retry until the deadline."""
+        cluster = self._cluster
+        while cluster.clock.monotonic() < deadline:
+            leaders = [node for node in members if await self._leads(node)]
+            target = leaders[0] if leaders else members[0]
+            refusal = await create_load_topics(cluster.system, target, cluster.plan.load)
+            if not refusal:
+                return
+            await asyncio.sleep(cluster.system.declaration.poll_s)
 
     def report_blocked_start(self, node: str, fault_id: str, awaited: Sequence[str]) -> None:
         """Record as a failed start that a node became ready only after the ``awaited`` nodes had been started, too."""
         supervisor = self._cluster.supervisor
-        waited_s = round((supervisor.starts[awaited[0]][-1] - supervisor.starts[node][-1]) / 1e9, 1)
+        started_ns = supervisor.starts[node][-1]
+        awaited_started_ns = supervisor.starts[awaited[0]][-1]
+        waited_s = round((awaited_started_ns - started_ns) / 1e9, 1)
         failure = FailedStart(node=node, fault=fault_id, waited_s=waited_s, awaited=tuple(awaited))
         self.record(FAILED_START, msgspec.to_builtins(failure))
 
@@ -409,36 +428,43 @@ class NodeRestarts:
         ``fault_id`` is empty if no fault's healing made that start. ``is_final`` says that further starts will not
         help.
         """
-        cluster = self._cluster
-        supervisor = self._cluster.supervisor
-        if node not in cluster.topology.nodes:
+        if node not in self._cluster.topology.nodes:
             return f"{node} does not answer"
-        previous, change = self._pending_changes.get(node, ("", Change()))
+        failure = self._describe_failed_start(node, fault_id, is_final=is_final)
+        if is_final and not fault_id:
+            self._given_up.add(node)
+        incarnation = self._cluster.supervisor.incarnation(node)
+        is_recorded = self._failed_incarnations.get(node) == incarnation
+        if not is_recorded:
+            self._failed_incarnations[node] = incarnation
+            self.record(FAILED_START, msgspec.to_builtins(failure))
+        return f"{failure.sentence} {failure.quotation}"
+
+    def _describe_failed_start(self, node: str, fault_id: str, *, is_final: bool) -> FailedStart:
+        """Return the event for a node's failed start: its new version or settings, how it ended, and what it logged."""
+        cluster = self._cluster
+        supervisor = cluster.supervisor
+        previous_version, change = self._pending_changes.get(node, ("", Change()))
         version = self.version(node)
-        failure = FailedStart(
+        return FailedStart(
             node=node,
             pid=supervisor.pid(node),
             fault=fault_id,
             version=version,
-            previous="" if previous == version else previous,
+            previous="" if previous_version == version else previous_version,
             settings=change.shown_settings,
             ending=supervisor.ending(node),
             waited_s=round((cluster.clock.monotonic_ns() - supervisor.starts[node][-1]) / 1e9, 1),
             is_final=is_final,
             line=self.complaint(node),
         )
-        if is_final and not fault_id:
-            self._given_up.add(node)
-        if self._failed.get(node) != supervisor.incarnation(node):
-            self._failed[node] = supervisor.incarnation(node)
-            self.record(FAILED_START, msgspec.to_builtins(failure))
-        return f"{failure.sentence} {failure.quotation}"
 
     def has_failed(self, node: str) -> bool:
         """Return whether the node has ended after its last start, and nothing will start it again with success."""
         supervisor = self._cluster.supervisor
         is_dead = supervisor.state(node) is NodeState.DEAD and not self.is_supervised(node)
-        return node in self._given_up or (is_dead and self._failed.get(node) == supervisor.incarnation(node))
+        has_last_start_failed = is_dead and self._failed_incarnations.get(node) == supervisor.incarnation(node)
+        return has_last_start_failed or node in self._given_up
 
     def _log_files(self) -> Sequence[str]:
         return self._cluster.system.declaration.log_files or USUAL_LOG_FILES

@@ -59,7 +59,9 @@ class Roles:
         when an operator raised the number of replicas."""
         initial = self._replicas.get(group.name, group.nodes)
         grown = (self._grown_replicas or {}).get(group.name)
-        return tuple(node for node in group.nodes if node in (*initial, *grown)) if grown else initial
+        if not grown:
+            return initial
+        return tuple(node for node in group.nodes if node in initial or node in grown)
 
     def expect_more_replicas(self) -> None:
         """From now on, learn each group's replicas from its leader's answers. An operator has requested more replicas,
@@ -116,21 +118,26 @@ class Roles:
         views = await self._cluster.system.observe(node, self.topic)
         self.has_answered[node] = views is not None
         if views is not None:
-            self.last[node] = views
-            self.last_leader |= {name: node for name, view in views.items() if view.leads}
-            self.answered_incarnation[node] = incarnation
-            self.progress.note(node, incarnation, views, self._cluster.clock.monotonic())
-            if self._grown_replicas is not None:
-                self._grown_replicas |= {
-                    name: view.voters for name, view in views.items() if view.leads and view.voters
-                }
+            self._remember_answer(node, incarnation, views)
         return views
+
+    def _remember_answer(self, node: str, incarnation: int, status_by_group: Views) -> None:
+        """Store a node's status, and update from it the known leaders, replicas and replication progress."""
+        self.last[node] = status_by_group
+        self.answered_incarnation[node] = incarnation
+        self.progress.note(node, incarnation, status_by_group, self._cluster.clock.monotonic())
+        for group_name, status in status_by_group.items():
+            if not status.leads:
+                continue
+            self.last_leader[group_name] = node
+            if self._grown_replicas is not None and status.voters:
+                self._grown_replicas[group_name] = status.voters
 
     async def ask_all(self) -> dict[str, dict[str, View]]:
         """Return for each group the view of every broker that answers; all are asked at the same time."""
         running = self._cluster.supervisor.running_pids()
         brokers = [node for node in self._brokers() if node in running and node not in self.left]
-        answers = await self._answers(brokers)
+        answers = await self._ask_concurrently(brokers)
         by_group = {}
         for group in self._cluster.topology.groups:
             by_group[group.name] = {node: views[group.name] for node, views in answers.items() if group.name in views}
@@ -187,23 +194,24 @@ class Roles:
         supervisor = self._cluster.supervisor
         running = supervisor.running_pids()
         awake = [node for node in nodes if node in running and supervisor.state(node) is not NodeState.PAUSED]
-        answers = await self._answers([node for node in awake if self._is_observed(node)])
+        answers = await self._ask_concurrently([node for node in awake if self._reports_status(node)])
         controllers = controller_parts(topology, await self._leading_controller(awake))
         coordinators = await self._coordinators([node for node in answers if node in brokers])
         return _Survey(answers, controllers, coordinators, running=supervisor.running_pids())
 
-    def _is_observed(self, node: str) -> bool:
+    def _reports_status(self, node: str) -> bool:
         """Return whether the nodes of this node's role answer status questions."""
         role_name = self._cluster.topology.role_of(node)
         return any(role.is_observed for role in self._cluster.system.declaration.roles if role.name == role_name)
 
     def _node_report(self, node: str, survey: _Survey) -> RoleReport:
-        """Return the report of a node, without the fields that only brokers have."""
+        """Return a node's role and liveness, by which faults choose their targets. ``survey`` has the nodes' latest
+        answers. The fields that only brokers have stay empty."""
         topology = self._cluster.topology
         kind = topology.role_of(node)
         role = Role.OTHER if kind in topology.others else KNOWN_ROLES.get(kind, Role.OTHER)
         is_running = node in survey.running
-        is_alive = node in survey.answers if self._is_observed(node) else is_running
+        is_alive = node in survey.answers if self._reports_status(node) else is_running
         views = survey.answers.get(node, {})
         gave_up = any(view.gave_up for view in views.values())
         starts_ns = self._cluster.supervisor.starts.get(node, [])
@@ -219,12 +227,13 @@ class Roles:
             gave_up=gave_up,
             site=topology.site_of(node),
             kind=kind,
-            parts=survey.controllers.get(node) or self._parts(node),
+            parts=survey.controllers.get(node) or self._roles_in_groups(node),
             restarted_ns=restarted_ns,
         )
 
     def _broker_report(self, node: str, survey: _Survey) -> RoleReport:
-        """Return the report of a broker. If it is in several groups, the name of its role stands for its group."""
+        """Return a node's report with the fields of a broker added: its replica group, whether it leads, its term and
+        its log end. A broker in several groups gets its kind, such as "broker", as the group's name."""
         topology = self._cluster.topology
         report = self._node_report(node, survey)
         groups = [group.name for group in topology.aimed_groups if node in (*group.nodes, *group.spares)]
@@ -255,7 +264,7 @@ class Roles:
         """Ask the name servers among the running nodes (``awake``) which one leads the controllers. Return None without
         asking if the system has no controllers, or no fault of this run targets one by its role."""
         ask = self._cluster.system.abilities.leading_controller
-        if ask is None or not self._may_be_target("(namesrv|controller)/"):
+        if ask is None or not self._any_fault_may_match("(namesrv|controller)/"):
             return None
         return await ask([node for node in awake if node in self._cluster.topology.namesrvs])
 
@@ -263,23 +272,24 @@ class Roles:
         """Return those of the brokers that coordinate a consumer group. Return none without asking if the system does
         not tell, or no fault of this run needs to know."""
         ask = self._cluster.system.abilities.coordinates
-        if ask is None or not self._may_be_target(NON_LEADER):
+        if ask is None or not self._any_fault_may_match(NON_LEADER):
             return []
         answers = await asyncio.gather(*map(ask, brokers))
         return [node for node, coordinates in zip(brokers, answers, strict=True) if coordinates]
 
-    def _may_be_target(self, pattern: str) -> bool:
+    def _any_fault_may_match(self, pattern: str) -> bool:
         """Return whether a fault of this run may match a pattern; always true if the plan announces no faults.
 
         Callers use this to skip questions that would delay every injection, although no fault needs the answer.
         """
         plan = self._cluster.plan
         faults = [*(f"{step.kind}:{step.target}" for step in plan.fault), *plan.nemesis.faults]
-        if not (faults or plan.nemesis.adaptive):
+        announces_faults = bool(faults) or plan.nemesis.adaptive
+        if not announces_faults:
             return True
         return any(re.search(pattern, fault) for fault in (*faults, *self.unplanned_faults))
 
-    def _parts(self, node: str) -> tuple[Part, ...]:
+    def _roles_in_groups(self, node: str) -> tuple[Part, ...]:
         """Return the role that a node last reported in each of its groups, except those of additional topics.
 
         In a system without leaders every broker counts as a leader, since each accepts messages.
@@ -297,7 +307,7 @@ class Roles:
             parts.append(Part(group_name, role, view.term))
         return tuple(parts)
 
-    async def _answers(self, nodes: list[str]) -> dict[str, Views]:
+    async def _ask_concurrently(self, nodes: list[str]) -> dict[str, Views]:
         """Ask the nodes for their status at the same time; return the answers by node, without the silent nodes."""
         answers = await asyncio.gather(*map(self.ask, nodes))
         return {node: views for node, views in zip(nodes, answers, strict=True) if views is not None}

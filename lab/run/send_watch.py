@@ -79,12 +79,12 @@ class PositionWatch:
 class _Watch:
     def __init__(self, journals: Sequence[Path], groups: Collection[str], reads: Collection[str]) -> None:
         self._reads = reads
-        self._calls: Counter[int] = Counter()  # how many each process has begun
+        self._calls_by_process: Counter[int] = Counter()  # how many each process has begun
         self._tails = JournalTails(journals)
         self._groups = groups
         self._begun_ns: dict[str, int] = {}  # by the value of a send
         self._acknowledged = 0
-        self._acknowledged_older = 0
+        self._acknowledged_but_begun_earlier = 0
 
     def look(self) -> SendsSeen:
         """Read the journals' new events; return when each watched send began, and how many are acknowledged.
@@ -95,12 +95,15 @@ class _Watch:
         for event in self._tails.new_events():
             if event["f"] in _SENDS:
                 self._count_event(event, str(event["value"]))
-            elif event["f"] == CALL and event["value"][0] not in self._reads:
+            elif event["f"] == CALL:
+                operation_name = event["value"][0]
+                if operation_name in self._reads:
+                    continue
                 process = event["process"]
                 if event["type"] == "invoke":
-                    self._calls[process] += 1
-                self._count_event(event, f"{process}/{self._calls[process]}")
-        return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_older)
+                    self._calls_by_process[process] += 1
+                self._count_event(event, f"{process}/{self._calls_by_process[process]}")
+        return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_but_begun_earlier)
 
     def _count_event(self, event: Event, send_id: str) -> None:
         """Count the beginning or the acknowledgement of a send. Forget the send if it turns out to go to a group that
@@ -113,4 +116,4 @@ class _Watch:
         elif event["type"] == "ok" and send_id in self._begun_ns:
             self._acknowledged += 1
         elif event["type"] == "ok":
-            self._acknowledged_older += 1
+            self._acknowledged_but_begun_earlier += 1

@@ -24,8 +24,8 @@ class SettingsWatch:
     def __init__(self, cluster: TestCluster, record: Callable[[str, object], object]) -> None:
         self._cluster = cluster
         self._record = record
-        self._dropped: dict[str, tuple[Safeguard, ...]] = {}  # by node, as it was last recorded
-        self._questions: list[asyncio.Task[None]] = []
+        self._dropped_safeguards: dict[str, tuple[Safeguard, ...]] = {}  # by node, as it was last recorded
+        self._reading_tasks: list[asyncio.Task[None]] = []
 
     def note_end(self, step: Record) -> None:
         """After a step of the plan, read the brokers' settings again, in the background so that no step is delayed.
@@ -36,14 +36,15 @@ class SettingsWatch:
         cluster = self._cluster
         is_command = effects_of(f"{step.kind}:{step.asked}").has(Effect.RUNS_COMMAND)
         for node in (*cluster.topology.brokers, *cluster.topology.spares):
-            if (is_command or self._dropped.get(node)) and cluster.supervisor.state(node) is NodeState.RUNNING:
-                self._questions.append(asyncio.create_task(self._ask(node, step.id)))
+            may_have_changed = is_command or bool(self._dropped_safeguards.get(node))
+            if may_have_changed and cluster.supervisor.state(node) is NodeState.RUNNING:
+                self._reading_tasks.append(asyncio.create_task(self._read_settings(node, step.id)))
 
     async def finish(self) -> None:
         """Wait for the answers that are still missing."""
-        await asyncio.gather(*self._questions)
+        await asyncio.gather(*self._reading_tasks)
 
-    async def _ask(self, node: str, step_id: str) -> None:
+    async def _read_settings(self, node: str, step_id: str) -> None:
         """Read a broker's changed settings, and record an event if they switch off other safeguards (replication,
         write, fsync) than at the last reading."""
         ask = self._cluster.system.abilities.changed_settings
@@ -54,8 +55,8 @@ class SettingsWatch:
             dropped = dropped_safeguards(self._cluster.restarts.newest_plan, settings)
         except (LeverError, LabError, ValueError):  # without evidence of a change, the plan's promise stands
             return
-        if dropped != self._dropped.get(node, ()):
-            self._dropped[node] = dropped
+        if dropped != self._dropped_safeguards.get(node, ()):
+            self._dropped_safeguards[node] = dropped
             change = ChangedSettings(node=node, fault=step_id, settings=settings, dropped=dropped)
             self._record(CHANGED_SETTINGS, msgspec.to_builtins(change))
 

@@ -47,7 +47,8 @@ def _read_logs(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int])
     recent_lines: list[str] = []
     # The most important file, stderr, is read last, since the last lines count most.
     for path, size in reversed(log_sizes(folder, patterns).items()):
-        start = sizes.get(path, 0) if sizes.get(path, 0) <= size else 0  # a shorter file was begun anew
+        former_size = sizes.get(path, 0)
+        start = former_size if former_size <= size else 0  # a shorter file was begun anew
         with contextlib.suppress(OSError), open_below(folder, path, os.O_RDONLY) as file:
             earlier_text = file.read(min(start, READ_MOST)).decode(errors="replace")
             earlier_counts.update(_NUMBER.sub("", earlier_text).splitlines())
@@ -72,13 +73,18 @@ def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[t
 
 
 def _cause_of_exit(recent_lines: Sequence[str], earlier_counts: Counter[str]) -> str:
-    """Return the one of a node's recent log lines that best explains its exit, or else its last line.
+    """Return the one of a node's recent log lines that best explains its exit, or else its last line."""
+    unusual = "\n".join(_without_routine_lines(recent_lines, earlier_counts))
+    return cause_line(unusual) or last_failure(unusual) or last_line("\n".join(recent_lines))
 
-    ``earlier_counts`` says how often earlier starts logged each line. The count of the last message is the number of
-    starts that failed in the same way. A more frequent line was also logged by successful starts, so it is ignored.
+
+def _without_routine_lines(lines: Sequence[str], earlier_counts: Counter[str]) -> list[str]:
+    """Return the log lines of a failed start without those that successful starts have logged, too.
+
+    ``earlier_counts`` says how often earlier starts logged each line, ignoring numbers. Only failed starts log the last
+    message, so any line that is more frequent than that one is routine.
     """
-    last = last_line("\n".join(recent_lines))
-    counts = {line: earlier_counts[_NUMBER.sub("", line)] for line in recent_lines if is_message(line)}
-    failed_starts = next((counts[line] for line in reversed(recent_lines) if line in counts), 0)
-    unusual = "\n".join(line for line in recent_lines if counts.get(line, 0) <= failed_starts)
-    return cause_line(unusual) or last_failure(unusual) or last
+    messages = [line for line in lines if is_message(line)]
+    times_logged = {line: earlier_counts[_NUMBER.sub("", line)] for line in messages}
+    failed_starts = times_logged[messages[-1]] if messages else 0
+    return [line for line in lines if times_logged.get(line, 0) <= failed_starts]

@@ -35,14 +35,16 @@ class ClusterStartup:
         """
         cluster = self._cluster
         waiting = list(roles)
-        if roles and (start := cluster.system.abilities.start) is not None:
-            self.retried |= set(cluster.topology.nodes)
-            await asyncio.gather(*(work() for work in meanwhile), start(cluster.supervisor))
+        own_procedure = cluster.system.abilities.start
+        if roles and own_procedure is not None:
+            self.retried |= set(cluster.topology.nodes)  # that procedure deals with their exits
+            await asyncio.gather(*(work() for work in meanwhile), own_procedure(cluster.supervisor))
             return
         while waiting or meanwhile:
-            due = [role for role in waiting if not any(other.name in role.after for other in waiting)]
-            waiting = [role for role in waiting if role not in due]
-            await self._start_together(due, meanwhile)
+            waiting_names = {role.name for role in waiting}
+            startable = [role for role in waiting if waiting_names.isdisjoint(role.after)]
+            waiting = [role for role in waiting if role not in startable]
+            await self._start_together(startable, meanwhile)
             meanwhile = ()
 
     async def _start_together(
@@ -83,28 +85,33 @@ class ClusterStartup:
 
         If a group lies on only some of the brokers, also wait until no further replica has joined for `JOINING_S`.
         """
-        roles = self._roles
         groups = self._cluster.topology.groups
-        replicas = [group.nodes for group in groups]
+        on_all_brokers = [group.nodes for group in groups]
+        known_replicas = on_all_brokers
         changed_at = self.clock.monotonic()
         while True:
-            views = await roles.ask_all()
-            routed = await roles.routed_leaders()
-            for group in groups:
-                roles.learn_replicas(group, views[group.name])
-            previous_replicas = replicas
-            replicas = [roles.replicas(group) for group in groups]
-            if replicas != previous_replicas:
+            reasons = await self._poll_readiness()
+            replicas = [self._roles.replicas(group) for group in groups]
+            if replicas != known_replicas:
+                known_replicas = replicas
                 changed_at = self.clock.monotonic()
-            reasons = [
-                reason for group in groups for reason in roles.reasons_not_ready(group, views[group.name], routed)
-            ]
             if reasons:
-                await self.wait("; ".join(dict.fromkeys(reasons)))
-            elif replicas != [group.nodes for group in groups] and self.clock.monotonic() < changed_at + JOINING_S:
+                await self.wait("; ".join(reasons))
+            elif replicas != on_all_brokers and self.clock.monotonic() < changed_at + JOINING_S:
                 await asyncio.sleep(self._cluster.system.declaration.poll_s)
             else:
                 return
+
+    async def _poll_readiness(self) -> list[str]:
+        """Ask all brokers and name servers, learn each group's replicas, and return why groups are not ready yet."""
+        roles = self._roles
+        statuses_by_group = await roles.ask_all()
+        routed_leaders = await roles.routed_leaders()
+        reasons: list[str] = []
+        for group in self._cluster.topology.groups:
+            roles.learn_replicas(group, statuses_by_group[group.name])
+            reasons += roles.reasons_not_ready(group, statuses_by_group[group.name], routed_leaders)
+        return list(dict.fromkeys(reasons))
 
     async def _await_answer(self, node: str, starts: int) -> None:
         """Wait until a started node answers, and start it again if it exits before that, up to ``starts`` starts."""

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from lab.run.lab_journal import LabJournal
 from lab.run.testcluster import TestCluster
-from lab.systems.interface.contract import Routes, View
+from lab.systems.interface.contract import Routes, View, Views
 from nemesis.world import NodeState
 
 STATUS_EVERY_S: Final = 0.25
@@ -37,24 +37,26 @@ class StatusPoller:
         self._record = record
         self._now_ns = now_ns
         self._tasks: list[asyncio.Task[None]] = []
-        self._failed: BaseException | None = None
+        self._first_error: BaseException | None = None
         self._memberships: dict[str, _Membership] = {}  # by group: the last one that was recorded
 
     def start(self) -> None:
-        """Start all polling tasks."""
+        """Start the background tasks that poll each node's status and, if the system supports it, those that open
+        short-lived connections ("visits") and ask the name servers for routes."""
         topology = self._cluster.topology
         system = self._cluster.system
         observed = {role.name for role in system.declaration.roles if role.is_observed}
-        for node in (node for node in topology.nodes if topology.role_of(node) in observed):
-            self._loop(partial(self._poll_status, node), STATUS_EVERY_S)
+        for node in topology.nodes:
+            if topology.role_of(node) in observed:
+                self._poll_repeatedly(partial(self._poll_status, node), STATUS_EVERY_S)
         if (visit := system.abilities.visit) is not None:
             for node in (*topology.namesrvs, *topology.brokers):
-                self._loop(partial(self._connect_briefly, visit, node), VISIT_EVERY_S)
+                self._poll_repeatedly(partial(self._connect_briefly, visit, node), VISIT_EVERY_S)
         if (routes := system.abilities.routes) is not None:
             for namesrv in topology.namesrvs:
-                self._loop(partial(self._poll_route, routes, namesrv, None), ROUTE_EVERY_S)
+                self._poll_repeatedly(partial(self._poll_route, routes, namesrv, None), ROUTE_EVERY_S)
                 for client in topology.clients:
-                    self._loop(partial(self._poll_route, routes, namesrv, client), CLIENT_ROUTE_EVERY_S)
+                    self._poll_repeatedly(partial(self._poll_route, routes, namesrv, client), CLIENT_ROUTE_EVERY_S)
 
     async def stop(self) -> None:
         """End all tasks without waiting for outstanding answers. Raises the error that ended one of them before, for
@@ -64,10 +66,10 @@ class StatusPoller:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
-        if self._failed is not None:
-            raise self._failed
+        if self._first_error is not None:
+            raise self._first_error
 
-    def _loop(self, poll: Callable[[], Awaitable[None]], every_s: float) -> None:
+    def _poll_repeatedly(self, poll: Callable[[], Awaitable[None]], every_s: float) -> None:
         """Start a background task that calls ``poll`` again and again, with a pause between the calls."""
 
         async def work() -> None:
@@ -76,14 +78,14 @@ class StatusPoller:
                 await asyncio.sleep(self._cluster.plan.poll_pause_s(every_s))
 
         task = asyncio.get_running_loop().create_task(work())
-        task.add_done_callback(self._ended)
+        task.add_done_callback(self._keep_first_error)
         self._tasks.append(task)
 
-    def _ended(self, task: asyncio.Task[None]) -> None:
+    def _keep_first_error(self, task: asyncio.Task[None]) -> None:
         """Keep the error that ended a task for `stop`; a run that fails before that reports its own error."""
         if not task.cancelled():
             error = task.exception()
-            self._failed = self._failed or error
+            self._first_error = self._first_error or error
 
     async def _poll_status(self, node: str) -> None:
         """Ask a node for its status, and record the answer, or its absence, once for each of the node's groups."""
@@ -95,6 +97,12 @@ class StatusPoller:
         views = await cluster.roles.ask(node) if node in cluster.supervisor.running_pids() else None
         if cluster.supervisor.incarnation(node) != incarnation:
             return  # restarted meanwhile, so it is unknown which incarnation answered
+        self._record_status(node, incarnation, asked_ns, views)
+
+    def _record_status(self, node: str, incarnation: int, asked_ns: int, views: Views | None) -> None:
+        """Record a node's status (None: no answer) and CPU times for each of its replica groups, and any committed
+        membership that it reports. A node without a group is recorded under the name of its role."""
+        cluster = self._cluster
         topology = cluster.topology
         starved_ns = cluster.supervisor.starved_ns(node)
         used_ns = cluster.supervisor.used_ns(node)
@@ -123,6 +131,7 @@ class StatusPoller:
             self._record.membership(group, view)
 
     async def _connect_briefly(self, visit: Callable[[str], Awaitable[None]], node: str) -> None:
+        """If a node runs, call ``visit``, which opens a client connection to it and closes it again."""
         if node in self._cluster.supervisor.running_pids():
             await visit(node)
 

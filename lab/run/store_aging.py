@@ -23,7 +23,7 @@ from lab.workloads.load_clock import LoadClock
 from nemesis.world import LeverError
 
 POLL_S: Final = 0.25
-_DONE: Final = {ROLLED_FILE: "rolled a file", CHECKPOINT: "written a checkpoint"}
+_GOAL_TEXTS: Final = {ROLLED_FILE: "rolled a file", CHECKPOINT: "written a checkpoint"}
 
 
 async def age_stores(
@@ -55,15 +55,16 @@ class StoreAging:
         self._sign = signs.get(aging.until)
         replicas = (node for group in cluster.roles.used_groups() for node in cluster.members(group))
         self._replicas = tuple(dict.fromkeys(replicas))
-        self._files: dict[str, str] = {}  # by replica: the file that shows its age
+        self._evidence_by_replica: dict[str, str] = {}  # the file that shows its age
 
     async def run(self) -> AgedStores:
         """Wait until the stores have aged, the time for that is over, or the load is stopped; return what was seen."""
-        lacking = await self._await_messages()
-        if not lacking and self._aging.until:
-            lacking = self._why_unobservable() if self._sign is None else await self._await_files(self._sign)
+        shortfall = await self._await_messages()
+        file_goal = self._aging.until  # a rolled log file or a checkpoint; empty if the plan asks for neither
+        if file_goal and not shortfall:
+            shortfall = self._why_unobservable() if self._sign is None else await self._await_files(self._sign)
         self._waits.end()
-        return AgedStores(self._acknowledged(), self._aging.until, self._files, lacking)
+        return AgedStores(self._acknowledged(), file_goal, self._evidence_by_replica, shortfall)
 
     async def _await_messages(self) -> str:
         """Wait until as many sends are acknowledged as the plan asks for, at least one. Return "" on success, or else a
@@ -84,8 +85,8 @@ class StoreAging:
             await self._inspect_store(node, detector)
         if until == CHECKPOINT:
             await self._request_checkpoints()
-        while pending := [node for node in self._replicas if node not in self._files]:
-            lacking = f"{listed(pending)} {'has' if len(pending) == 1 else 'have'} not {_DONE[until]}"
+        while pending := [node for node in self._replicas if node not in self._evidence_by_replica]:
+            lacking = f"{listed(pending)} {'has' if len(pending) == 1 else 'have'} not {_GOAL_TEXTS[until]}"
             if not await self._pause(lacking):
                 return f"{lacking} in {self._clock.now() / 1e9:.0f} s{self._faster_aging_hint(sign)}"
             for node in pending:
@@ -96,7 +97,7 @@ class StoreAging:
         """Look once at a node's store, and remember the file that shows that it has aged, if there is one."""
         with contextlib.suppress(OSError):  # the next look finds the files as they are then
             if file := await asyncio.to_thread(detector.shown_by, self._cluster.system.store_of(node)):
-                self._files[node] = file
+                self._evidence_by_replica[node] = file
 
     async def _request_checkpoints(self) -> None:
         """Ask every replica to write a checkpoint now, if the system has a command for that."""
@@ -114,7 +115,7 @@ class StoreAging:
     def _why_unobservable(self) -> str:
         """Return the message for a system in whose files the lab cannot see a rolled log or a checkpoint."""
         system = "a simulated node" if self._cluster.plan.simulated else self._cluster.system.declaration.name
-        return f"the lab cannot tell whether {system} has {_DONE[self._aging.until]}"
+        return f"the lab cannot tell whether {system} has {_GOAL_TEXTS[self._aging.until]}"
 
     def _faster_aging_hint(self, sign: AgingSign) -> str:
         """Return a clause with the options that would let the stores age sooner; empty if the plan sets them
@@ -137,5 +138,5 @@ def _render(aged: AgedStores) -> str:
     """Return the line that a run shows when its faults may begin."""
     if aged.lacking:
         return f"the stores have not aged: {aged.lacking}"
-    shown = f", and every replica has {_DONE[aged.until]}" if aged.until else ""
-    return f"the stores have aged: {aged.messages:,} messages are acknowledged{shown}"
+    goal_clause = f", and every replica has {_GOAL_TEXTS[aged.until]}" if aged.until else ""
+    return f"the stores have aged: {aged.messages:,} messages are acknowledged{goal_clause}"

@@ -56,7 +56,8 @@ class StoreDisks:
             supervisor.eased = self.failing.eased
 
     async def open(self, nodes: Sequence[str]) -> None:
-        """Mount an empty disk for the store of each node. Raises SetupError."""
+        """Mount an empty disk for the store of each node. If disks shall fail on command (`failing`), each is mounted
+        elsewhere, and a second mount that injects the failures leads from the store to it. Raises SetupError."""
         try:
             for node in nodes:
                 store = self._folder.node(node) / "store"
@@ -105,27 +106,34 @@ class StoreDisks:
         try:
             if self.failing is not None:
                 await self.failing.close()
-            for node in self._nodes:
-                if node in self._supervisor.containers:  # start scripts write passwords into a container's files
-                    continue
-                store = self._folder.node(node) / "store"
-                await self._parent_thread.run(
-                    _keep, store if self.failing is None else self._images / node / BELOW, store
-                )
+            await self._copy_stores_off_disks()
             await self._disks.close()
         except DiskError as error:  # the mounts disappear with the lab
             logging.getLogger(__name__).warning("a disk was not unmounted: %s", error)
             return
+        self._move_copies_into_place()
+        shutil.rmtree(self._images, ignore_errors=True)
+
+    async def _copy_stores_off_disks(self) -> None:
+        """Copy each node's store to a folder beside its mount point, so that it outlasts the disk."""
+        for node in self._nodes:
+            if node in self._supervisor.containers:  # start scripts write passwords into a container's files
+                continue
+            store = self._folder.node(node) / "store"
+            folder_on_disk = store if self.failing is None else self._images / node / BELOW
+            await self._parent_thread.run(_copy_beside_mount, folder_on_disk, store)
+
+    def _move_copies_into_place(self) -> None:
+        """Replace the empty mount point of each unmounted store with the copy of its files."""
         for node in self._nodes:
             store = self._folder.node(node) / "store"
             kept = store.with_name(store.name + KEPT)
             if kept.exists():
                 store.rmdir()
                 kept.rename(store)
-        shutil.rmtree(self._images, ignore_errors=True)
 
 
-def _keep(source: Path, store: Path) -> None:
+def _copy_beside_mount(source: Path, store: Path) -> None:
     """Copy the store to a folder beside the node's mount point; holes in files are kept."""
     copied = subprocess.run(
         ["cp", "-a", "--sparse=always", str(source), f"{store}{KEPT}"], capture_output=True, text=True, check=False

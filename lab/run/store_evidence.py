@@ -120,7 +120,7 @@ class _MessageSearch:
 
     async def nodes_with_data(self, nodes: Sequence[str]) -> list[str]:
         """Return those of the nodes whose store has data of any kind."""
-        return await asyncio.to_thread(_holders, self._stores(nodes), ())
+        return await asyncio.to_thread(_nodes_holding, self._stores(nodes), ())
 
     async def brokers_with_messages(self, nodes: Sequence[str]) -> list[str]:
         """Return the brokers among the nodes whose store has one of the messages."""
@@ -159,7 +159,10 @@ class _MessageSearch:
         return _Location("they could not be read after all containers were restarted, so they were in memory")
 
     async def _locate_on_hosts(self, probe: Probe) -> _Location:
-        """Try each place outside the stores. The messages count as being in the stores only if all are ruled out."""
+        """Return where the brokers keep messages that were not found in their stores' files, as with compression.
+
+        Each other place is ruled out in turn. Only if none is left do the messages count as being in the stores.
+        """
         folders = {node: self._cluster.folder.node(node) for node in self.brokers}
         pids = [self._pids[node] for node in self.brokers]
         stores = list(self._stores(self.brokers).values())
@@ -180,7 +183,7 @@ class _MessageSearch:
         """Return the nodes whose folder has one of the messages, outside the top-level names in `without`."""
         if not self._needles:  # `holds` would accept any data
             return []
-        return await asyncio.to_thread(_holders, folders, self._needles, without)
+        return await asyncio.to_thread(_nodes_holding, folders, self._needles, without)
 
     def _brokers_among(self, nodes: Sequence[str]) -> list[str]:
         return [node for node in nodes if self._cluster.topology.group_of(node) is not None]
@@ -189,7 +192,7 @@ class _MessageSearch:
         return {node: self._cluster.system.store_of(node) for node in nodes}
 
 
-def _holders(folders: Mapping[str, Path], needles: Sequence[bytes], without: Sequence[str] = ()) -> list[str]:
+def _nodes_holding(folders: Mapping[str, Path], needles: Sequence[bytes], without: Sequence[str] = ()) -> list[str]:
     """Return the nodes whose folder has one of the needles, or any data if there are no needles."""
     return [node for node, folder in folders.items() if holds(folder, needles, without)]
 
@@ -220,17 +223,24 @@ def holds(folder: Path, needles: Sequence[bytes], without: Sequence[str] = ()) -
     The lab's own files and the top-level names in ``without`` are left out. What a link leads to may be on another
     disk, and does not count.
     """
-    for parent, folders, names in os.walk(folder):
-        skipped = without if Path(parent) == folder else ()
-        folders[:] = [name for name in folders if name not in skipped]
-        for path in (Path(parent, name) for name in names if not name.startswith(OWN_FILES) and name not in skipped):
-            with contextlib.suppress(FileNotFoundError):  # the node has just deleted it
-                if not path.is_symlink() and _has(path, needles):
-                    return True
+    for path in _files_below(folder, without):
+        with contextlib.suppress(FileNotFoundError):  # the node has just deleted it
+            if not path.is_symlink() and _file_contains(path, needles):
+                return True
     return False
 
 
-def _has(path: Path, needles: Sequence[bytes]) -> bool:
+def _files_below(folder: Path, without: Sequence[str]) -> Iterator[Path]:
+    """Yield the files below a folder, except the lab's own ones and the top-level names in ``without``."""
+    for parent, folders, names in os.walk(folder):
+        skipped = without if Path(parent) == folder else ()
+        folders[:] = [name for name in folders if name not in skipped]
+        for name in names:
+            if not name.startswith(OWN_FILES) and name not in skipped:
+                yield Path(parent, name)
+
+
+def _file_contains(path: Path, needles: Sequence[bytes]) -> bool:
     """Return whether a path is a regular file with one of the needles, or with any content if there are none."""
     status = path.stat()
     if not stat.S_ISREG(status.st_mode) or status.st_size == 0:
@@ -245,23 +255,32 @@ def _open_files_with(pids: Sequence[int], needles: Sequence[bytes]) -> list[str]
     their standard output and error."""
     if not needles:
         return []
-    paths = []
+    paths: list[str] = []
     for pid in pids:
         with contextlib.suppress(psutil.Error):  # it has just ended
             parent = psutil.Process(pid)
             for process in (parent, *parent.children(recursive=True)):
-                written_files = [file for file in process.open_files() if file.fd > 2 and file.mode != "r"]
-                for file in written_files:
-                    with contextlib.suppress(OSError):  # it was just closed
-                        if _has(Path(f"/proc/{process.pid}/fd/{file.fd}"), needles):
-                            paths.append(file.path)
+                paths += _written_files_with(process, needles)
+    return paths
+
+
+def _written_files_with(process: psutil.Process, needles: Sequence[bytes]) -> list[str]:
+    """Return the files with one of the needles that a process has open for writing, apart from its standard streams."""
+    paths = []
+    written_files = [file for file in process.open_files() if file.fd > 2 and file.mode != "r"]
+    for file in written_files:
+        with contextlib.suppress(OSError):  # it was just closed
+            if _file_contains(Path(f"/proc/{process.pid}/fd/{file.fd}"), needles):
+                paths.append(file.path)
     return paths
 
 
 def _tmpfs_with(containers: Mapping[str, Container], pids: Mapping[str, int], needles: Sequence[bytes]) -> list[str]:
     """Return the tmpfs mounts of these running containers that have one of the needles, each with its node."""
+    if not needles:
+        return []
     places = []
-    for node, container in containers.items() if needles else ():
+    for node, container in containers.items():
         mounts = [mount.target for mount in container.all_mounts if mount.kind is MountKind.TMPFS]
         for target in (*mounts, "/dev/shm"):
             with contextlib.suppress(OSError):  # it has just ended
@@ -285,7 +304,7 @@ def _is_link_to_data(path: Path, store: Path) -> bool:
     try:
         if not path.is_symlink() or path.resolve().is_relative_to(store.resolve()):
             return False
-        return holds(path, ()) if path.is_dir() else _has(path, ())
+        return holds(path, ()) if path.is_dir() else _file_contains(path, ())
     except (OSError, RuntimeError):  # the link leads nowhere, or in a circle
         return False
 
@@ -346,7 +365,8 @@ async def _is_readable(cluster: TestCluster, probe: Probe) -> bool:
         with contextlib.suppress(TopicUnreadError):
             if await probe():
                 return True
-            if not any(cluster.roles.reasons_not_ready(group, answers[group.name], {}) for group in groups):
+            is_ready = not any(cluster.roles.reasons_not_ready(group, answers[group.name], {}) for group in groups)
+            if is_ready:
                 return False
         await asyncio.sleep(system.declaration.poll_s)
     return False

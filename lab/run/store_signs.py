@@ -17,7 +17,7 @@ class RolledFiles:
     def __init__(self, pattern: str, *, is_replaced: bool = False) -> None:
         self._pattern = pattern
         self._is_replaced = is_replaced  # a new file takes the name of the old one
-        self._names: defaultdict[Path, set[str]] = defaultdict(set)  # by folder
+        self._names_by_folder: defaultdict[Path, set[str]] = defaultdict(set)
         self._first_inodes: dict[Path, int] = {}
 
     def shown_by(self, store: Path) -> str:
@@ -26,12 +26,12 @@ class RolledFiles:
         That is a file that has replaced one of the same name, or the last of several in one folder. Preallocated files,
         which begin with nothing but zeros, do not count.
         """
-        for path, first_bytes in _fronts(store, self._pattern, FRONT_BYTES):
+        for path, first_bytes in _file_beginnings(store, self._pattern, FRONT_BYTES):
             if any(first_bytes):
-                self._names[path.parent].add(path.name)
+                self._names_by_folder[path.parent].add(path.name)
                 if self._is_replaced and self._is_new_file(store, path):
                     return str(path)
-        for folder, names in self._names.items():
+        for folder, names in self._names_by_folder.items():
             if len(names) > 1:
                 return str(folder / max(names, key=lambda name: (len(name), name)))  # "10" comes after "9"
         return ""
@@ -48,20 +48,26 @@ class Checkpoints:
 
     def __init__(self, pattern: str, part: tuple[int, int] | None = None) -> None:
         self._pattern = pattern
-        self._part = slice(*part or (0, CHECKPOINT_BYTES))
-        self._first: dict[Path, bytes] | None = None
+        self._compared_range = slice(*part or (0, CHECKPOINT_BYTES))
+        self._initial_contents: dict[Path, bytes] | None = None
 
     def shown_by(self, store: Path) -> str:
         """Return a checkpoint file that is new or has changed since the first call; empty if there is none. Only a
         fixed range of each file is compared, and files with nothing but zeros there are ignored."""
-        fronts = _fronts(store, self._pattern, self._part.stop)
-        contents = {path: front[self._part] for path, front in fronts if any(front[self._part])}
-        if self._first is None:
-            self._first = contents
-        return next((str(path) for path, content in contents.items() if self._first.get(path) != content), "")
+        contents = {}
+        for path, beginning in _file_beginnings(store, self._pattern, self._compared_range.stop):
+            content = beginning[self._compared_range]
+            if any(content):
+                contents[path] = content
+        if self._initial_contents is None:
+            self._initial_contents = contents
+        for path, content in contents.items():
+            if content != self._initial_contents.get(path):
+                return str(path)
+        return ""
 
 
-def _fronts(store: Path, pattern: str, size: int) -> Iterator[tuple[Path, bytes]]:
+def _file_beginnings(store: Path, pattern: str, size: int) -> Iterator[tuple[Path, bytes]]:
     """Yield each matching file's path inside the store, with its first bytes. Raises OSError, as for a file that the
     server has renamed meanwhile."""
     for path in sorted(store.glob(pattern)):

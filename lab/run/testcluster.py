@@ -192,12 +192,10 @@ class TestCluster:
         await self.network.lines.worsen(ZONES, links)
         differences: list[str] = []
         for _ in range(ZONE_CHECKS):  # a busy machine may deliver some probes late
-            crossed = await self.network.lines.cross(links, UNIMPAIRED)
-            differences = [
-                difference
-                for pair, crossing in crossed.items()
-                for difference in render_deviations(links[pair], [crossing])
-            ]
+            probe_results = await self.network.lines.cross(links, UNIMPAIRED)
+            differences = []
+            for pair, probe_result in probe_results.items():
+                differences += render_deviations(links[pair], [probe_result])
             if not differences:
                 return
         raise SetupError(f"the delay between zones is not what the plan says: {differences[0]}")
@@ -221,16 +219,16 @@ class TestCluster:
         infrastructure = self.infrastructure
         startup = self._startup
         roles = self.system.declaration.roles
+        early_roles = [role for role in roles if not role.after_topics]
+        roles_after_topics = [role for role in roles if role.after_topics]
         await infrastructure.open(lambda ended: self._handle_exit(ended))
         self.system.store_of = self._store_of
         try:
-            await startup.start_nodes(
-                [role for role in roles if not role.after_topics], self._prepare_spares_and_network
-            )
+            await startup.start_nodes(early_roles, self._prepare_spares_and_network)
             on_started()
             await self._delay_zone_links()
             await startup.set_up()
-            await startup.start_nodes([role for role in roles if role.after_topics])
+            await startup.start_nodes(roles_after_topics)
             await infrastructure.settle()
         except (NodeNotReadyError, LeverError, OSError) as error:
             raise SetupError(self.with_logged_lines(str(error))) from None
@@ -309,10 +307,16 @@ class TestCluster:
             return
         if not self._closed:
             self.restarts.note_exit(ended)
-        if self.on_exit is not None and ended.node not in (*self._startup.retried, *self.topology.helpers):
+        is_worth_recording = ended.node not in (*self._startup.retried, *self.topology.helpers)
+        if self.on_exit is not None and is_worth_recording:
             self.on_exit(ended)
         if not self._closed and not self._has_active_fault(ended.node):
             self.restarts.report_exit_during_recovery(ended)
+        self._schedule_restart(ended)
+
+    def _schedule_restart(self, ended: NodeExit) -> None:
+        """Start a background task that brings an exited node back: with a repair if one applies, or else as its
+        supervisor would after an unexpected exit. Other nodes stay down."""
         restart = self._repairs.begin(ended) if self._is_supervising else None
         if restart is None and self.is_supervised(ended.node) and not ended.expected:
             restart = asyncio.get_running_loop().create_task(self._restart(ended.node))

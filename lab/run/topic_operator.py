@@ -142,5 +142,6 @@ class TopicOperator:
 
     async def _exists(self, creation: TopicRequest) -> bool:
         """Return whether some broker has what a request has created. Only then does its absence prove a deletion."""
-        questions = (self._calls.reported(creation, node) for node in self._brokers())
-        return creation.value in await asyncio.gather(*questions, return_exceptions=True)
+        queries = (self._calls.reported(creation, node) for node in self._brokers())
+        reported_values = await asyncio.gather(*queries, return_exceptions=True)
+        return creation.value in reported_values
