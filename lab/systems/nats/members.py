@@ -5,7 +5,7 @@ by finding out which steps are still to do.
 """
 
 import asyncio
-from typing import Final
+from typing import Any, Final
 
 import nats.errors
 
@@ -44,12 +44,19 @@ async def remove(leader: Node, node: Node, topic: str) -> None:
     if leader.name == node.name:
         await request(leader, f"STREAM.LEADER.STEPDOWN.{topic}", {}, REQUEST_S)
         raise RuntimeError(f"{node.name} was the leader")
-    if servers == replicas:
+    is_still_in_cluster = servers == replicas
+    if is_still_in_cluster:
         await _move_metadata_leader_away(leader, node)
         await request(leader, "SERVER.REMOVE", {"peer": node.name}, REQUEST_S, **SYSTEM_LOGIN)
         await asyncio.sleep(SETTLING_S)
     if status_of(leader, topic).members:  # it names none as soon as a replica is missing
         raise RuntimeError(f"{node.name} is removed from the cluster, but the stream still has a replica on it")
+    await _lower_replicas(leader, node, topic, config)
+
+
+async def _lower_replicas(leader: Node, node: Node, topic: str, config: dict[str, Any]) -> None:
+    """Update a stream's ``config`` to one replica less, after ``node`` was removed. Raises RuntimeError."""
+    replicas = config["num_replicas"]
     try:
         await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": replicas - 1}, REQUEST_S)
     except (RuntimeError, OSError, nats.errors.Error) as error:
@@ -58,13 +65,13 @@ async def remove(leader: Node, node: Node, topic: str) -> None:
         ) from error
 
 
-async def _move_metadata_leader_away(asked: Node, leaving: Node) -> None:
+async def _move_metadata_leader_away(queried: Node, leaving: Node) -> None:
     """Return once another server than the leaving one leads the metadata. Raises RuntimeError if none does yet.
 
     A leader that removes itself turns JetStream off, and the stream keeps its replica on that server.
     """
-    if metadata_leader(asked) == leaving.name:
-        await request(asked, "META.LEADER.STEPDOWN", {}, REQUEST_S, **SYSTEM_LOGIN)
+    if metadata_leader(queried) == leaving.name:
+        await request(queried, "META.LEADER.STEPDOWN", {}, REQUEST_S, **SYSTEM_LOGIN)
         await asyncio.sleep(SETTLING_S)
-    if metadata_leader(asked) in (None, leaving.name):
+    if metadata_leader(queried) in (None, leaving.name):
         raise RuntimeError(f"no server other than {leaving.name} leads the metadata")

@@ -79,11 +79,12 @@ class Register:
         while True:
             key = process.key
             value = process.fresh()
-            latest = self._latest_values[key]
+            latest = self._latest_values[key]  # the last two that were written, oldest first
             if process.random.random() < 1 / 3:
                 outcome = yield Operation("write", key=key, value=value)
             else:
-                expected = latest[0] if process.random.random() < 1 / 4 else latest[-1]
+                expects_outdated_value = process.random.random() < 1 / 4
+                expected = latest[0] if expects_outdated_value else latest[-1]
                 outcome = yield Operation("cas", key=key, value=[expected, value])
             if outcome.ok:
                 latest.append(value)
@@ -97,7 +98,7 @@ class Client:
 
     def __init__(self, connection: Connection, reads: str, revisions: Revisions) -> None:
         self._connection = connection
-        self._reads = reads
+        self._read_mode = reads
         self._revisions = revisions
 
     async def invoke(self, operation: Operation, timeout_s: float) -> int | None:
@@ -118,10 +119,10 @@ class Client:
     async def _read(self, subject: str, timeout_s: float) -> int | None:
         """Return a key's value. With `NO_READS` only the final read gets here. It must rely on writes alone, so it
         confirms the leader's answer by storing the same value on the condition that the revision is unchanged."""
-        if self._reads == DIRECT:
+        if self._read_mode == DIRECT:
             return await self._direct_get(subject, timeout_s)
         value, revision = await self._leader_get(subject, timeout_s)
-        if self._reads == NO_READS:
+        if self._read_mode == NO_READS:
             await self._put(subject, value, revision, timeout_s)
         return value
 

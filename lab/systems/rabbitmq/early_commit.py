@@ -35,7 +35,8 @@ class _Leadership:
 
 
 def _committed_without_majority(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the lines which show that this defect has lost the messages, or keeps the old leader out; else None."""
+    """Return the log lines which show that a leader has committed without a majority, if that explains the lost
+    messages, or why this former leader cannot rejoin; otherwise None."""
     if trace.outcome not in (LOST, UNREACHABLE) or trace.is_topic_gone:
         return None
     for leadership in _leaderships(trace):
@@ -49,8 +50,10 @@ def _committed_without_majority(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def _leaderships(trace: LossTrace) -> Iterator[_Leadership]:
+    """Yield each finished leadership of a queue, by pairing a node's log line "candidate -> leader" with the next
+    "leader -> follower" of the same Erlang process."""
     for node in trace.logs:
-        elections: dict[str, tuple[int, int]] = {}
+        elections: dict[str, tuple[int, int]] = {}  # by process: the time and the term
         for time, match, entry in trace.logged(node, _ROLE_CHANGE):
             process = match["process"]
             if match["change"].startswith("candidate"):
@@ -70,9 +73,13 @@ def _leaderships(trace: LossTrace) -> Iterator[_Leadership]:
 
 
 def _lines_of_early_commit(trace: LossTrace, leadership: _Leadership) -> list[LogEntry]:
-    """Return a line for each step: a follower had to overwrite its log, a successor without the committed entries got
-    a vote, and the leader stepped down believing that a follower had them. Empty if one is missing, or if a fault may
-    have taken the entries from a follower."""
+    """Return the four log lines that prove a commit without a majority; empty if one is missing.
+
+    1. Before the lost sends, a follower had to overwrite its log (term mismatch).
+    2. A candidate without the committed entries got a vote.
+    3. The leader stepped down.
+    4. It believed that a follower had those entries (overestimate).
+    """
     mismatch = next(_follower_lines(trace, leadership, "term mismatch"), None)
     overestimate = _line_with_match_index(trace, leadership)
     if mismatch is None or overestimate is None:
@@ -80,13 +87,25 @@ def _lines_of_early_commit(trace: LossTrace, leadership: _Leadership) -> list[Lo
     mismatch_at, _, mismatch_line = mismatch
     if trace.first_sent < mismatch_at:
         return []
+    vote_line = _vote_for_shorter_log(trace, leadership, since=mismatch_at)
+    if vote_line is None:
+        return []
+    return [mismatch_line, vote_line, leadership.last_line, overestimate]
+
+
+def _vote_for_shorter_log(trace: LossTrace, leadership: _Leadership, since: int) -> LogEntry | None:
+    """Return the line in which a follower, after the time ``since``, voted for a candidate that lacked committed
+    entries. A vote does not count if a fault in between may have taken those entries from a log."""
     vote_pattern = rf"granting vote .* \{{(?P<index>\d+),{leadership.term}\}} for term"
     for voted_at, vote, vote_line in _follower_lines(trace, leadership, vote_pattern):
-        faults = [fault for fault in trace.faults if mismatch_at <= fault.begin <= voted_at]
-        are_logs_intact = all(fault.effects.isdisjoint(_MAY_SHORTEN_LOG) for fault in faults)
-        if mismatch_at < voted_at and int(vote["index"]) < leadership.applied and are_logs_intact:
-            return [mismatch_line, vote_line, leadership.last_line, overestimate]
-    return []
+        if voted_at <= since:
+            continue
+        lacks_committed_entries = int(vote["index"]) < leadership.applied
+        faults_between = [fault for fault in trace.faults if since <= fault.begin <= voted_at]
+        are_logs_intact = all(fault.effects.isdisjoint(_MAY_SHORTEN_LOG) for fault in faults_between)
+        if lacks_committed_entries and are_logs_intact:
+            return vote_line
+    return None
 
 
 def _follower_lines(

@@ -27,7 +27,8 @@ def _journal_overlooked(trace: LossTrace) -> Sequence[LogEntry] | None:
         if not rebuilds:
             continue
         rebuilt_at, entry = rebuilds[0]
-        if _had_only_journal([crash for crash in trace.crashes if crash.node == node and crash.time <= rebuilt_at]):
+        earlier_crashes = [crash for crash in trace.crashes if crash.node == node and crash.time <= rebuilt_at]
+        if _had_only_journal(earlier_crashes):
             return [entry]
     return None
 

@@ -29,11 +29,13 @@ def switch_value(attribute: Attributes, name: str) -> Any:
     """Return a boolean attribute of the user's class ``System``, or its default. The default also applies if an older
     file uses the name of a newer switch for something else, such as a method."""
     value = attribute(name, SWITCHES[name])
-    return SWITCHES[name] if name in LATER_SWITCHES and not isinstance(value, str | int) else value
+    has_other_purpose = name in LATER_SWITCHES and not isinstance(value, str | int)
+    return SWITCHES[name] if has_other_purpose else value
 
 
 def attribute_needs(attribute: Attributes) -> list[tuple[str, str]]:
-    """Return the name of each wrong attribute, with what the class needs in its place."""
+    """Validate the attributes of the user's class ``System``, which ``attribute(name, default)`` reads. Return a pair
+    for each wrong one: its name, and what is expected instead."""
     needs = [(name, f"True or False as {name}") for name in SWITCHES if type(switch_value(attribute, name)) is not bool]
     election_s = attribute("election_s", "")
     if election_s is not None and not is_duration(election_s):
@@ -55,20 +57,11 @@ def attribute_needs(attribute: Attributes) -> list[tuple[str, str]]:
 def role_needs(roles: list[Role]) -> list[str]:
     """Check the names, counts and start order of a system's roles. Return for each mistake what is needed instead."""
     names = [role.name for role in roles]
-    reserved_names = {*TARGET_WORDS, REPLICA, "monitor", "partition", "site"}
-    reserved_names -= {
-        "producer",
-        "producers",
-        "consumer",
-        "consumers",
-        "cluster",
-    }  # in a fault, a role of that name comes first
     mistakes = []
     for role in roles:
         if not isinstance(role.name, str) or not ROLE_NAME.fullmatch(role.name):
             return [f"up to 20 lower-case letters, digits and hyphens as the name of a role, not {short(role.name)}"]
-        may_use_reserved_name = role.name == (BROKER if role is roles[0] else PROXY)
-        if (role.name in reserved_names and not may_use_reserved_name) or names.count(role.name) > 1:
+        if _is_reserved(role.name, is_first_role=role is roles[0]) or names.count(role.name) > 1:
             mistakes.append(f"another name than {role.name!r} for a role, since that means something else in faults")
         if type(role.count) is not int or not 0 <= role.count <= NODES_MAX:
             mistakes.append(f"a count from 0 to {NODES_MAX} for the role {role.name}, not {number_text(role.count)}")
@@ -79,6 +72,15 @@ def role_needs(roles: list[Role]) -> list[str]:
     except graphlib.CycleError:
         mistakes.append("roles that do not wait for each other in a circle")
     return mistakes
+
+
+def _is_reserved(name: str, *, is_first_role: bool) -> bool:
+    """Return whether a role cannot have this name, because it means something else as the target of a fault."""
+    usual_name = BROKER if is_first_role else PROXY
+    overridable_names = ("producer", "producers", "consumer", "consumers", "cluster")  # in a fault, the role wins
+    if name == usual_name or name in overridable_names:
+        return False
+    return name in {*TARGET_WORDS, REPLICA, "monitor", "partition", "site"}
 
 
 def is_duration(value: object) -> bool:

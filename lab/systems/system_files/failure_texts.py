@@ -75,16 +75,16 @@ class FileSource:
 
     def wrong_result(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
         """Return the failure of a call whose result the contract does not allow."""
-        return self._returned(method, short(result), expected)
+        return self._wrong_result_error(method, short(result), expected)
 
     def wrong_number(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
         """Like `wrong_result`, for a result that should be a whole number."""
-        return self._returned(method, number_text(result), expected)
+        return self._wrong_result_error(method, number_text(result), expected)
 
     def whole_number(self, method: Callable[..., Any], field: str, value: object) -> int:
         """Return one field of a method's result as a plain int. Raises CallFailedError if it is no whole number."""
         if not is_whole(value):
-            raise self._returned(method, f"{field}={number_text(value)}", "a whole number")
+            raise self._wrong_result_error(method, f"{field}={number_text(value)}", "a whole number")
         return int(value)
 
     def check_numbers(self, method: Callable[..., Any], results: object, kind: type) -> None:
@@ -97,7 +97,7 @@ class FileSource:
                 if isinstance(result, kind) and (value := getattr(result, field)) is not None:
                     self.whole_number(method, field, value)
 
-    def _returned(self, method: Callable[..., Any], result: str, expected: str) -> CallFailedError:
+    def _wrong_result_error(self, method: Callable[..., Any], result: str, expected: str) -> CallFailedError:
         name = getattr(method, "__name__", "it")
         text = f"{self.place(method)}: {name}() returned {result}; {expected} is expected"
         return CallFailedError(text, is_mistake=True)
@@ -108,29 +108,32 @@ class FileSource:
         `place` replaces ``FILE:LINE`` if the traceback does not pass this file. For a driver that the lab ships, only
         the message is returned, unless the exception looks like a bug.
         """
-        line_numbers = [
-            frame.lineno for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(self.path)
-        ]
-        try:
-            text = str(error)
-        except Exception:  # its own __str__ has failed
-            text = ""
-        if isinstance(error, SyntaxError) and error.filename == str(self.path):
-            line_numbers = [error.lineno]
-            text = error.msg
+        text, own_place = self._message_and_place(error)
         is_labs_code = self._is_shipped or not self.source  # a compose file's driver has no source
         if is_labs_code and not isinstance(error, (*PROGRAMMING_ERRORS, KeyError, IndexError)):
             return visible_line(self.masked(_message_of(error, text, method))[:TEXT_MAX])
-        place = f"{self.name}:{line_numbers[-1]}" if line_numbers else place or self.name
+        place = own_place or place or self.name
         kind = TimeoutError if isinstance(error, NoReturnError) else type(error)
         parts = (place, f"{method}()" if method else "", kind.__name__, self.masked(text)[:TEXT_MAX])
         return visible_line(": ".join(part for part in parts if part))
 
+    def _message_and_place(self, error: BaseException) -> tuple[str, str]:
+        """Return an exception's message, and its innermost ``FILE:LINE`` in this file; each is empty if it has none."""
+        if isinstance(error, SyntaxError) and error.filename == str(self.path):
+            return error.msg, f"{self.name}:{error.lineno}"
+        own_frames = [frame for frame in traceback.extract_tb(error.__traceback__) if frame.filename == str(self.path)]
+        place = f"{self.name}:{own_frames[-1].lineno}" if own_frames else ""
+        try:
+            return str(error), place
+        except Exception:  # its own __str__ has failed
+            return "", place
+
     def place(self, function: object) -> str:
         """Return the file's name, with the line on which a function begins if the file defines it."""
         code = getattr(function, "__code__", None)
-        is_own = code is not None and code.co_filename == str(self.path) and not self._is_shipped
-        return f"{self.name}:{code.co_firstlineno}" if code is not None and is_own else self.name
+        if code is None or code.co_filename != str(self.path) or self._is_shipped:
+            return self.name
+        return f"{self.name}:{code.co_firstlineno}"
 
     def signature_mistakes(self, instance: object, methods: Mapping[str, tuple[str, ...]]) -> list[str]:
         """Return a text for each of these methods that an object lacks, or that does not take these arguments."""
@@ -152,13 +155,20 @@ class FileSource:
         classes = [one for one in statements if isinstance(one, ast.ClassDef) and one.name == class_name]
         if not classes:
             return self.name
-        lines = []
-        for part in ast.walk(classes[-1]):
-            if isinstance(part, ast.Name | ast.Attribute) and isinstance(part.ctx, ast.Store):
-                assigned = part.id if isinstance(part, ast.Name) else part.attr
-                if assigned == name:
-                    lines.append(part.lineno)
-        return f"{self.name}:{max(lines, default=classes[-1].lineno)}"
+        definition = classes[-1]
+        line = max(_assignment_lines(definition, name), default=definition.lineno)
+        return f"{self.name}:{line}"
+
+
+def _assignment_lines(definition: ast.ClassDef, name: str) -> list[int]:
+    """Return the numbers of the lines in a class that assign to ``name`` or to ``something.name``."""
+    lines = []
+    for part in ast.walk(definition):
+        if isinstance(part, ast.Name | ast.Attribute) and isinstance(part.ctx, ast.Store):
+            assigned = part.id if isinstance(part, ast.Name) else part.attr
+            if assigned == name:
+                lines.append(part.lineno)
+    return lines
 
 
 def method_header(name: str, arguments: tuple[str, ...]) -> str:

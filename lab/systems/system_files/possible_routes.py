@@ -13,21 +13,31 @@ _METHODS_THAT_KNOW_LABELS: Final = ("create", "declare", "client", "consumer")
 
 
 def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
-    """Return the plan with the values of load.filters and load.sharing that the system allows.
+    """Return the plan with two options limited to what the system can do: whether consumers filter messages
+    (load.filters), and how several consumer groups share a topic (load.sharing).
 
-    A topic with a limit gets no labels: the checks of limits rely on consumers that get its messages in their order.
+    A topic with a retention limit gets no filters, since its checks need consumers that get all messages in order.
     """
     if not plan.load.declared.has_routes:
         return plan
     promise = file.promise(plan)
-    possible_sharing = promise.sharing or (UNSHARED if promise.consuming_removes else OVERLAPPING)
-    sharing = max(plan.load.sharing, possible_sharing, key=SHARINGS.index)  # the more restrictive one
+    default_sharing = UNSHARED if promise.consuming_removes else OVERLAPPING
     filters = plan.load.filters and _can_filter(file) and not promise.limits
-    if BOUND in (sharing, possible_sharing):  # a queue for each group, bound to an exchange
-        can_use_bindings = sharing == possible_sharing and filters and _can_bind(file, plan)
-        if not can_use_bindings:
-            sharing = UNSHARED
+    sharing = _usable_sharing(file, plan, promise.sharing or default_sharing, has_filters=filters)
     return replace(plan, load=replace(plan.load, filters=filters, sharing=sharing))
+
+
+def _usable_sharing(file: SystemFile, plan: Plan, supported: str, *, has_filters: bool) -> str:
+    """Return how consumer groups share a topic: in the plan's way or the ``supported`` one, whichever is stricter.
+
+    `BOUND` (a queue for each group, bound to an exchange) mixes with no other way. If it cannot be used, nothing is
+    shared.
+    """
+    stricter = max(plan.load.sharing, supported, key=SHARINGS.index)
+    if BOUND not in (stricter, supported):
+        return stricter
+    can_use_bindings = stricter == supported and has_filters and _can_bind(file, plan)
+    return BOUND if can_use_bindings else UNSHARED
 
 
 def _can_bind(file: SystemFile, plan: Plan) -> bool:

@@ -17,7 +17,8 @@ ADVICE: Final = ("to_sync", "to_write", "to_copy", "to_stop_eviction", "to_ackno
 def promise_mistakes(
     promise: Promise, settings: Settings, node_count: int, is_setting: Callable[[str], bool]
 ) -> Iterator[str]:
-    """Yield what is wrong with the promise for these settings. ``is_setting`` tells which names it may advise."""
+    """Validate the guarantees that a system file's promise() has returned, and yield a message for each invalid field.
+    ``is_setting`` tells which names of settings exist, and may thus be advised as a remedy."""
     yield from _count_mistakes(promise, settings, node_count)
     yield from _type_mistakes(promise)
     for name in ADVICE:
@@ -41,7 +42,7 @@ def _count_mistakes(promise: Promise, settings: Settings, node_count: int) -> It
     elif promise.replicas is not None and not _is_between(promise.replicas, promise.copies, node_count):
         yield f"says replicas={number_text(promise.replicas)}; {promise.copies} to {node_count} is expected"
     counts = {REPLICA: node_count, **settings.roles}
-    if not _are_needs(promise.needs, counts):
+    if not _are_valid_node_counts(promise.needs, counts):
         yield f"says needs={short(promise.needs)}; the cluster has {counts}"
 
 
@@ -71,11 +72,11 @@ def _is_between(count: object, least: int, most: int) -> bool:
     return is_whole(count) and least <= count <= most
 
 
-def _are_needs(needs: object, counts: Mapping[str, int]) -> bool:
+def _are_valid_node_counts(needs: object, counts: Mapping[str, int]) -> bool:
     """Return whether `needs` maps known roles to numbers of nodes, each at most the role's size in `counts`."""
     if not isinstance(needs, Mapping):
         return False
-    return all(_is_between(count, 0, counts.get(role, -1)) for role, count in needs.items())
+    return all(role in counts and _is_between(count, 0, counts[role]) for role, count in needs.items())
 
 
 def _is_advice(advice: object, is_setting: Callable[[str], bool]) -> bool:
@@ -105,5 +106,8 @@ def _is_limit(limit: object) -> bool:
     if not isinstance(limit, Limit) or not isinstance(limit.setting, str) or type(limit.overhead) is not int:
         return False
     given = [amount for amount in (limit.messages, limit.size, limit.age_s) if amount is not None]
-    kinds = (int,) if limit.age_s is None else (int, float)
-    return len(given) == 1 and type(given[0]) in kinds and 0 <= given[0] < 2**63 and limit.overhead >= 0
+    if len(given) != 1:
+        return False
+    (amount,) = given
+    allowed_types = (int,) if limit.age_s is None else (int, float)
+    return type(amount) in allowed_types and 0 <= amount < 2**63 and limit.overhead >= 0

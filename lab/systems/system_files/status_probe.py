@@ -31,7 +31,8 @@ class StatusProbe:
         except CallFailedError as failure:
             if spec.name in self._has_answered:
                 return False
-            if not (failure.is_refusal or failure.is_mistake or await self._is_port_open(spec, timeout_s)):
+            counts_as_answer = failure.is_refusal or failure.is_mistake or await self._is_port_open(spec, timeout_s)
+            if not counts_as_answer:
                 return False
         self._has_answered.add(spec.name)
         return True

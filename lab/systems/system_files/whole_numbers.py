@@ -36,18 +36,23 @@ def _plain(value: Any) -> Any:
         return int(value)
     if isinstance(value, float):
         return float(value)
-    if isinstance(value, list | tuple) and (changes := _changed(enumerate(value))):
+    if isinstance(value, list | tuple) and (changes := _converted_members(enumerate(value))):
         items = [changes.get(index, item) for index, item in enumerate(value)]
         return items if isinstance(value, list) else tuple(items)
-    if isinstance(value, dict) and (changes := _changed(value.items())):
+    if isinstance(value, dict) and (changes := _converted_members(value.items())):
         return {**value, **changes}
     if dataclasses.is_dataclass(value) and not isinstance(value, type):
         names = [field.name for field in dataclasses.fields(value) if field.init]
-        if changes := _changed((name, getattr(value, name)) for name in names):
+        if changes := _converted_members((name, getattr(value, name)) for name in names):
             return dataclasses.replace(value, **changes)
     return value
 
 
-def _changed(members: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
+def _converted_members(members: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:
     """Return by key the converted form of each member that is or contains a subclass of int or float."""
-    return {key: plain for key, member in members if (plain := _plain(member)) is not member}
+    converted = {}
+    for key, member in members:
+        plain = _plain(member)
+        if plain is not member:
+            converted[key] = plain
+    return converted

@@ -24,7 +24,11 @@ class _Truncation:
     file: str
     size: int
     logged: LogEntry | None = None  # only by a start
-    zeroed_value: int | None = None  # the offset of a value after which the repair found zeros for a line end
+    zeros_offset: int | None = None  # the offset of a value after which the repair found zeros for a line end
+
+    def found_zeros_before(self, offset: int) -> bool:
+        """Return whether the repair tool has reported a zero-filled value before this offset of the file."""
+        return self.zeros_offset is not None and self.zeros_offset < offset
 
 
 def torn_message_loaded(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -40,9 +44,11 @@ def repair_cut_at_loaded_damage(trace: LossTrace) -> Sequence[LogEntry] | None:
     """
     for repair in _repairs_after_sends(trace):
         for crash in trace.crashes:
-            sizes = {path.rpartition("/")[2]: size for path, size in crash.file_sizes.items()}
-            had_value = repair.zeroed_value is not None and repair.zeroed_value < sizes.get(repair.file, 0)
-            if crash.node == repair.node and had_value and _drops_all_since(trace, repair, crash.time):
+            if crash.node != repair.node:
+                continue
+            sizes_by_name = {path.rpartition("/")[2]: size for path, size in crash.file_sizes.items()}
+            size_at_crash = sizes_by_name.get(repair.file, 0)
+            if repair.found_zeros_before(size_at_crash) and _drops_all_since(trace, repair, crash.time):
                 return ()
     return None
 
@@ -54,11 +60,12 @@ def repair_cut_at_open_transaction(trace: LossTrace) -> Sequence[LogEntry] | Non
     start's log line, or None without a match.
     """
     for repair in _repairs_after_sends(trace):
-        for start in _truncations_of_file(trace, repair):
-            kept_zeros = repair.zeroed_value is not None and repair.zeroed_value < start.size
-            is_lower = repair.size < start.size
-            if start.logged and is_lower and not kept_zeros and _drops_all_since(trace, repair, start.time):
-                return [start.logged]
+        for earlier in _truncations_of_file(trace, repair):
+            start_line = earlier.logged  # None if another repair made this truncation
+            if start_line is None or repair.found_zeros_before(earlier.size):
+                continue
+            if repair.size < earlier.size and _drops_all_since(trace, repair, earlier.time):
+                return [start_line]
     return None
 
 
@@ -70,13 +77,18 @@ def _repairs_after_sends(trace: LossTrace) -> list[_Truncation]:
 
 
 def _drops_all_since(trace: LossTrace, repair: _Truncation, started: int) -> bool:
-    """Tell whether all lost messages were written after a start of the node, and the bytes at which the repair cuts
-    have stayed in the file since then. A send may have begun while the node was down."""
-    crashes = [fault for fault in trace.faults if Effect.ENDS_PROCESS in fault.effects and repair.node in fault.targets]
-    down_since = max((fault.begin for fault in crashes if fault.begin < started), default=started)
-    between = [other for other in _truncations_of_file(trace, repair) if down_since < other.time < repair.time]
-    has_stayed = all(other.size > repair.size for other in between)
-    return has_stayed and down_since <= trace.first_sent and started < trace.last_ack
+    """Return whether a repair has cut off all lost messages: they were written after the node's start at ``started``,
+    and no other truncation had removed the place of the cut since."""
+    down_since = _down_since(trace, repair.node, started)  # a send may have begun while the node was down
+    were_written_after_start = down_since <= trace.first_sent and started < trace.last_ack
+    other_cuts = [other for other in _truncations_of_file(trace, repair) if down_since < other.time < repair.time]
+    return were_written_after_start and all(other.size > repair.size for other in other_cuts)
+
+
+def _down_since(trace: LossTrace, node: str, started: int) -> int:
+    """Return when a fault last ended a node's process before the time ``started``; that time itself if none did."""
+    crashes = [fault for fault in trace.faults if Effect.ENDS_PROCESS in fault.effects and node in fault.targets]
+    return max((fault.begin for fault in crashes if fault.begin < started), default=started)
 
 
 def _repairs(trace: LossTrace) -> Iterator[_Truncation]:
@@ -92,7 +104,7 @@ def _repairs(trace: LossTrace) -> Iterator[_Truncation]:
                 time=run.time,
                 file=file or _ONLY_FILE,
                 size=int(size),
-                zeroed_value=int(zeroed[1], 16) if zeroed else None,
+                zeros_offset=int(zeroed[1], 16) if zeroed else None,
             )
 
 

@@ -74,9 +74,10 @@ class Client:
         if self._replicas:
             commands.wait(self._replicas, int(timeout_s * 1000))
         answers = commands.execute(raise_on_error=False)
-        if isinstance(answers[0], redis.ResponseError):  # a server executes nothing of a write that it refuses
-            raise NotApplied(str(answers[0]))
-        if not answers[0]:
+        set_answer = answers[0]
+        if isinstance(set_answer, redis.ResponseError):  # a server executes nothing of a write that it refuses
+            raise NotApplied(str(set_answer))
+        if not set_answer:
             raise Rejected("the lock is taken")
         for answer in answers:
             if isinstance(answer, Exception):

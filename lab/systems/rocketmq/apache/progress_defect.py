@@ -34,18 +34,28 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
 
     Return the slave's log line about the copy, or no lines if that topic logs none. Return None for any other loss.
     """
-    waiting_in = _internal_topics(trace)
-    if len(waiting_in) != 1 or not waiting_in <= copy_lines.keys():
+    internal_topics = _internal_topics(trace)
+    if len(internal_topics) != 1:
         return None
-    (topic,) = waiting_in
-    for node, promoted in _promotions_during_lag(trace):
-        if (pattern := copy_lines[topic]) is None:
+    (topic,) = internal_topics
+    if topic not in copy_lines:
+        return None
+    copy_pattern = copy_lines[topic]
+    for node, promoted_at in _promotions_during_lag(trace):
+        if copy_pattern is None:
             return ()
-        if trace.outcome == NEVER_HANDLED and (promoted < trace.last_ack or _records_per_message(trace, node) != {2}):
-            continue  # a rejected message needs two records there: the original, and its waiting retry
-        if lines := [line for time, _, line in trace.logged(node, pattern) if trace.first_sent <= time <= promoted]:
+        if trace.outcome == NEVER_HANDLED and not _took_over_waiting_retries(trace, node, promoted_at):
+            continue
+        lines = [line for time, _, line in trace.logged(node, copy_pattern) if trace.first_sent <= time <= promoted_at]
+        if lines:
             return lines[-1:]
     return None
+
+
+def _took_over_waiting_retries(trace: LossTrace, node: str, promoted_at: int) -> bool:
+    """Return whether a slave was promoted after the rejected messages were sent, and has exactly two records of each:
+    the original, and its waiting retry."""
+    return trace.last_ack <= promoted_at and _records_per_message(trace, node) == {2}
 
 
 def retries_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -71,8 +81,9 @@ def _internal_topics(trace: LossTrace) -> frozenset[str]:
 def _records_per_message(trace: LossTrace, node: str) -> set[int]:
     """Return the distinct numbers of records that a node's final log has per affected message; none if it lacks a
     message. A retry adds one record, and its redelivery another."""
-    counts = Counter(copy.sent for copy in trace.copies.get(node, ()))
-    return set(counts.values()) if len(counts) == trace.messages else set()
+    records_by_message = Counter(copy.sent for copy in trace.copies.get(node, ()))  # the send's time identifies it
+    has_all_messages = len(records_by_message) == trace.messages
+    return set(records_by_message.values()) if has_all_messages else set()
 
 
 def _promotions_during_lag(trace: LossTrace) -> Iterator[tuple[str, int]]:
@@ -85,8 +96,12 @@ def _promotions_during_lag(trace: LossTrace) -> Iterator[tuple[str, int]]:
 
 def _lags(trace: LossTrace, slave: LogBounds) -> bool:
     """Return whether a master had reported a longer log between the first send and this report of a slave."""
-    reports = (report for of_node in trace.bounds.values() for report in of_node)
-    return any(one.leads and trace.first_sent <= one.time <= slave.time and one.end > slave.end for one in reports)
+    for reports_of_node in trace.bounds.values():
+        for report in reports_of_node:
+            is_in_period = trace.first_sent <= report.time <= slave.time
+            if report.leads and is_in_period and report.end > slave.end:
+                return True
+    return False
 
 
 _DELAYS: Final = KnownLoss(

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from checkers.node_logs.reading import LogEntry
 from checkers.node_logs.traces import TERMS_DIFFER, LossTrace
@@ -21,7 +21,10 @@ _CONNECTION_CHANGED: Final = re.compile(
 _ROLE_CHANGED: Final = re.compile(r"Change ha to (?P<role>master|slave) success")
 _APPROVED: Final = re.compile(r"SyncStateSet changed from .* to \[(?P<ids>[\d, ]+)\]")
 
-_Line = tuple[re.Match[str], LogEntry]
+
+class _Line(NamedTuple):
+    match: re.Match[str]
+    entry: LogEntry
 
 
 def stale_master_address(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -33,16 +36,25 @@ def stale_master_address(trace: LossTrace) -> Sequence[LogEntry] | None:
     if trace.not_ready_at is None:
         return None
     until = trace.not_ready_at
-    masters = [node for node in trace.logs if _was_master(trace, node, until)]
-    approval = _last_line(trace, masters[0], _APPROVED, until) if len(masters) == 1 else None
-    if approval is None:
+    in_sync_count = _in_sync_count(trace, until)
+    if in_sync_count is None:
         return None
-    approval_match, _ = approval
-    in_sync = approval_match["ids"].split(",")
-    wrong_connections = [lines for node in trace.logs if (lines := _wrong_connection(trace, node, until))]
-    if wrong_connections and len(in_sync) + len(wrong_connections) == len(trace.logs):
+    lines_by_node = [_wrong_connection(trace, node, until) for node in trace.logs]
+    wrong_connections = [lines for lines in lines_by_node if lines]
+    member_count = len(trace.logs)
+    if wrong_connections and in_sync_count + len(wrong_connections) == member_count:
         return wrong_connections[0]
     return None
+
+
+def _in_sync_count(trace: LossTrace, until: int) -> int | None:
+    """Return the size of the last in-sync set that the master logged before the time `until`; None if it logged none,
+    or if there was not exactly one master."""
+    masters = [node for node in trace.logs if _was_master(trace, node, until)]
+    if len(masters) != 1:
+        return None
+    approval = _last_line(trace, masters[0], _APPROVED, until)
+    return None if approval is None else len(approval.match["ids"].split(","))
 
 
 def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
@@ -50,19 +62,29 @@ def moved_epoch(trace: LossTrace) -> Sequence[LogEntry] | None:
     between the replicas' tables of epochs; otherwise None."""
     if trace.outcome != TERMS_DIFFER:
         return None
-    tables = trace.term_starts.values()
+    tables = trace.term_starts.values()  # of each replica: the start offset by epoch
+    distinct_epoch_sets = {frozenset(table) for table in tables}
+    if len(distinct_epoch_sets) != 1:
+        return None
+    (epochs,) = distinct_epoch_sets
     lines: list[LogEntry] = []
-    for epoch in sorted(set[int]().union(*tables)):
-        starts = {table[epoch] for table in tables if epoch in table}
-        if len(starts) == 1:
-            continue
-        by_node = (_beginnings(trace, node, epoch) for node in trace.logs)
-        of_master = next((beginnings for beginnings in by_node if starts <= beginnings.keys()), None)
-        if of_master is None:
-            return None
-        lines += of_master.values()
-    have_same_epochs = len({frozenset(table) for table in tables}) == 1
-    return lines if lines and have_same_epochs else None
+    for epoch in sorted(epochs):
+        start_offsets = {table[epoch] for table in tables}
+        if len(start_offsets) > 1:
+            explaining_lines = _repeated_beginnings(trace, epoch, start_offsets)
+            if not explaining_lines:
+                return None
+            lines += explaining_lines
+    return lines or None
+
+
+def _repeated_beginnings(trace: LossTrace, epoch: int, start_offsets: set[int]) -> list[LogEntry]:
+    """Return the log lines in which a single node began an epoch at each of these offsets; empty if no node did."""
+    for node in trace.logs:
+        lines_by_offset = _beginnings(trace, node, epoch)
+        if start_offsets.issubset(lines_by_offset):
+            return list(lines_by_offset.values())
+    return []
 
 
 def _beginnings(trace: LossTrace, node: str, epoch: int) -> dict[int, LogEntry]:
@@ -74,7 +96,7 @@ def _beginnings(trace: LossTrace, node: str, epoch: int) -> dict[int, LogEntry]:
 def _was_master(trace: LossTrace, node: str, until: int) -> bool:
     """Return whether the last change of role that a node logged before the time `until` made it the master."""
     change = _last_line(trace, node, _ROLE_CHANGED, until)
-    return change is not None and change[0]["role"] == "master"
+    return change is not None and change.match["role"] == "master"
 
 
 def _wrong_connection(trace: LossTrace, node: str, until: int) -> Sequence[LogEntry]:
@@ -84,15 +106,14 @@ def _wrong_connection(trace: LossTrace, node: str, until: int) -> Sequence[LogEn
     connection = _last_line(trace, node, _CONNECTION_CHANGED, until)
     if role is None or connection is None:
         return ()
-    master, role_entry = role
-    _, connection_entry = connection
-    peer = _CONNECTED.search(connection_entry.text)
-    return (role_entry, connection_entry) if peer and peer["host"] != master["host"] else ()
+    master_host = role.match["host"]
+    connected_to = _CONNECTED.search(connection.entry.text)
+    return (role.entry, connection.entry) if connected_to and connected_to["host"] != master_host else ()
 
 
 def _last_line(trace: LossTrace, node: str, pattern: re.Pattern[str], until: int) -> _Line | None:
     """Return a node's last line with the pattern that is certain to precede the given time."""
-    lines = [(match, entry) for time, match, entry in trace.logged(node, pattern) if time + RESOLUTION_NS <= until]
+    lines = [_Line(match, entry) for time, match, entry in trace.logged(node, pattern) if time + RESOLUTION_NS <= until]
     return lines[-1] if lines else None
 
 

@@ -34,49 +34,72 @@ class _LostFiles:
         return copy.sent < self.restarted and any(copy.log_offset in offsets for offsets in self.ranges)
 
 
+@dataclass(frozen=True, slots=True)
+class _RecoveryLine:
+    time: int
+    entry: LogEntry
+    file_offset: int | None  # where the loaded file begins; None if the node has found no files
+
+
 def unsynced_log_folder(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return lines of the starts after power cuts, or None unless each lost message was in a file of the commit log
-    that its master lost because the folder was not synced."""
+    """Recognize messages that were lost because a power cut removed their master's files of the commit log.
+
+    Either the whole log was removed, or a slave's copies show that each message was in a removed file. Return the log
+    lines of the master's restarts as evidence; None for any other loss.
+    """
     if trace.outcome != LOST or trace.cause not in _CAUSES or len(trace.acknowledgers) != 1:
         return None
     (master,) = trace.acknowledgers
-    if master in trace.copies:
+    if master in trace.copies:  # it still has some of the messages
         return None
     losses = list(_lost_files(trace, master))
     for lost in losses:
         if lost.is_whole_log and trace.last_ack < lost.restarted:
             return [lost.line]
-    for copies in trace.copies.values():
-        has_all_messages = len({copy.sent for copy in copies}) >= trace.messages
-        if has_all_messages and all(_was_in_lost_file(copy, losses) for copy in copies):
-            return [lost.line for lost in losses]
+    if any(_were_all_in_lost_files(copies, trace.messages, losses) for copies in trace.copies.values()):
+        return [lost.line for lost in losses]
     return None
 
 
-def _was_in_lost_file(copy: StoredCopy, losses: Sequence[_LostFiles]) -> bool:
-    return any(lost.held(copy) for lost in losses)
+def _were_all_in_lost_files(copies: Sequence[StoredCopy], message_count: int, losses: Sequence[_LostFiles]) -> bool:
+    """Return whether a slave has ``copies`` of all lost messages, each at an offset whose file the master has lost."""
+    distinct_messages = {copy.sent for copy in copies}  # the send's time identifies a message
+    if len(distinct_messages) < message_count:
+        return False
+    return all(any(lost.held(copy) for lost in losses) for copy in copies)
 
 
 def _lost_files(trace: LossTrace, node: str) -> Iterator[_LostFiles]:
+    """Yield what each power cut has removed of a node's commit log."""
     for cut in trace.faults:
         if lost := _files_lost_by(cut, trace, node):
             yield lost
 
 
 def _files_lost_by(cut: TracedFault, trace: LossTrace, node: str) -> _LostFiles | None:
-    """Return what a fault has removed of a node's commit log; None if nothing, or if the node did not start again."""
-    names = cut.lost_names.get(node, ())
-    lost_starts = [int(match["file"]) for match in map(_LOG_FILE.fullmatch, names) if match]
-    if not lost_starts and _LOG_FOLDER not in names:
+    """Return the offset ranges of a node's commit log that a power cut has removed; None if there are none, or if the
+    node did not start again. Log files have one size, and are named by their first offset."""
+    lost_paths = cut.lost_names.get(node, ())
+    lost_offsets = [int(match["file"]) for match in map(_LOG_FILE.fullmatch, lost_paths) if match]
+    if not lost_offsets and _LOG_FOLDER not in lost_paths:
         return None
-    later = [(time, match, entry) for time, match, entry in trace.logged(node, _RECOVERY) if time >= cut.begin]
-    if not later:
+    recovery = _recovery_lines(trace, node, since=cut.begin)
+    if not recovery:
         return None
-    restarted, first_match, line = later[0]
-    loaded_starts = [int(match["file"]) for _, match, _ in later if match["file"]]
-    file_size = math.gcd(*lost_starts, *loaded_starts)  # all files have one size, and are named by their first offset
-    ranges = [range(start, start + file_size) for start in lost_starts]
-    return _LostFiles(ranges, is_whole_log=first_match["file"] is None, restarted=restarted, line=line)
+    loaded_offsets = [line.file_offset for line in recovery if line.file_offset is not None]
+    file_size = math.gcd(*lost_offsets, *loaded_offsets)
+    ranges = [range(offset, offset + file_size) for offset in lost_offsets]
+    first = recovery[0]
+    return _LostFiles(ranges, is_whole_log=first.file_offset is None, restarted=first.time, line=first.entry)
+
+
+def _recovery_lines(trace: LossTrace, node: str, since: int) -> list[_RecoveryLine]:
+    """Return the lines from a time on in which a starting node loaded a file of its commit log, or found none."""
+    return [
+        _RecoveryLine(time, entry, file_offset=int(match["file"]) if match["file"] else None)
+        for time, match, entry in trace.logged(node, _RECOVERY)
+        if time >= since
+    ]
 
 
 UNSYNCED_LOG_FOLDER: Final = KnownLoss(

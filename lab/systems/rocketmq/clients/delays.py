@@ -11,7 +11,7 @@ from nodes.config.values import delay_levels
 
 
 def requested_delay_s(plan: Plan, delay_s: int) -> int:
-    """Return the delay that a producer asks for when the workload wants this one."""
+    """Return the delay that a producer asks for: ``delay_s``, or more if the plan plants that bug to test a check."""
     return delay_s + TIMER_EXCESS_S if ClientFlaw.LATE_TIMER in plan.client_flaws else delay_s  # planted: LATE_TIMER
 
 

@@ -79,12 +79,13 @@ class LocalTransactions:
     async def send_loop(
         self, process: ClientProcess, calls: TransactionCalls, clocks: Clocks, schedule: Iterator[Op]
     ) -> None:
-        """Run a transaction for each send of the schedule, until it ends or the load is stopped."""
+        """Run and record a transaction for each send of the schedule, until it ends or the load is stopped.
+
+        At random, some are rolled back, and some do not tell the broker their end (``is_silent``).
+        """
         context = self._context
         rng = random_stream(context.seed, "transactions", process.thread)
-        earlier, schedule = tee(schedule)
-        self._roll_back_abandoned(process.thread, takewhile(lambda op: op.at_ns < clocks.load.joined_ns, earlier))
-        del earlier  # it would keep every later operation in memory
+        schedule = self._recover_from_kill(process.thread, clocks, schedule)
         async for op in due_operations(clocks.load, schedule, context.tally):
             value = value_of(context.run, process.thread, op.counter)
             commits = rng.random() >= ROLLBACK_SHARE
@@ -97,12 +98,21 @@ class LocalTransactions:
             if commits:
                 count_send(context, completion, op.queue)
 
+    def _recover_from_kill(self, thread: int, clocks: Clocks, schedule: Iterator[Op]) -> Iterator[Op]:
+        """Roll back the open transactions that were due before this worker joined the load in place of a killed one.
+        That reads from ``schedule``, so return an iterator over the whole of it."""
+        lookahead, whole_schedule = tee(schedule)
+        earlier_ops = takewhile(lambda op: op.at_ns < clocks.load.joined_ns, lookahead)
+        self._roll_back_abandoned(thread, earlier_ops)
+        return whole_schedule
+
     def _roll_back_abandoned(self, thread: int, ops: Iterable[Op]) -> None:
         """Roll back the local transactions that a killed worker may have left open in these operations, as an
         application's database would. Otherwise no producer could ever answer their check-backs."""
         for op in ops:
             value = value_of(self._context.run, thread, op.counter)
-            if not self._state.has(Mark.PROMISED, value) and not self._state.has(Mark.ROLLED_BACK, value):
+            is_decided = self._state.has(Mark.PROMISED, value) or self._state.has(Mark.ROLLED_BACK, value)
+            if not is_decided:
                 self._state.add(Mark.ROLLED_BACK, value)
 
     async def _transact(
@@ -110,8 +120,9 @@ class LocalTransactions:
     ) -> Completion:
         """Run one transaction, and return its outcome for the history: send the half message, wait, decide locally, and
         tell the broker. With `is_silent` the broker is not told, and has to ask."""
-        begun = await calls.begin(queue, body_of(value, self._load.message_bytes, noise=self._load.bodies == NOISE))
-        if isinstance(begun, Completion):
+        body = body_of(value, self._load.message_bytes, noise=self._load.bodies == NOISE)
+        begun = await calls.begin(queue, body)
+        if isinstance(begun, Completion):  # the half message has failed
             self._state.add(Mark.ROLLED_BACK, value)
             return begun
         await asyncio.sleep(self._load.transaction_time.s)

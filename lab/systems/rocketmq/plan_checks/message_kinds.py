@@ -29,14 +29,9 @@ LOCK_EXPIRY: Final = Duration.seconds(90)
 
 
 def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield mistakes about flaws and keys that do not fit the workload's kind of messages."""
+    """Yield a mistake for each option of a plan that does not fit its delayed, transactional or ordered messages."""
     load = plan.load
-    for flaw, need in NEED_OF_FLAW.items():
-        if flaw in plan.client_flaws and need not in load.declared.needs:
-            text = f"client flaw {flaw} affects workload {_names_with(need)} only"
-            yield Mistake(text, ("client_flaws",), (WORKLOAD,))
-    if ClientFlaw.CONCURRENT_LISTENER in plan.client_flaws and not load.pushes:
-        yield Mistake(f"client flaw {ClientFlaw.CONCURRENT_LISTENER} affects push consumers only", ("client_flaws",))
+    yield from _client_flaw_mistakes(plan)
     if load.late_clients and (load.traits.is_delayed or load.traits.in_transactions):
         text = f"late clients send plain messages, which workload {load.workload} has not"
         yield Mistake(text, ("load", "late_clients"), (WORKLOAD,))
@@ -46,6 +41,16 @@ def message_kind_mistakes(plan: Plan) -> Iterator[Mistake]:
         yield Mistake(text, ("load", "retries"), (WORKLOAD,))
     if load.traits.in_transactions:
         yield from _check_back_mistakes(plan)
+
+
+def _client_flaw_mistakes(plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake for each planted bug of the clients (flaw) that would have no effect with the plan's load."""
+    for flaw, need in NEED_OF_FLAW.items():
+        if flaw in plan.client_flaws and need not in plan.load.declared.needs:
+            text = f"client flaw {flaw} affects workload {_workloads_that_need(need)} only"
+            yield Mistake(text, ("client_flaws",), (WORKLOAD,))
+    if ClientFlaw.CONCURRENT_LISTENER in plan.client_flaws and not plan.load.pushes:
+        yield Mistake(f"client flaw {ClientFlaw.CONCURRENT_LISTENER} affects push consumers only", ("client_flaws",))
 
 
 def _check_back_mistakes(plan: Plan) -> Iterator[Mistake]:
@@ -62,7 +67,7 @@ def _check_back_mistakes(plan: Plan) -> Iterator[Mistake]:
         )
 
 
-def _names_with(need: ClientNeed) -> str:
+def _workloads_that_need(need: ClientNeed) -> str:
     return workload_names(lambda workload: need in workload.needs)
 
 

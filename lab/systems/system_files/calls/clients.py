@@ -82,15 +82,13 @@ class CallClients(Clients):
         """
         context = self.context
         process = self._processes[thread]
-        # A restarted worker begins above the numbers of the killed one, which took less than one in a microsecond.
-        first_number = clocks.load.joined_ns // 1000 * context.threads + thread.number + 1
-        unique_numbers = itertools.count(first_number, context.threads)
+        unique_numbers = self._unique_numbers(thread, clocks)
         pauses = _Pauses()
         schedule = pauses.remaining(send_schedule(context.plan, context.seed, thread, self._overtime_ns))
         operations: Operations | None = None
         next_node_choice_ns = 0
         async for turn in due_operations(clocks.load, schedule, context.tally):
-            if turn.at_ns >= next_node_choice_ns:
+            if turn.at_ns >= next_node_choice_ns:  # brokers may have been added or removed
                 node = present_brokers(self._nodes, thread.number)[0]
                 next_node_choice_ns = turn.at_ns + MEMBERS_NS
             if operations is None:
@@ -108,8 +106,18 @@ class CallClients(Clients):
             if reply.completion.unknown:
                 operations = None
 
+    def _unique_numbers(self, thread: Thread, clocks: Clocks) -> Iterator[int]:
+        """Return endless numbers that no other thread gets: with 3 threads, the first one gets 1, 4, 7 and so on.
+
+        A restarted worker begins above the numbers of the killed one, which took less than one in a microsecond.
+        """
+        thread_count = self.context.threads
+        joined_us = clocks.load.joined_ns // 1000
+        return itertools.count(start=joined_us * thread_count + thread.number + 1, step=thread_count)
+
     def _operations(self, process: CallProcess, clocks: Clocks, numbers: Iterator[int]) -> Operations:
-        """Start the workload's generator for a new process."""
+        """Start the workload's generator of operations for a new logical process. If the workload has reads, every
+        second client of a broker only reads."""
         rank_at_node = process.thread // len(present_brokers(self._nodes))
         logical_process = LogicalProcess(
             number=process.number,
@@ -139,7 +147,8 @@ async def _read_all(process: CallProcess, nodes: Sequence[Node], reads: FinalRea
                     unread.discard(index)
                     continue
                 error = reply.completion.extras["error"]["text"]
-                if not reply.is_served and not reply.completion.is_refusal:
+                has_answered = reply.is_served or reply.completion.is_refusal
+                if not has_answered:
                     break  # a silent node must not use up the time of the others
         if unread:
             await asyncio.sleep(RETRY_PAUSE_S)

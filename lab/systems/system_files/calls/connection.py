@@ -61,21 +61,25 @@ class NodeConnection:
         kind_after_error = "fail" if operation.name in self._workload.reads else "info"
         try:
             result = await self._thread.call(partial(method, operation, timeout_s), timeout_s + SEND_GRACE_S)
-        except Rejected as rejection:
-            details = fault_text(REJECTED, "request", self._file.masked(str(rejection)))
-            return Reply(Completion("fail", {"error": details}), is_served=True)
-        except NotApplied as error:
-            refusal = self._file.failure(error, method)
-            refusal.is_refusal = is_answer(error.__cause__ or error)
-            return _failed("fail", "NOT_APPLIED", refusal)
         except Exception as error:
-            unexpected = self._file.failure(error, method)
-            return _failed(kind_after_error, unexpected.code, unexpected)
+            return self._reply_to_error(error, method, kind_after_error)
         try:
             return Reply(Completion("ok"), json_copy(result), is_served=True)
         except ValueError as expected:
             wrong = self._file.wrong_result(method, result, str(expected))
             return _failed(kind_after_error, wrong.code, wrong, breaks_contract=True)
+
+    def _reply_to_error(self, error: Exception, method: Callable[..., Any], kind_if_unexpected: str) -> Reply:
+        """Turn an exception of the user's ``method`` into a reply. `Rejected` (the server said no) and `NotApplied` are
+        definite failures. Any other exception gets the given kind: "fail", or "info" for an unknown outcome."""
+        if isinstance(error, Rejected):
+            details = fault_text(REJECTED, "request", self._file.masked(str(error)))
+            return Reply(Completion("fail", {"error": details}), is_served=True)
+        failure = self._file.failure(error, method)
+        if isinstance(error, NotApplied):
+            failure.is_refusal = is_answer(error.__cause__ or error)
+            return _failed("fail", "NOT_APPLIED", failure)
+        return _failed(kind_if_unexpected, failure.code, failure)
 
     async def close(self) -> None:
         """Close the client, whatever it raises, and end its thread."""

@@ -73,7 +73,7 @@ class Operations:
         """
         for _ in range(SKIPS_MAX):
             step = self._resume()
-            self.outcome = Outcome(ok=isinstance(step, Pause))
+            self.outcome = Outcome(ok=isinstance(step, Pause))  # the caller replaces it if it carries the step out
             is_write = isinstance(step, Operation) and step.name not in self._workload.reads
             is_skipped = is_write and self._only_reads
             if not is_skipped:
@@ -94,7 +94,7 @@ class Operations:
         return step
 
     def _place(self) -> str:
-        """Return the file's name, with the line of the last yield."""
+        """Return ``FILE:LINE`` of the innermost yield in the user's file at which the generator is suspended."""
         file = self._workload.file
         place = file.name
         generator = self._generator

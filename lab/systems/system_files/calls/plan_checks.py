@@ -14,8 +14,10 @@ from lab.workload_catalogue.lookup import WORKLOADS
 
 
 def with_default_workload(plan: Plan, file: SystemFile) -> Plan:
-    """Return the plan with the only workload of a system file that cannot send messages, in place of the usual one."""
-    if file.has("client") or not plan.load.declared.is_plain or len(file.workloads) != 1:
+    """If a plan asks for plain messages, and the system file cannot send any but has exactly one workload of its own,
+    return the plan with that workload. Return any other plan unchanged."""
+    can_send_messages = file.has("client")
+    if can_send_messages or not plan.load.declared.is_plain or len(file.workloads) != 1:
         return plan
     (name,) = file.workloads
     clients = DEFAULT_CLIENTS if plan.load.clients == Load().clients else plan.load.clients
@@ -27,13 +29,7 @@ def workload_mistakes(plan: Plan, file: SystemFile) -> Iterator[Mistake]:
     for a mistake in the workload itself."""
     name = plan.load.workload
     if plan.load.sends_messages:
-        if name in file.workloads:
-            place = file.attribute_place("workloads")
-            yield Mistake(f"{place}: {name!r} is the name of a built-in workload; choose another one", WORKLOAD)
-        elif not file.has("client"):
-            choices = " or ".join([*file.workloads, "FILE.py"])
-            lack = f"{file.name}: class System lacks the method client(self, nodes)"
-            yield Mistake(f"{lack}, which workload {name} needs; or use --workload {choices}", WORKLOAD)
+        yield from _built_in_workload_mistakes(name, file)
         return
     workload = file.workload(plan)
     if workload is None:
@@ -45,3 +41,14 @@ def workload_mistakes(plan: Plan, file: SystemFile) -> Iterator[Mistake]:
         each = "a client that writes and one that only reads" if workload.reads else "a client"
         text = f"load.clients = {plan.load.clients}: each node needs {each}, so write {needed} or more"
         yield Mistake(text, ("load", "clients"))
+
+
+def _built_in_workload_mistakes(name: str, file: SystemFile) -> Iterator[Mistake]:
+    """Yield a mistake if a system file reuses the name of this built-in workload, or has no client for its messages."""
+    if name in file.workloads:
+        place = file.attribute_place("workloads")
+        yield Mistake(f"{place}: {name!r} is the name of a built-in workload; choose another one", WORKLOAD)
+    elif not file.has("client"):
+        choices = " or ".join([*file.workloads, "FILE.py"])
+        lack = f"{file.name}: class System lacks the method client(self, nodes)"
+        yield Mistake(f"{lack}, which workload {name} needs; or use --workload {choices}", WORKLOAD)

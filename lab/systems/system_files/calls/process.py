@@ -44,14 +44,12 @@ class CallProcess(RecordedProcess):
     ) -> Reply:
         """Carry out an operation through a node, and record it. ``schedule`` has further fields for its invocation.
         Raises SetupError after a mistake in the workload, which ends the run."""
-        if self._connection is None or self._connection.node is not node:
-            self.drop_client()
-            self._connection = NodeConnection(self._workload, node)
+        connection = self._connection_to(node)
         fields = _event_fields(node, operation, round_number)
         value = [operation.name, json_copy(operation.value)]
         self.invoke(CALL, value, **fields, **schedule)
         try:
-            reply = await self._connection.invoke(operation, self.context.plan.load.operation_timeout.s)
+            reply = await connection.invoke(operation, self.context.plan.load.operation_timeout.s)
         except asyncio.CancelledError:
             error = fault_text("CANCELLED", "lab", "the run was stopped")
             self.complete(CALL, value, Completion("info", {"error": error}), **fields)
@@ -61,13 +59,26 @@ class CallProcess(RecordedProcess):
             value = [operation.name, reply.result]
         self.complete(CALL, value, reply.completion, **fields)
         self._count(reply, is_read=is_read)
+        self._check_reply(operation, reply)
+        return reply
+
+    def _connection_to(self, node: Node) -> NodeConnection:
+        """Return the present connection if it leads to this node; otherwise replace it with a new one."""
+        if self._connection is None or self._connection.node is not node:
+            self.drop_client()
+            self._connection = NodeConnection(self._workload, node)
+        return self._connection
+
+    def _check_reply(self, operation: Operation, reply: Reply) -> None:
+        """After a failure, drop the connection, and raise SetupError if the workload's code is to blame: its result is
+        not allowed, or the error looks like a bug in an operation that has never worked."""
         if reply.failure is None:
             self._served.add(operation.name)
-            return reply
+            return
         self.drop_client()
-        if reply.breaks_contract or (reply.failure.is_mistake and operation.name not in self._served):
+        has_ever_worked = operation.name in self._served
+        if reply.breaks_contract or (reply.failure.is_mistake and not has_ever_worked):
             raise SetupError(str(reply.failure))
-        return reply
 
     def drop_client(self) -> None:
         """Close the connection in the background, so that the next call opens a new one."""

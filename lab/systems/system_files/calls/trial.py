@@ -44,8 +44,28 @@ class OperationsTrial:
         """Run `TURNS` steps of the workload at one node, and return how many writes succeeded. Raises
         CallFailedError."""
         workload = self._calls.workload
+        operations = Operations(workload, self._new_process())
+        connection = self._calls.connection(node)
+        changes = 0
+        try:
+            for _ in range(TURNS):
+                step = operations.next_step()
+                if not isinstance(step, Operation):
+                    continue
+                reply = await connection.invoke(step, TIMEOUT_S)
+                if reply.failure is not None:
+                    raise reply.failure
+                operations.outcome = Outcome(reply.is_ok, reply.result)
+                if reply.is_ok and step.name not in workload.reads:
+                    changes += 1
+        finally:
+            await connection.close()
+        return changes
+
+    def _new_process(self) -> LogicalProcess:
+        """Return a logical client that may read and write, with a new number that is also its random seed."""
         number = next(self._numbers)
-        process = LogicalProcess(
+        return LogicalProcess(
             number=number,
             random=Random(number),
             only_reads=False,
@@ -54,17 +74,3 @@ class OperationsTrial:
             clock=self._clock,
             unused_numbers=self._numbers,
         )
-        operations = Operations(workload, process)
-        connection = self._calls.connection(node)
-        changes = 0
-        try:
-            for _ in range(TURNS):
-                if isinstance(step := operations.next_step(), Operation):
-                    reply = await connection.invoke(step, TIMEOUT_S)
-                    if reply.failure is not None:
-                        raise reply.failure
-                    operations.outcome = Outcome(reply.is_ok, reply.result)
-                    changes += reply.is_ok and step.name not in workload.reads
-        finally:
-            await connection.close()
-        return changes

@@ -32,13 +32,13 @@ class FileWorkload:
         self.file = file
         self.digest = digest_of(file.source)
         self.instance: Any = file.call_now("__init__", definition) if callable(definition) else definition
-        model = self._member("model", None)
+        model = self._attribute("model", None)
         self.model: Any = file.call_now("model", model) if isinstance(model, type) else model
         if mistakes := [*self._method_mistakes(), *self._model_mistakes(), *self._attribute_mistakes()]:
             raise PlanError("\n  ".join(mistakes))
-        self.reads: tuple[str, ...] = tuple(sorted(self._member("reads", ())))
-        self.topic: str = self._member("topic", "")
-        self.settings = {key: property_text(value) for key, value in self._member("settings", {}).items()}
+        self.reads: tuple[str, ...] = tuple(sorted(self._attribute("reads", ())))
+        self.topic: str = self._attribute("topic", "")
+        self.settings = {key: property_text(value) for key, value in self._attribute("settings", {}).items()}
 
     @property
     def own_model(self) -> Any:
@@ -47,7 +47,7 @@ class FileWorkload:
 
     def has(self, method: str) -> bool:
         """Return whether the workload has an optional method."""
-        return callable(self._member(method, None))
+        return callable(self._attribute(method, None))
 
     def traits(self, settings: Mapping[str, str]) -> ModelTraits:
         """Return what the checks must know about a run with these settings. Raises PlanError."""
@@ -60,7 +60,7 @@ class FileWorkload:
         name = type(self.model).__name__ if is_own else self.model
         return ModelTraits(name=name, is_own=is_own, reads=self.reads, disclaimer=disclaimer)
 
-    def _member(self, name: str, default: Any) -> Any:
+    def _attribute(self, name: str, default: Any) -> Any:
         """Return an attribute of the user's workload, or the default. Raises PlanError if reading it fails."""
         return self.file.call_now(name, lambda: getattr(self.instance, name, default))
 
@@ -73,11 +73,12 @@ class FileWorkload:
         async."""
         present = {name: arguments for name, arguments in OPTIONAL_METHODS.items() if self.has(name)}
         yield from self.file.signature_mistakes(self.instance, {**METHODS, **present})
-        operations = self._member("operations", None)
+        operations = self._attribute("operations", None)
         if inspect.iscoroutinefunction(operations) or inspect.isasyncgenfunction(operations):
             yield f"{self.file.place(operations)}: operations() talks to no node and cannot be async"
 
     def _model_mistakes(self) -> Iterator[str]:
+        """Yield a message if the workload's model is missing, has wrong methods, or names no built-in model."""
         from checkers.linearizability.models import NAMES  # imported late, since most plans have no model
 
         if self.model is None:
@@ -88,13 +89,14 @@ class FileWorkload:
             yield f"{self._place('model')}: unknown model {short(self.model)}{nearest(self.model, NAMES)}"
 
     def _attribute_mistakes(self) -> Iterator[str]:
-        reads = self._member("reads", ())
+        """Yield a message for each of the workload's attributes `reads`, `topic` and `settings` that is invalid."""
+        reads = self._attribute("reads", ())
         if not isinstance(reads, set | frozenset | list | tuple) or not all(isinstance(name, str) for name in reads):
             yield f'{self._place("reads")}: reads must be a set of names, such as {{"read"}}'
-        topic = self._member("topic", "")
+        topic = self._attribute("topic", "")
         if not isinstance(topic, str) or not re.fullmatch(r"[\w.:-]{0,127}", topic, re.ASCII):
             yield f"{self._place('topic')}: topic must be a string of letters, digits, '_', '.', ':' and '-'"
-        settings = self._member("settings", {})
+        settings = self._attribute("settings", {})
         if not isinstance(settings, Mapping) or not all(_is_setting(*entry) for entry in settings.items()):
             yield f"{self._place('settings')}: settings must be a dictionary of strings, numbers and booleans"
 
@@ -109,8 +111,9 @@ def workload_in_file(plan: Plan) -> FileWorkload:
     A checked plan has the digest of the file, and keeps that content although the file is edited during its run.
     """
     path = Path(plan.load.workload).absolute()
-    if (workload := _loaded.get((path, plan.versions.get(WORKLOAD_DIGEST_KEY, "")))) is not None:
-        return workload
+    checked_digest = plan.versions.get(WORKLOAD_DIGEST_KEY, "")
+    if (path, checked_digest) in _loaded:
+        return _loaded[path, checked_digest]
     source = source_of(path, "workload file")
     key = (path, digest_of(source))
     if key not in _loaded:
