@@ -22,7 +22,7 @@ class ActiveFaults:
     def __init__(self) -> None:
         self._cuts: dict[str, frozenset[tuple[str, str]]] = {}
         self._nodes_of_fault: dict[str, list[str]] = {}
-        self._lines: dict[str, Mapping[tuple[str, str], Impairment]] = {}
+        self._impairments: dict[str, Mapping[tuple[str, str], Impairment]] = {}
         self._conditions: dict[tuple[str, str], object] = {}  # by fault and node
         self.skips_missed = False
         """Whether faults leave out the targets that are down, and are skipped if they have no occasion."""
@@ -73,18 +73,18 @@ class ActiveFaults:
 
     def worsen(self, fault_id: str, lines: Mapping[tuple[str, str], Impairment]) -> None:
         """Remember how this fault impairs the links of these ordered pairs."""
-        self._lines[fault_id] = lines
+        self._impairments[fault_id] = lines
         self.generation += 1
 
     def mend(self, fault_id: str) -> None:
         """Forget this fault's impairments of links, such as delay or loss, if it has any."""
-        if self._lines.pop(fault_id, None) is not None:
+        if self._impairments.pop(fault_id, None) is not None:
             self.generation += 1
 
     def line(self, pair: tuple[str, str], without: str = "") -> Impairment:
         """Return the combined delay, loss etc. that the active faults put on a link, except the fault ``without``."""
         combined = UNIMPAIRED
-        for fault_id, impairment_by_link in self._lines.items():
+        for fault_id, impairment_by_link in self._impairments.items():
             if fault_id != without:
                 combined = combined.then(impairment_by_link.get(pair, UNIMPAIRED))
         return combined
@@ -102,9 +102,12 @@ class ActiveFaults:
         return [fault_id for fault_id, nodes in self._nodes_of_fault.items() if node in nodes]
 
     def later_faults(self, fault_id: str, node: str) -> list[str]:
-        """Ids of the active faults that affected this node after this fault did, oldest first: they heal it later."""
+        """Return the ids of the active faults that hit a node after this fault did, oldest first. If this fault is not
+        on the node, return all that are."""
         on_node = self.faults_on(node)
-        return on_node[on_node.index(fault_id) + 1 :] if fault_id in on_node else on_node
+        if fault_id not in on_node:
+            return on_node
+        return on_node[on_node.index(fault_id) + 1 :]
 
     def set_condition(self, fault_id: str, node: str, how: object) -> None:
         """Remember how this fault wants a node's clock, disk or share of its machine to be."""
@@ -115,12 +118,16 @@ class ActiveFaults:
         self._conditions.pop((fault_id, node), None)
 
     def conditions(self, node: str, kind: type[Condition]) -> list[Condition]:
-        """The conditions of one type that active faults have set for the node, oldest first."""
-        return [how for (_, whose), how in self._conditions.items() if whose == node and isinstance(how, kind)]
+        """Return the states of one type, such as a clock's offset, that active faults set for a node, oldest first."""
+        return [
+            condition
+            for (_fault_id, affected_node), condition in self._conditions.items()
+            if affected_node == node and isinstance(condition, kind)
+        ]
 
     def active(self) -> list[str]:
-        """Ids of all faults that still intend something, oldest first."""
-        return list(dict.fromkeys([*self._cuts, *self._nodes_of_fault, *self._lines]))
+        """Return the id of each fault that still cuts links, affects nodes or impairs links."""
+        return list(dict.fromkeys([*self._cuts, *self._nodes_of_fault, *self._impairments]))
 
     # The names of these methods in earlier releases:
     hurt = add_nodes

@@ -50,15 +50,8 @@ class Alter:
             requests = await admin.requests(self._change)
             begun_ns = world.now_ns()
             watch = InterferenceWatch(world)
-            watching = asyncio.ensure_future(watch.run())
-            try:
-                for request in requests:
-                    attempt = _Attempt(world, admin, request, brokers)
-                    await attempt.carry_out(watch)
-                    if not attempt.is_confirmed:
-                        break
-            finally:
-                watching.cancel()
+            attempt = await _carry_out_requests(world, admin, requests, brokers, watch)
+        request = attempt.request
         self._proof, outcome = attempt.outcome(watch.reason)
         recorded = {"change": request.change.value, "topic": request.topic, "value": request.value}
         what = f"asked to {request.text}; {outcome}"
@@ -78,6 +71,23 @@ class Alter:
         """Return a proof that always holds, since nothing was to be healed."""
         del world
         return Proof.of(True)
+
+
+async def _carry_out_requests(
+    world: World, admin: TopicAdmin, requests: Sequence[TopicRequest], brokers: Sequence[str], watch: InterferenceWatch
+) -> _Attempt:
+    """Send the requests in turn until the brokers fail to confirm one, and return the last attempt. Meanwhile ``watch``
+    looks out for other faults and exits of nodes."""
+    watching = asyncio.ensure_future(watch.run())
+    try:
+        for request in requests:
+            attempt = _Attempt(world, admin, request, brokers)
+            await attempt.carry_out(watch)
+            if not attempt.is_confirmed:
+                break
+    finally:
+        watching.cancel()
+    return attempt
 
 
 async def _await_brokers(world: World, admin: TopicAdmin) -> Sequence[str]:
@@ -114,23 +124,28 @@ class _Attempt:
 
         Once `watch` has seen another fault or a node's exit, the brokers that still answer get only a short time.
         """
-        patience = self.world.patience
-        clock = asyncio.get_running_loop().time
-        deadline = clock() + max(patience.member_s, patience.start_s)
+        timeouts = self.world.patience
+        now_s = asyncio.get_running_loop().time
+        deadline = now_s() + max(timeouts.member_s, timeouts.start_s)
         await self._send()
         while True:
             await self._read_back()
             is_disturbed = watch.has_seen()
-            answers_agree = set(self.values.values()) == {self.request.value}
-            is_silence_excused = is_disturbed and not self.failure
-            self.is_confirmed = answers_agree and (not self.silent or is_silence_excused)
+            self.is_confirmed = self._brokers_confirm(is_disturbed=is_disturbed)
             if is_disturbed:
-                deadline = min(deadline, clock() + patience.refuse_s)
-            if self.is_confirmed or clock() >= deadline:
+                deadline = min(deadline, now_s() + timeouts.refuse_s)
+            if self.is_confirmed or now_s() >= deadline:
                 return
-            await asyncio.sleep(PAUSE_POLLS * patience.poll_s)
+            await asyncio.sleep(PAUSE_POLLS * timeouts.poll_s)
             if self.failure and not watch.has_seen():
                 await self._send()
+
+    def _brokers_confirm(self, *, is_disturbed: bool) -> bool:
+        """Return whether all brokers report the requested value. Some may stay silent if the request was accepted and
+        another fault or a node's exit has disturbed the cluster."""
+        answers_agree = set(self.values.values()) == {self.request.value}
+        is_silence_excused = is_disturbed and not self.failure
+        return answers_agree and (not self.silent or is_silence_excused)
 
     def outcome(self, interference: str) -> tuple[Proof, str]:
         """Return the proof that the brokers have carried out the request, and its outcome in words.
@@ -183,9 +198,10 @@ class _Attempt:
 def _parse_alter(request: Request) -> FaultSpec:
     """Return the step for a text such as ``alter:limit``, whose target word names the change."""
     known = [change.value for change in TopicChange]
-    if request.word not in known:
-        raise unknown_word(request.text, "change", request.word, known)
-    return request.spec(lambda asked: Alter(asked, TopicChange(request.word)), names=())
+    change_name = request.word
+    if change_name not in known:
+        raise unknown_word(request.text, "change", change_name, known)
+    return request.spec(lambda argument_text: Alter(argument_text, TopicChange(change_name)), names=())
 
 
 ALTER_KIND: Final = Kind(

@@ -31,23 +31,23 @@ class Block:
     def __init__(self, asked: str, port: int, *, word: str) -> None:
         self.asked = asked
         self._port = port
-        self._word = word
+        self._target_selector = word
         self._fault_id = ""
         self._pairs: frozenset[Pair] = frozenset()
 
     def hosts_among(self, world: World, roles: Mapping[str, RoleReport], rng: Random) -> tuple[str, ...]:
         """Return the targets' hosts. Raises FaultError for fewer than two, and if none of them listens at the port."""
-        hosts = tuple(dict.fromkeys(roles[node].host for node in resolve(self._word, roles, rng)))
+        hosts = tuple(dict.fromkeys(roles[node].host for node in resolve(self._target_selector, roles, rng)))
         if len(hosts) < 2:
-            raise FaultError(f"{self._word} is one node, and a port is blocked between several")
+            raise FaultError(f"{self._target_selector} is one node, and a port is blocked between several")
         if not any(_port_filter(world).listens(host, self._port) for host in hosts):
             raise FaultError(f"none of {', '.join(hosts)} listens at port {self._port}")
         return hosts
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Block the port. Raises FaultError."""
+        """Choose the target hosts, and drop their packets to each other's port. Raises FaultError."""
         ports = _port_filter(world)
-        roles = await roles_for(self._word, world)
+        roles = await roles_for(self._target_selector, world)
         hosts = self.hosts_among(world, roles, world.rng)
         self._fault_id = fault_id
         self._pairs = frozenset(permutations(hosts, 2))
@@ -75,6 +75,7 @@ class Block:
         silent: list[Pair] = []
 
         async def all_are_answered() -> bool:
+            """Try to connect between the pairs of hosts, and keep those without an answer in `silent`."""
             pairs = self._uncut_pairs(world)
             answered = await self._answered(world, pairs)
             silent[:] = [pair for pair in pairs if pair not in answered]

@@ -64,16 +64,17 @@ class AddGroup(_GroupChange):
     kind = "add-group"
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Create the topic. Raises FaultError if the group has it already."""
+        """Create the topic on this group of brokers. Raises FaultError if the group has it already."""
         del fault_id
+        group_name = self.asked
         groups = self._groups(world)
         begun_ns = world.now_ns()
-        if groups.is_used(self.asked):
-            raise FaultError(f"{self.asked} has the topic already")
-        with noting_steps(*groups.nodes(self.asked)) as steps:
-            steps.append(f"began to create the topic on {self.asked}")
-            what = await groups.open(self.asked)
-        return Done(tuple(groups.nodes(self.asked)), what, world.now_ns(), t_begun_ns=begun_ns)
+        if groups.is_used(group_name):
+            raise FaultError(f"{group_name} has the topic already")
+        with noting_steps(*groups.nodes(group_name)) as steps:
+            steps.append(f"began to create the topic on {group_name}")
+            description = await groups.open(group_name)
+        return Done(tuple(groups.nodes(group_name)), description, world.now_ns(), t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """The name servers route sends to the group."""
@@ -87,32 +88,38 @@ class RemoveGroup(_GroupChange):
 
     def __init__(self, asked: str) -> None:
         super().__init__(asked)
-        self._closed = Proof.of(False)
+        self._read_only_proof = Proof.of(False)
 
     async def inject(self, world: World, fault_id: str) -> Done:
-        """Close the group, wait until it is empty, and stop it. Raises FaultError if it is not in use, and LeverError
-        if its messages are not consumed."""
+        """Make a group of brokers read-only, wait until its messages are consumed, and stop its nodes. Raises
+        FaultError if it is not in use, and LeverError if its messages are not consumed."""
+        group_name = self.asked
         groups = self._groups(world)
         begun_ns = world.now_ns()
-        if not groups.is_used(self.asked) or world.endings is None:
-            raise FaultError(f"{self.asked} is not in use")
-        nodes = groups.nodes(self.asked)
+        if not groups.is_used(group_name) or world.endings is None:
+            raise FaultError(f"{group_name} is not in use")
+        nodes = groups.nodes(group_name)
         check_removal_allowed(world, *nodes)
         with noting_steps(*nodes) as steps:
-            steps.append(f"began to revoke the write permission of {self.asked}")
-            steps[-1] = await groups.close(self.asked)
-            self._closed = await self._prove_routes(world, READ_ONLY)
-            if reason := self._closed.evidence.get("reason"):
-                raise FaultError(f"{self.asked} was not closed: {reason}")
-            steps.append(await groups.await_consumed(self.asked))
+            await self._make_read_only(world, group_name, steps)
+            steps.append(await groups.await_consumed(group_name))
             for node in reversed(nodes):
                 if world.processes.state(node) is NodeState.RUNNING:
                     steps.append(await world.endings.terminate(node, world.patience.end_s, fault_id))
         return Done(tuple(nodes), "; ".join(steps), world.now_ns(), t_begun_ns=begun_ns)
 
+    async def _make_read_only(self, world: World, group_name: str, steps: list[str]) -> None:
+        """Revoke a group's write permission, and describe that in ``steps``. Raises FaultError unless the name servers
+        then list the group as read-only."""
+        steps.append(f"began to revoke the write permission of {group_name}")  # stays if the next call fails
+        steps[-1] = await self._groups(world).close(group_name)
+        self._read_only_proof = await self._prove_routes(world, READ_ONLY)
+        if reason := self._read_only_proof.evidence.get("reason"):
+            raise FaultError(f"{group_name} was not closed: {reason}")
+
     async def prove_injected(self, world: World) -> Proof:
         """The name servers have listed the group as read-only, and now do not list it."""
-        return await self._prove_routes(world, ABSENT, routes_before_the_stop=self._closed.evidence["routes"])
+        return await self._prove_routes(world, ABSENT, routes_before_the_stop=self._read_only_proof.evidence["routes"])
 
 
 def _parse_add_group(request: Request) -> FaultSpec:

@@ -44,18 +44,26 @@ class WorkerConsumers:
     def order(self, members: Sequence[Member]) -> None:
         """Store the wanted state of these consumers (whether they consume, and their filters) as newly numbered orders,
         and send all current orders to the workers."""
-        self._refiltered.update(one.thread for one in members if one.labels != self._members[one.thread].labels)
-        self._members.update((member.thread, member) for member in members)
-        number = 1 + max((order.number for order in self._orders.values()), default=0)
         for member in members:
-            self._orders[member.thread] = MemberOrder(
-                number=number,
-                consumes=member.duty is Duty.CONSUMING,
-                labels=() if member.duty is Duty.SPARE else member.labels or (),
-                rebinds=self._has_bindings and member.thread in self._refiltered,
-                unserved=self._unserved_queues(member),
-            )
+            has_new_filter = member.labels != self._members[member.thread].labels
+            if has_new_filter:
+                self._refiltered.add(member.thread)
+        self._members.update({member.thread: member for member in members})
+        last_number = max((order.number for order in self._orders.values()), default=0)
+        for member in members:
+            self._orders[member.thread] = self._order_for(member, last_number + 1)
         self._pool.send(OrderMembers(dict(self._orders)))
+
+    def _order_for(self, member: Member, number: int) -> MemberOrder:
+        """Return the command that tells a worker whether this consumer shall run, and which labels it shall filter for.
+        Once its filter has changed, it must also renew its queue's bindings, if the system has any."""
+        return MemberOrder(
+            number=number,
+            consumes=member.duty is Duty.CONSUMING,
+            labels=() if member.duty is Duty.SPARE else member.labels or (),
+            rebinds=self._has_bindings and member.thread in self._refiltered,
+            unserved=self._unserved_queues(member),
+        )
 
     def presence(self, member: Member) -> Presence | None:
         """Return whether a consumer is starting, has joined or has left; None until its worker reports on its last

@@ -21,50 +21,53 @@ class RunningMember:
         self.thread = thread
         self._work = work
         self._process = work.process
-        self._newest = MemberOrder(consumes=not thread.is_spare)
-        self._obeyed = self._newest
+        self._newest_order = MemberOrder(consumes=not thread.is_spare)
+        self._applied_order = self._newest_order
 
     @property
     def consumes(self) -> bool:
         """Whether it is meant to be in its group."""
-        return self._newest.consumes
+        return self._newest_order.consumes
 
     def take(self, order: MemberOrder) -> None:
         """Store an order to start, stop or change the consumer, and make it leave its group first. Old orders are
         ignored."""
-        if order.number > self._newest.number:
-            self._newest = order
+        if order.number > self._newest_order.number:
+            self._newest_order = order
             self._process.membership.leaving.set()
 
     def report(self) -> MemberReport:
         """Return the number of the last order carried out, and whether the consumer is starting, has joined or has
         left."""
-        if not self._obeyed.consumes:
-            return MemberReport(self._obeyed.number, Presence.LEFT)
+        if not self._applied_order.consumes:
+            return MemberReport(self._applied_order.number, Presence.LEFT)
         has_joined = self._process.membership.has_joined
-        return MemberReport(self._obeyed.number, Presence.JOINED if has_joined else Presence.STARTING)
+        return MemberReport(self._applied_order.number, Presence.JOINED if has_joined else Presence.STARTING)
 
     async def run(self, clock: LoadClock) -> None:
         """Run the consumer or keep it stopped, as the newest order says, and start over at each order until the load
         ends."""
         while not clock.stopped.is_set():
-            order = self._obeyed = self._newest
+            order = self._applied_order = self._newest_order
             self._process.membership = Membership(is_absence=not order.consumes, must_rebind=order.rebinds)
             if order.number:  # 0 is the initial state, which changes nothing
-                self._begin(order)
+                self._apply_order(order)
             if order.consumes:
                 await self._work.run()
             await self._process.membership.await_end(clock)
 
-    def _begin(self, order: MemberOrder) -> None:
-        """Go on as a new process with a new client and the order's filter, and record that."""
+    def _apply_order(self, order: MemberOrder) -> None:
+        """Carry out a command to start, stop or change the consumer: replace its client, set its filter (labels) on the
+        load's first topic, and record the change in the history."""
         process = self._process
-        topics = routes_of(process.context.plan.load).first_topics
+        filtered_topics = routes_of(process.context.plan.load).first_topics
         process.retire()
-        process.subscriptions = tuple(
-            msgspec.structs.replace(one, labels=order.labels) if one.topic in topics else one
-            for one in process.subscriptions
-        )
+        subscriptions = []
+        for subscription in process.subscriptions:
+            if subscription.topic in filtered_topics:
+                subscription = msgspec.structs.replace(subscription, labels=order.labels)
+            subscriptions.append(subscription)
+        process.subscriptions = tuple(subscriptions)
         change = MemberChange(
             thread=process.thread,
             group=process.group,

@@ -45,7 +45,10 @@ class _Call(msgspec.Struct):
     round: int = 0
 
     def operation(self) -> Operation:
-        return Operation(*self.value, key=int(self.key) if self.key and self.key_is_number else self.key)
+        """Return the recorded call as an operation. A numeric key was stored as a string, and is restored."""
+        name, argument = self.value
+        key = int(self.key) if self.key and self.key_is_number else self.key
+        return Operation(name, argument, key=key)
 
 
 def key_suffix(run: str) -> str:
@@ -55,23 +58,29 @@ def key_suffix(run: str) -> str:
 
 def needed_reads(journals: Iterable[Path], model: ModelTraits) -> list[Operation]:
     """Return the reads that fetch the final state: each distinct read in the journals, and one for each key that was
-    only written. In key-value models, a call with ``[key, value]`` needs the read ``[key, None]``."""
+    only written."""
     if not model.reads:
         return []
-    reads: dict[bytes, Operation] = {}
-    keys: dict[str | int | None, None] = {}
-    for call in _calls(journals):
-        if call.type != "invoke":
-            continue
-        operation = call.operation()
-        keys[operation.key] = None
-        if model.name in _MODELS_WITH_PAIRS and isinstance(operation.value, list) and operation.value:
-            operation = Operation(model.reads[0], [operation.value[0], None], key=operation.key)
-        if operation.name in model.reads:
-            reads[msgspec.json.encode(operation)] = operation
-    example = next(iter(reads.values()), Operation(model.reads[0]))
-    read_keys = {read.key for read in reads.values()}
-    return [*reads.values(), *(replace(example, key=key) for key in keys if key not in read_keys)]
+    distinct_reads: dict[bytes, Operation] = {}  # by their JSON
+    used_keys: dict[str | int | None, None] = {}  # an ordered set
+    operations = (call.operation() for call in _calls(journals) if call.type == "invoke")
+    for operation in operations:
+        used_keys[operation.key] = None
+        read = _as_read(operation, model)
+        if read is not None:
+            distinct_reads[msgspec.json.encode(read)] = read
+    reads = list(distinct_reads.values())
+    template = reads[0] if reads else Operation(model.reads[0])
+    read_keys = {read.key for read in reads}
+    return reads + [replace(template, key=key) for key in used_keys if key not in read_keys]
+
+
+def _as_read(operation: Operation, model: ModelTraits) -> Operation | None:
+    """Return an operation if it is a read, and otherwise None. In key-value models, any call with ``[key, value]``
+    becomes the read ``[key, None]``."""
+    if model.name in _MODELS_WITH_PAIRS and isinstance(operation.value, list) and operation.value:
+        return Operation(model.reads[0], [operation.value[0], None], key=operation.key)
+    return operation if operation.name in model.reads else None
 
 
 def final_results(journals: Iterable[Path]) -> list[tuple[Operation, Any]]:
@@ -84,7 +93,8 @@ def final_results(journals: Iterable[Path]) -> list[tuple[Operation, Any]]:
         if call.round and call.type == "invoke":
             read = call.operation()
         elif call.round and call.type == "ok":
-            results[msgspec.json.encode(read)] = (read, call.value[1])
+            _name, result = call.value
+            results[msgspec.json.encode(read)] = (read, result)
     return list(results.values())
 
 
