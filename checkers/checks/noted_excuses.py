@@ -10,7 +10,7 @@ from checkers.excuses import LISTED, Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
 from checkers.verdict import Anomaly, Record, Severity
 
-_FINDINGS: Final = {
+_FINDING_TYPES_BY_EXCUSE: Final = {
     ExcuseKind.NODE_EXIT: ("supervised-exit", "exit-of-a-hurt-node"),
     ExcuseKind.RETRY: ("retry-duplicate",),
     ExcuseKind.NO_PROMISE: (
@@ -34,7 +34,7 @@ _SOURCES: Final = {
 def noted_excuses(facts: Facts, record: Record) -> Iterator[Excuse]:
     """Yield an excuse for each type of finding that a check tolerated as a note, such as a duplicate after a retry."""
     notes = [anomaly for anomaly in record.anomalies if anomaly.severity is Severity.NOTE and anomaly.ops]
-    for kind, findings in _FINDINGS.items():
+    for kind, findings in _FINDING_TYPES_BY_EXCUSE.items():
         for finding in findings:
             examples = [note for note in notes if note.type == finding]
             if examples:
@@ -42,7 +42,10 @@ def noted_excuses(facts: Facts, record: Record) -> Iterator[Excuse]:
 
 
 def _excuse_for(facts: Facts, record: Record, kind: ExcuseKind, examples: list[Anomaly]) -> Excuse:
-    """Return the excuse for all notes of one type in a record. The `examples` of them give its evidence and time."""
+    """Summarize the findings of one type that a check tolerated, such as "3 × retry-duplicate", as an `Excuse`.
+
+    The record counts all of them, but keeps only some `examples`. These give the evidence and the span of time.
+    """
     finding = examples[0].type
     count = record.counts.get(f"{finding} (note)", len(examples))
     events = sorted(set(chain.from_iterable(note.ops for note in examples)))

@@ -21,17 +21,17 @@ from checkers.history.rare_operations import Operation, operations_of
 from checkers.verdict import Anomaly, Findings
 
 FORGOTTEN: Final = "forgotten-acknowledgement"
-LATE_NS: Final = 60_000_000_000
+UNANSWERED_ACK_DELAY_NS: Final = 60_000_000_000
 """For so long an acknowledgement without an answer may still take effect."""
 
 
 class _Delivery(NamedTuple):
-    """A message that a group got: the server delivered it between the events `made_after` and `received`."""
+    """A message that a group got: the server delivered it between the events `delivered_after` and `received`."""
 
     value: str
     position: int
     received: int
-    made_after: int
+    delivered_after: int
 
 
 def has_confirmed_acknowledgements(history: History) -> bool:
@@ -45,48 +45,69 @@ def has_confirmed_acknowledgements(history: History) -> bool:
 def judge_acknowledgements(facts: Facts, findings: Findings) -> None:
     """Report each message that a group got again although it had a confirmed acknowledgement."""
     history = facts.history
-    by_place: dict[tuple[str, str], list[Operation]] = {}
+    acks_by_group_and_queue: dict[tuple[str, str], list[Operation]] = {}
     for ack in operations_of(history, "ack"):
-        by_place.setdefault((ack.field("group"), ack.field("queue")), []).append(ack)
-    findings.counts["acknowledgements"] = sum(map(len, by_place.values()))
-    for (group, queue), acks in by_place.items():
+        acks_by_group_and_queue.setdefault((ack.field("group"), ack.field("queue")), []).append(ack)
+    findings.counts["acknowledgements"] = sum(map(len, acks_by_group_and_queue.values()))
+    for (group, queue), acks in acks_by_group_and_queue.items():
         excuses = ProgressExcuses(facts, queue)
-        for ack, made_after, delivery in _forgotten(history, group, queue, acks):
-            again = Redelivery(
-                asked=ack.invoked.time,
-                confirmed=history.time_of(ack.ops[-1]),
-                made_after=history.time_of(made_after),
-                received=history.time_of(delivery),
-            )
-            severity, reason = excuses.judge(again)
-            text = (
-                f"group {group} got {ack.argument} again at {seconds_text(again.received)}; the server had confirmed "
-                f"its acknowledgement at {seconds_text(again.confirmed)}{reason}"
-            )
-            ops = (*ack.ops, delivery)
-            findings.found(Anomaly(FORGOTTEN, severity, text, queue, values=(ack.argument,), ops=ops, core=ops))
+        for ack, delivery in _forgotten_acks(history, group, queue, acks):
+            findings.found(_forgotten_anomaly(history, group, queue, ack, delivery, excuses))
 
 
-def _forgotten(history: History, group: str, queue: str, acks: list[Operation]) -> Iterator[tuple[Operation, int, int]]:
-    """Yield the confirmed acknowledgements whose message was delivered again, each with the two events between which
-    that happened. A redelivery does not count if an acknowledgement of an older message can explain it."""
+def _forgotten_anomaly(
+    history: History, group: str, queue: str, ack: Operation, delivery: _Delivery, excuses: ProgressExcuses
+) -> Anomaly:
+    """Return the finding for a message that was delivered again after its confirmed `ack`. The `excuses` (faults that
+    may have erased the acknowledgement) decide its severity."""
+    redelivery = Redelivery(
+        ack_sent_ns=ack.invoked.time,
+        ack_confirmed_ns=history.time_of(ack.ops[-1]),
+        delivered_after_ns=history.time_of(delivery.delivered_after),
+        received_ns=history.time_of(delivery.received),
+    )
+    severity, reason = excuses.judge(redelivery)
+    text = (
+        f"group {group} got {ack.argument} again at {seconds_text(redelivery.received_ns)}; the server had confirmed "
+        f"its acknowledgement at {seconds_text(redelivery.ack_confirmed_ns)}{reason}"
+    )
+    ops = (*ack.ops, delivery.received)
+    return Anomaly(FORGOTTEN, severity, text, queue, values=(ack.argument,), ops=ops, core=ops)
+
+
+def _forgotten_acks(
+    history: History, group: str, queue: str, acks: list[Operation]
+) -> Iterator[tuple[Operation, _Delivery]]:
+    """Yield the confirmed acknowledgements whose message was delivered again, each with that delivery.
+
+    One is left out if the group acknowledged an older message in between, which may have moved its position back.
+    """
     deliveries = list(_deliveries(history, group, queue))
     positions = _positions_by_value(deliveries)
-    first_confirmed = {ack.argument: ack for ack in reversed(acks) if ack.type == "ok"}
     ack_positions = np.array([min(positions.get(ack.argument, [-1])) for ack in acks])  # -1: may be older than any
     ack_begins = np.array([ack.invoked.time for ack in acks])
     ack_ends = np.array([_latest_effect_ns(history, ack) for ack in acks])
+    for ack, delivery in _deliveries_after_confirmation(acks, deliveries, positions):
+        is_in_between = (ack_ends >= ack.invoked.time) & (ack_begins <= history.time_of(delivery.received))
+        is_of_older_message = ack_positions < delivery.position
+        if not (is_in_between & is_of_older_message).any():
+            yield ack, delivery
+
+
+def _deliveries_after_confirmation(
+    acks: list[Operation], deliveries: list[_Delivery], positions_by_value: dict[str, set[int]]
+) -> Iterator[tuple[Operation, _Delivery]]:
+    """Pair each message's first confirmed acknowledgement with the first delivery that certainly came after it."""
+    first_confirmed = {ack.argument: ack for ack in reversed(acks) if ack.type == "ok"}
     for delivery in deliveries:
         ack = first_confirmed.get(delivery.value)
-        if ack is None or delivery.made_after <= ack.ops[-1]:  # it may have been delivered before the confirmation
+        if ack is None:
             continue
-        if delivery.position < 0 or len(positions[delivery.value]) > 1:  # this may be another copy of the message
-            continue
-        del first_confirmed[delivery.value]  # each message is judged once
-        is_in_between = (ack_ends >= ack.invoked.time) & (ack_begins <= history.time_of(delivery.received))
-        may_move_back = is_in_between & (ack_positions < delivery.position)
-        if not may_move_back.any():
-            yield ack, delivery.made_after, delivery.received
+        confirmation_event = ack.ops[-1]
+        is_stored_once = delivery.position >= 0 and len(positions_by_value[delivery.value]) == 1
+        if is_stored_once and delivery.delivered_after > confirmation_event:
+            del first_confirmed[delivery.value]
+            yield ack, delivery
 
 
 def _positions_by_value(deliveries: list[_Delivery]) -> dict[str, set[int]]:
@@ -100,7 +121,7 @@ def _positions_by_value(deliveries: list[_Delivery]) -> dict[str, set[int]]:
 def _latest_effect_ns(history: History, ack: Operation) -> int:
     """Return the latest time at which an acknowledgement may have taken effect on the server."""
     ended_ns = history.time_of(ack.ops[-1])
-    return ended_ns if ack.type == "ok" else ended_ns + LATE_NS
+    return ended_ns if ack.type == "ok" else ended_ns + UNANSWERED_ACK_DELAY_NS
 
 
 def _deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]:
@@ -111,11 +132,9 @@ def _deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]
     """
     reads = history.reads
     entries = history.entries
-    made_after = _client_start_events(history)
-    send_events = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))
-    polls = reads_of(history, group) & (reads.kind == POLL) & (reads.type == OK)
-    polls &= reads.queue == history.queue_numbers.get(queue, -2)  # -2 matches no read
-    for entry in np.flatnonzero(polls[entries.read] & (entries.value >= 0)).tolist():
+    lower_bound_by_process = _client_start_events(history)
+    send_event_by_value = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))
+    for entry in _polled_entries(history, group, queue):
         read = entries.read[entry]
         process = int(reads.process[read])
         value = int(entries.value[entry])
@@ -123,9 +142,20 @@ def _deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]
             value=str(history.values[value]),
             position=int(entries.offset[entry]),
             received=int(reads.returned[read]),
-            made_after=made_after[process],
+            delivered_after=lower_bound_by_process[process],
         )
-        made_after[process] = max(made_after[process], send_events.get(value, -1))
+        lower_bound_by_process[process] = max(lower_bound_by_process[process], send_event_by_value.get(value, -1))
+
+
+def _polled_entries(history: History, group: str, queue: str) -> list[int]:
+    """Return the rows in `history.entries` of the readable messages that a group's polls of a queue returned."""
+    reads = history.reads
+    is_successful_poll = reads_of(history, group) & (reads.kind == POLL) & (reads.type == OK)
+    is_of_queue = reads.queue == history.queue_numbers.get(queue, -2)  # -2 matches no read
+    was_polled = (is_successful_poll & is_of_queue)[history.entries.read]
+    is_readable = history.entries.value >= 0
+    rows: list[int] = np.flatnonzero(was_polled & is_readable).tolist()
+    return rows
 
 
 def _client_start_events(history: History) -> dict[int, int]:

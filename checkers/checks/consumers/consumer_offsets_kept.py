@@ -15,7 +15,7 @@ from bisect import bisect_left
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
@@ -59,23 +59,23 @@ def check_consumer_offsets(facts: Facts) -> Record:
 
 def _judge_group_queues(facts: Facts, findings: Findings) -> list[_GroupQueue]:
     """Report wrong answers to fetches of offsets, and return the result for each consumer group and queue."""
-    all_steps = _steps_by_group_and_queue(facts, findings)
+    all_calls = _calls_by_group_and_queue(facts, findings)
     # Where a client library commits by itself no commit is recorded, and an offset may come from one of those.
     groups_with_commits = set()
-    for (group, _), steps in all_steps.items():
-        if any(step.operation.f == "commit" for step in steps):
+    for (group, _), calls in all_calls.items():
+        if any(call.operation.f == "commit" for call in calls):
             groups_with_commits.add(group)
     group_queues = []
-    for (group, queue), steps in sorted(all_steps.items()):
+    for (group, queue), calls in sorted(all_calls.items()):
         group_queue = _GroupQueue(facts, group, queue, findings, commits_recorded=group in groups_with_commits)
-        group_queue.sweep(steps)
+        group_queue.judge_calls(calls)
         group_queues.append(group_queue)
     return group_queues
 
 
-def _steps_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[str, str], list[_Step]]:
+def _calls_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[str, str], list[_OffsetCall]]:
     """Return the commits and fetches of offsets by (group, queue). One that lacks either makes the check undecided."""
-    steps: dict[tuple[str, str], list[_Step]] = {}
+    calls: dict[tuple[str, str], list[_OffsetCall]] = {}
     for kind in KINDS:
         for operation in operations_of(facts.history, kind):
             group = operation.field("group")
@@ -84,9 +84,10 @@ def _steps_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[st
                 findings.doubt(f"a {kind} does not name its group and queue")
                 continue
             for queue in queues:
-                step = _Step(operation, _offset_of(operation.argument, queue), _offset_of(operation.result, queue))
-                steps.setdefault((group, queue), []).append(step)
-    return steps
+                sent_offset = _offset_of(operation.argument, queue)
+                answer = _offset_of(operation.result, queue)
+                calls.setdefault((group, queue), []).append(_OffsetCall(operation, sent_offset, answer))
+    return calls
 
 
 def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_GroupQueue]) -> None:
@@ -108,35 +109,37 @@ def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_Gro
 class _Answer:
     """One fetch of an offset: when it was asked and answered, whether the answer was right, and which node gave it."""
 
-    asked: int
-    answered: int
+    begin_ns: int
+    end_ns: int
     right: bool
     node: str
 
 
-def _recoveries(facts: Facts, place: _GroupQueue) -> list[dict[str, Any]]:
+def _recoveries(facts: Facts, group_queue: _GroupQueue) -> list[dict[str, Any]]:
     """Return a table row for each fault of a queue's brokers: how long a consumer group then got wrong offsets."""
-    faults = _faults_of_queue(facts, place.queue)
+    faults = _faults_of_queue(facts, group_queue.queue)
     injections = [fault.inject_begin for fault in faults] + [int(NEVER)]
-    answers = sorted(place.answers, key=lambda answer: answer.asked)
+    answers = sorted(group_queue.answers, key=lambda answer: answer.begin_ns)
     rows: list[dict[str, Any]] = []
     for fault, next_injection in zip(faults, injections[1:], strict=True):
-        after_fault = [answer for answer in answers if fault.inject_begin <= answer.asked < next_injection]
-        if not after_fault:
-            continue
-        wrong = [answer for answer in after_fault if not answer.right]
-        rows.append(
-            {
-                "fault": fault.id,
-                "group": place.group,
-                "queue": place.queue,
-                "asked": len(after_fault),
-                "not right": len(wrong),
-                "by": sorted({answer.node for answer in wrong if answer.node}),
-                "right after": _seconds_until_right(fault, after_fault),
-            }
-        )
+        after_fault = [answer for answer in answers if fault.inject_begin <= answer.begin_ns < next_injection]
+        if after_fault:
+            rows.append(_recovery_row(group_queue, fault, after_fault))
     return rows
+
+
+def _recovery_row(group_queue: _GroupQueue, fault: Window, answers: list[_Answer]) -> dict[str, Any]:
+    """Summarize the offset fetches after a fault: how many were wrong, from which nodes, and for how long."""
+    wrong = [answer for answer in answers if not answer.right]
+    return {
+        "fault": fault.id,
+        "group": group_queue.group,
+        "queue": group_queue.queue,
+        "asked": len(answers),
+        "not right": len(wrong),
+        "by": sorted({answer.node for answer in wrong if answer.node}),
+        "right after": _seconds_until_right(fault, answers),
+    }
 
 
 def _faults_of_queue(facts: Facts, queue: str) -> list[Window]:
@@ -154,20 +157,27 @@ def _seconds_until_right(fault: Window, answers: list[_Answer]) -> list[float | 
     right answer follows the last wrong one."""
     least_s = 0.0
     if wrong := [answer for answer in answers if not answer.right]:
-        last_wrong = wrong[-1].asked
+        last_wrong = wrong[-1].begin_ns
         least_s = max(0.0, (last_wrong - fault.inject_end) / 1e9)
-        answers = [answer for answer in answers if answer.asked > last_wrong]
-    most_s = round((answers[0].answered - fault.inject_begin) / 1e9, 3) if answers else None
+        answers = [answer for answer in answers if answer.begin_ns > last_wrong]
+    most_s = round((answers[0].end_ns - fault.inject_begin) / 1e9, 3) if answers else None
     return [round(least_s, 3), most_s]
 
 
 @dataclass(frozen=True, slots=True)
-class _Step:
+class _OffsetCall:
     """One operation on one queue: the offset that the client named, and the one that it was answered."""
 
     operation: Operation
-    asked: Any
+    sent_offset: Any
     answer: Any
+
+
+class _StoredOffset(NamedTuple):
+    """An offset that the broker has confirmed, and the operation in which it did so."""
+
+    offset: int
+    operation: Operation
 
 
 def _queues(operation: Operation) -> list[str]:
@@ -195,23 +205,23 @@ class _GroupQueue:
     commits_recorded: bool = True
     judged: int = 0
     largest_rollback: int = 0
-    taken_back: int = 0
-    wrong: int = 0
+    total_rollback: int = 0
+    finding_count: int = 0
     answers: list[_Answer] = field(default_factory=list)
     begins: tuple[list[int], list[tuple[int, int]]] | None = None
-    floor: tuple[int, Operation] | None = None
-    ceiling: int = -1
+    last_commit: _StoredOffset | None = None
+    highest_committed: int = -1
     lengths: tuple[Sequence[int], Sequence[int]] | None = None
-    beyond_end: int = 0
+    commit_beyond_end: int = 0
     """The largest commit that covered messages which are not in the queue at the end of the run."""
     lowered_below: int = 0
     """Such a commit can have been lowered to an offset below this one, which is at most that of any later commit."""
-    known: set[int] = field(default_factory=set)
-    unsure: set[int] = field(default_factory=set)
-    committing: dict[int, int] = field(default_factory=dict)
-    fetching: dict[int, tuple[int, Operation] | None] = field(default_factory=dict)
-    """The floor at the invocation of each fetch that is under way."""
-    concurrent: dict[int, set[int]] = field(default_factory=dict)
+    committed_offsets: set[int] = field(default_factory=set)
+    possibly_late_offsets: set[int] = field(default_factory=set)
+    open_commits: dict[int, int] = field(default_factory=dict)
+    commit_before_fetch: dict[int, _StoredOffset | None] = field(default_factory=dict)
+    """The last acknowledged commit at the invocation of each fetch that is under way."""
+    commits_during_fetch: dict[int, set[int]] = field(default_factory=dict)
     """For each fetch that is under way, the offsets of the commits that were under way during it."""
 
     def table_row(self) -> dict[str, Any]:
@@ -221,31 +231,31 @@ class _GroupQueue:
             "queue": self.queue,
             "fetched": self.judged,
             "largest rollback": self.largest_rollback,
-            "taken back": self.taken_back,
+            "taken back": self.total_rollback,
         }
 
-    def sweep(self, steps: Iterable[_Step]) -> None:
+    def judge_calls(self, calls: Iterable[_OffsetCall]) -> None:
         """Judge all commits and fetches by going through their invocations and completions in order."""
-        self.lengths = _lengths(self.facts, self.queue)
-        for _, is_completion, step in _invocations_and_completions(self.facts, steps):
-            if step.operation.f == "commit":
-                self._track_commit(step, is_completion=is_completion)
+        self.lengths = _queue_lengths(self.facts, self.queue)
+        for _, is_completion, call in _invocations_and_completions(self.facts, calls):
+            if call.operation.f == "commit":
+                self._track_commit(call, is_completion=is_completion)
             elif is_completion:
-                self._end_fetch(step.operation, step.answer)
+                self._end_fetch(call.operation, call.answer)
             else:
-                self._begin_fetch(step.operation)
+                self._begin_fetch(call.operation)
 
     def _begin_fetch(self, fetch: Operation) -> None:
-        """Remember what a fetch may answer: the last acknowledged commit (`floor`), or a commit that is under way."""
-        self.fetching[fetch.invoked.index] = self.floor
-        self.concurrent[fetch.invoked.index] = set(self.committing.values())
+        """Remember what a fetch may answer: the last acknowledged commit, or a commit that is under way."""
+        self.commit_before_fetch[fetch.invoked.index] = self.last_commit
+        self.commits_during_fetch[fetch.invoked.index] = set(self.open_commits.values())
 
     def _end_fetch(self, fetch: Operation, answer: Any) -> None:
         """Judge and record the answer to a fetch. A fetch that did not succeed counts as a wrong answer."""
-        floor = self.fetching.pop(fetch.invoked.index)
-        right = fetch.type == "ok" and self._judge(fetch, answer, floor)
+        last_commit = self.commit_before_fetch.pop(fetch.invoked.index)
+        right = fetch.type == "ok" and self._judge_fetch(fetch, answer, last_commit)
         self._record_answer(fetch, right=right)
-        del self.concurrent[fetch.invoked.index]
+        del self.commits_during_fetch[fetch.invoked.index]
 
     def _record_answer(self, operation: Operation, *, right: bool) -> None:
         """Add a completed fetch to `answers`, with its times and the node that answered it."""
@@ -257,48 +267,48 @@ class _GroupQueue:
                 _Answer(time_of(operation.invoked.index), time_of(operation.returned.index), right, node)
             )
 
-    def _track_commit(self, step: _Step, *, is_completion: bool) -> None:
+    def _track_commit(self, call: _OffsetCall, *, is_completion: bool) -> None:
         """Process the invocation or the completion of a commit. One without an offset makes the check undecided."""
-        offset = as_integer(step.asked)
+        offset = as_integer(call.sent_offset)
         if offset is None:
             self.findings.doubt(f"a commit of {self.group} on {self.queue} has no offset")
             self.commits_recorded = False
         elif is_completion:
-            self._end_commit(step.operation, offset)
+            self._end_commit(call.operation, offset)
         else:
-            self._begin_commit(step.operation, offset)
+            self._begin_commit(call.operation, offset)
 
     def _begin_commit(self, commit: Operation, offset: int) -> None:
-        """Track a commit from its invocation on. Its offset is `unsure` (it may take effect after a later commit) if
-        it gets no answer or overlaps another commit."""
+        """Track a commit from its invocation on. It may take effect late, after a newer commit, if it gets no answer
+        ("info") or overlaps another commit."""
         if commit.type != "fail":
             self._allow_as_answer(commit, offset)
         if commit.type == "info":
-            self.unsure.add(offset)
-        if self.committing:
-            self.unsure.update((offset, *self.committing.values()))
+            self.possibly_late_offsets.add(offset)
+        if self.open_commits:
+            self.possibly_late_offsets.update((offset, *self.open_commits.values()))
             self.findings.doubt(
                 f"{self.group} had two commits to {self.queue} under way at once: their order is not known"
             )
         if commit.end < NEVER:
-            self.committing[commit.invoked.index] = offset
+            self.open_commits[commit.invoked.index] = offset
 
     def _allow_as_answer(self, commit: Operation, offset: int) -> None:
         """Record that fetches may answer the offset of a commit from now on, including those that are under way. If it
         lies beyond the end of the queue, the broker may also lower it."""
-        self.ceiling = max(self.ceiling, offset)
-        self.known.add(offset)
+        self.highest_committed = max(self.highest_committed, offset)
+        self.committed_offsets.add(offset)
         if self.lengths is not None and offset > self._length_at(commit.begin):
-            self.beyond_end = max(self.beyond_end, offset)
+            self.commit_beyond_end = max(self.commit_beyond_end, offset)
             self.lowered_below = max(self.lowered_below, offset)
-        for offsets in self.concurrent.values():
+        for offsets in self.commits_during_fetch.values():
             offsets.add(offset)
 
     def _end_commit(self, commit: Operation, offset: int) -> None:
         """Stop tracking a commit. If it succeeded, its offset is the least that later fetches must answer."""
-        self.committing.pop(commit.invoked.index, None)
+        self.open_commits.pop(commit.invoked.index, None)
         if commit.type == "ok":
-            self.floor = (offset, commit)  # a later commit counts, even of a smaller offset
+            self.last_commit = _StoredOffset(offset, commit)  # a later commit counts, even of a smaller offset
             self.lowered_below = min(self.lowered_below, offset)
 
     def _length_at(self, position: int) -> int:
@@ -309,70 +319,73 @@ class _GroupQueue:
         last_send = bisect_left(send_positions, position) - 1
         return lengths[last_send] if last_send >= 0 else 0
 
-    def _judge(self, operation: Operation, answer: Any, floor: tuple[int, Operation] | None) -> bool:
-        """Report what is wrong with the offset that a fetch answered, and return whether it was right. `floor` has the
-        offset and the operation of the last commit that was acknowledged before the fetch."""
-        value = -1 if answer is None else as_integer(answer)
-        if value is None:
+    def _judge_fetch(self, fetch: Operation, answer: Any, last_commit: _StoredOffset | None) -> bool:
+        """Report what is wrong with the offset that a fetch answered, and return whether it was right. `last_commit` is
+        the last one that was acknowledged before the fetch."""
+        offset = -1 if answer is None else as_integer(answer)
+        if offset is None:
             self.findings.doubt(f"a fetch-offset of {self.group} on {self.queue} ended with no offset")
             return False
         self.judged += 1
-        wrong_before = self.wrong
+        findings_before = self.finding_count
         # An answer that is the offset of a concurrent commit is not a rollback: a later commit may be a smaller one.
-        if floor is not None and value not in self.concurrent[operation.invoked.index]:
-            self._report_rollback(operation, value, floor)
-        self._report_uncommitted(operation, value)
-        self._report_beyond_end(operation, value)
-        is_right = self.wrong == wrong_before
-        self._report_before_begin(operation, value)
+        if last_commit is not None and offset not in self.commits_during_fetch[fetch.invoked.index]:
+            self._report_rollback(fetch, offset, last_commit)
+        self._report_uncommitted(fetch, offset)
+        self._report_beyond_end(fetch, offset)
+        is_right = self.finding_count == findings_before
+        self._report_before_begin(fetch, offset)
         return is_right
 
-    def _report_rollback(self, operation: Operation, value: int, floor: tuple[int, Operation]) -> None:
-        """Report an answer that is below `floor`: the offset of the last acknowledged commit, and that commit."""
-        committed, commit = floor
-        if committed > 0 and value <= 0:
-            is_excused = self._excused(operation) and not self._forgot_without_fault(commit, operation)
+    def _report_rollback(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
+        """Report a fetched offset that is below the last acknowledged commit: as "vanished" if the broker has none
+        (-1) or 0, and otherwise as "rollback"."""
+        committed, commit = last_commit
+        if committed > 0 and offset <= 0:
+            is_excused = self._may_have_lost_offsets(fetch) and not self._forgot_without_fault(commit, fetch)
             severity = Severity.NOTE if is_excused else Severity.VIOLATION
-            self._report("vanished", severity, operation, f"answered {'none' if value < 0 else value}", floor)
-            self._rebase(0, operation)
-        elif value < committed:
-            lost = committed - max(value, 0)
+            self._report("vanished", severity, fetch, f"answered {'none' if offset < 0 else offset}", last_commit)
+            self._lower_expected_offset(0, fetch)
+        elif offset < committed:
+            lost = committed - max(offset, 0)
             self.largest_rollback = max(self.largest_rollback, lost)
-            self.taken_back += lost
-            severity = self._rollback_severity(lost, commit, operation)
-            if value in self.unsure:  # a commit without an answer, or beside another, may have taken effect late
+            self.total_rollback += lost
+            severity = self._rollback_severity(lost, commit, fetch)
+            if offset in self.possibly_late_offsets:  # an older commit may have taken effect after the last one
                 severity = Severity.NOTE
-            self._report("rollback", severity, operation, f"answered {value}, {lost} less", floor)
-            self._rebase(max(value, 0), operation)
+            self._report("rollback", severity, fetch, f"answered {offset}, {lost} less", last_commit)
+            self._lower_expected_offset(max(offset, 0), fetch)
 
-    def _report_uncommitted(self, operation: Operation, value: int) -> None:
+    def _report_uncommitted(self, fetch: Operation, offset: int) -> None:
         """Report an answer that is the offset of no commit. Zero and below mean that the group has no offset."""
-        if value <= 0 or value in self.known:
+        if offset <= 0 or offset in self.committed_offsets:
             return
         kind = "from-nowhere"
         severity = Severity.VIOLATION
-        if self.ceiling < 0:
+        if self.highest_committed < 0:
             if not self.commits_recorded:
                 self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
                 return
-            text = f"answered {value}, and nothing was committed yet"
-        elif value > self.ceiling:
-            text = f"answered {value}, and at most {self.ceiling} was committed"
-        elif value < self.lowered_below and value <= self._length_at(operation.end):
+            text = f"answered {offset}, and nothing was committed yet"
+        elif offset > self.highest_committed:
+            text = f"answered {offset}, and at most {self.highest_committed} was committed"
+        elif offset < self.lowered_below and offset <= self._length_at(fetch.end):
             kind = "lowered-to-end"
             severity = Severity.NOTE
-            text = f"answered {value}; the commit of {self.beyond_end} lay beyond the end of the queue"
+            text = f"answered {offset}; the commit of {self.commit_beyond_end} lay beyond the end of the queue"
         else:
-            text = f"answered {value}, which nobody ever committed"
-        self._report(kind, severity, operation, text)
+            text = f"answered {offset}, which nobody ever committed"
+        self._report(kind, severity, fetch, text)
 
-    def _report_beyond_end(self, operation: Operation, value: int) -> None:
+    def _report_beyond_end(self, fetch: Operation, offset: int) -> None:
         """Report an answer beyond the end of the queue, unless that end may rightly have moved back."""
-        if self.lengths is None or self.facts.logs.rewound[self.facts.history.queue_numbers[self.queue]]:
+        if self.lengths is None or offset <= 0:
             return
-        if value > 0 and value > (length := self._length_at(operation.end)):
-            text = f"answered {value}, but the queue had at most {length} messages by then"
-            self._report("beyond-end", Severity.VIOLATION, operation, text)
+        may_be_truncated = self.facts.logs.rewound[self.facts.history.queue_numbers[self.queue]]
+        length = self._length_at(fetch.end)
+        if offset > length and not may_be_truncated:
+            text = f"answered {offset}, but the queue had at most {length} messages by then"
+            self._report("beyond-end", Severity.VIOLATION, fetch, text)
 
     def _report_before_begin(self, fetch: Operation, offset: int) -> None:
         """Add a note if a fetch answered a committed offset whose message the queue no longer had."""
@@ -380,7 +393,7 @@ class _GroupQueue:
         if begin is None:
             return
         first_offset, event = begin
-        if 0 <= offset < first_offset and offset in self.known:
+        if 0 <= offset < first_offset and offset in self.committed_offsets:
             text = f"answered {offset}, but the queue began at {first_offset} already (event {event})"
             self._report("before-begin", Severity.NOTE, fetch, text)
 
@@ -392,28 +405,22 @@ class _GroupQueue:
         last_report = bisect_left(times, self.facts.history.time_of(fetch.invoked.index)) - 1
         return highest_by_then[last_report] if last_report >= 0 else None
 
-    def _rebase(self, value: int, operation: Operation) -> None:
+    def _lower_expected_offset(self, offset: int, fetch: Operation) -> None:
         """Compare later answers with the offset that a rollback left, so that one rollback makes one finding."""
-        if self.floor is not None and self.floor[0] > value:
-            self.floor = (value, operation)
+        if self.last_commit is not None and self.last_commit.offset > offset:
+            self.last_commit = _StoredOffset(offset, fetch)
 
-    def _excused(self, operation: Operation) -> bool:
+    def _may_have_lost_offsets(self, fetch: Operation) -> bool:
         """Tell whether a fault explains the loss of a table of offsets that the system does not promise to keep."""
         meta = self.facts.history.meta
         if meta.offsets.durable or (meta.offsets.durable is None and meta.abilities.keeps_consumer_offsets):
             return False
-        group = meta.groups.get(split_queue(self.queue)[1])
-        names = {*(group.nodes if group else ()), split_queue(self.queue)[1]}
-        when = self.facts.history.time_of(operation.invoked.index)
-        return any(window.touches(names) and window.inject_begin <= when for window in self.facts.windows)
+        fetched_ns = self.facts.history.time_of(fetch.invoked.index)
+        return any(fault.inject_begin <= fetched_ns for fault in _faults_of_queue(self.facts, self.queue))
 
     def _forgot_without_fault(self, stored: Operation, fetch: Operation) -> bool:
-        """Tell whether one broker answered both the operation that `stored` an offset and the `fetch`, and had no
-        reason to forget the offset in between.
-
-        Reasons are the exit of a node, another master, or any fault that had not ended when the broker last acted as
-        master before it stored the offset. A fault can lead clients to a slave, whose offsets its master overwrites.
-        """
+        """Tell whether one broker answered both the operation that `stored` an offset and the `fetch`, with no exit of
+        a node, change of master or fault in between that would explain the loss of the offset."""
         history = self.facts.history
         address = fetch.field("node")
         if not address or address != stored.field("node") or fetch.returned is None:
@@ -422,6 +429,11 @@ class _GroupQueue:
         end = fetch.returned.time
         if any(begin <= event.time <= end for event in history.lab("node-exit")):
             return False
+        return self._was_undisturbed_master(address, begin, end)
+
+    def _was_undisturbed_master(self, address: str, begin: int, end: int) -> bool:
+        """Tell whether there was no other master and no fault, from the last send that a broker answered before the
+        time `begin` until `end`. A fault can lead clients to a slave, whose offsets its master overwrites."""
         by_this_broker, by_others = self._times_of_answered_sends(address)
         was_master_at = int(by_this_broker[by_this_broker < begin].max(initial=-1))
         had_other_master = ((by_others > was_master_at) & (by_others < end)).any()
@@ -456,21 +468,21 @@ class _GroupQueue:
         self,
         kind: str,
         severity: Severity,
-        operation: Operation,
+        fetch: Operation,
         answer_text: str,
-        floor: tuple[int, Operation] | None = None,
+        last_commit: _StoredOffset | None = None,
     ) -> None:
-        """Add a finding about the answer to a fetch, and attribute it to the last fault that began before. `floor` has
-        the offset and the operation of the commit that the answer contradicts."""
-        self.wrong += 1
-        when = self.facts.history.time_of(operation.invoked.index)
-        node = f" by {operation.field('node')}" if operation.field("node") else ""
+        """Add a finding about the answer to a fetch, and attribute it to the last fault that began before. Pass
+        `last_commit` if the answer contradicts it."""
+        self.finding_count += 1
+        when = self.facts.history.time_of(fetch.invoked.index)
+        node = f" by {fetch.field('node')}" if fetch.field("node") else ""
         text = f"{self.group} asked for its offset of {self.queue} at {seconds_text(when)} and was{node} {answer_text}"
-        ops = operation.ops
-        if floor is not None:
-            committed, commit = floor
+        ops = fetch.ops
+        if last_commit is not None:
+            committed, commit = last_commit
             text += f"; {committed} had been committed before"
-            ops = (*commit.ops, *operation.ops)
+            ops = (*commit.ops, *fetch.ops)
         ops = tuple(sorted(ops))
         fault = _last_fault_id(self.facts, when)
         self.findings.found(Anomaly(kind, severity, text, self.queue, ops=ops, core=ops, fault=fault))
@@ -482,16 +494,16 @@ def _last_fault_id(facts: Facts, time_ns: int) -> str | None:
     return max(begun, key=lambda fault: fault.inject_begin).id if begun else None
 
 
-def _invocations_and_completions(facts: Facts, steps: Iterable[_Step]) -> list[tuple[int, bool, _Step]]:
-    """Return (position in the history, is a completion, step) for both ends of each operation, in that order."""
-    events: list[tuple[int, bool, _Step]] = []
-    for step in steps:
-        operation = step.operation
-        events.append((operation.begin, False, step))
+def _invocations_and_completions(facts: Facts, calls: Iterable[_OffsetCall]) -> list[tuple[int, bool, _OffsetCall]]:
+    """Return (position in the history, is a completion, call) for both ends of each operation, in that order."""
+    events: list[tuple[int, bool, _OffsetCall]] = []
+    for call in calls:
+        operation = call.operation
+        events.append((operation.begin, False, call))
         if operation.end < NEVER:
-            events.append((operation.end, True, step))
+            events.append((operation.end, True, call))
         elif operation.returned is not None:  # it returned with an unknown outcome
-            events.append((int(facts.history.events.position[operation.returned.index]), True, step))
+            events.append((int(facts.history.events.position[operation.returned.index]), True, call))
     return sorted(events, key=lambda event: event[:2])
 
 
@@ -509,24 +521,24 @@ def _reported_begins(facts: Facts, queue: str) -> tuple[list[int], list[tuple[in
     return times, list(accumulate(begins, max))
 
 
-def _lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | None:
-    """Return how long the queue can have been at each time, as the positions of the sends and the greatest possible
-    length from each on. Messages that the queue has lost again do not count.
+def _queue_lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | None:
+    """Return two parallel lists: where in the history each send to a queue began, and the queue's greatest possible
+    length from then on. Offsets 0, 2, 1 in the order of their sends give the lengths 1, 3, 3.
 
-    None if the queue was not drained to its end, or if it may hold messages that nobody knows.
+    Returns None if the queue was not read to its end, or holds a message whose send is unknown.
     """
     numbers: Mapping[Any, int] = facts.history.queue_numbers
-    number = numbers.get(queue, -1)
-    if number < 0 or not facts.drain.decided[number]:
+    queue_number = numbers.get(queue, -1)
+    if queue_number < 0 or not facts.drain.decided[queue_number]:
         return None
-    rows = slice(*facts.logs.span(number))
-    values = facts.logs.value[rows]
+    log_rows = slice(*facts.logs.span(queue_number))
+    values = facts.logs.value[log_rows]
     send_rows = np.where(values >= 0, facts.logs.sender[np.maximum(values, 0)], -1)
     if bool((send_rows < 0).any()):
         return None
     sent_at = facts.history.sends.begin[send_rows]
     send_order = np.argsort(sent_at, kind="stable")
-    lengths = np.maximum.accumulate(facts.logs.offset[rows][send_order] + 1)
+    lengths = np.maximum.accumulate(facts.logs.offset[log_rows][send_order] + 1)
     return sent_at[send_order].tolist(), lengths.tolist()
 
 

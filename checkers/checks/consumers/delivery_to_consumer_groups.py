@@ -83,7 +83,8 @@ def never_handled(facts: Facts) -> dict[str, list[Unhandled]]:
 def _judge_groups(facts: Facts, findings: Findings) -> dict[str, list[Unhandled]]:
     """Judge every consumer group of the run, and return the messages that each is proven never to have handled."""
     finals = _final_states(facts)
-    groups = dict.fromkeys([*facts.history.meta.consumer_groups, *sorted({*finals, *_groups_with_handlers(facts)})])
+    observed_groups = sorted({*finals, *_groups_with_handlers(facts)})
+    groups = dict.fromkeys([*facts.history.meta.consumer_groups, *observed_groups])
     return {group: _judge_group(facts, group, finals.get(group), findings) for group in groups}
 
 
@@ -110,13 +111,18 @@ def _listed(final: dict[str, Any] | None, key: str) -> list[Any]:
     return list(final.get(key) or ())
 
 
-def _retried_or_dead(final: dict[str, Any] | None) -> list[Any]:
+def _retried_or_dead(final_state: dict[str, Any] | None) -> list[Any]:
     """Return the values that a group's retry and dead-letter topics held in the end."""
-    return _listed(final, "retry") + _listed(final, "dead")
+    return _listed(final_state, "retry") + _listed(final_state, "dead")
 
 
-def _served(facts: Facts, group: str, final: dict[str, Any] | None) -> tuple[Mask, Mask, set[int]]:
-    """Return which values a group handled, which it may have handled, and the numbers of the queues that it read."""
+def _handled_values_and_queues(
+    facts: Facts, group: str, final_state: dict[str, Any] | None
+) -> tuple[Mask, Mask, set[int]]:
+    """Return a mask of the values that a group handled, one of those that it may have handled, and the queues it read.
+
+    Without handlers, a poll counts as handling. So does a message's presence in the retry or dead-letter topic.
+    """
     history = facts.history
     reads = history.reads
     of_group = reads_of(history, group)
@@ -124,19 +130,19 @@ def _served(facts: Facts, group: str, final: dict[str, Any] | None) -> tuple[Mas
     kind = HANDLE if has_handlers else POLL
     handled = occurrences(history, group, kind).mask(history)
     perhaps_handled = unknown_outcomes(facts, group, kind)
-    for name in _retried_or_dead(final):
+    for name in _retried_or_dead(final_state):
         value = history.value_numbers.get(name)
         if value is not None and value >= 0:
             handled[value] = True
     return handled, perhaps_handled, set(np.unique(reads.queue[of_group]).tolist())
 
 
-def _subscribed_queues(facts: Facts, used: set[int], final: dict[str, Any] | None) -> Mask:
+def _subscribed_queues(facts: Facts, used: set[int], final_state: dict[str, Any] | None) -> Mask:
     """Mark the queues that a group must read: all queues of the topics that it `used` or that its final state names."""
     names = facts.history.queues
-    known_queues = [names[queue] for queue in used] + _listed(final, "lag")
+    known_queues = [names[queue] for queue in used] + _listed(final_state, "lag")
     topics = {split_queue(str(name))[0] for name in known_queues}
-    topics.update(map(str, _listed(final, "topics")))
+    topics.update(map(str, _listed(final_state, "topics")))
     topics.discard("")
     is_original: Mask = ~facts.logs.alias
     if not topics or facts.history.meta.traits.routes is not None:  # recorded subscriptions decide for each send
@@ -148,33 +154,55 @@ def _subscribed_queues(facts: Facts, used: set[int], final: dict[str, Any] | Non
 def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, findings: Findings) -> list[Unhandled]:
     """Return the messages that a consumer group is proven never to have handled, and add its counts and all that is
     undecided to the findings. `final` is the group's state at the end of the run."""
-    history = facts.history
-    handled, perhaps_handled, read_queues = _served(facts, group, final)
-    promised = _promised_and_retained(facts, _subscribed_queues(facts, read_queues, final)) & _owed_sends(facts, group)
+    handled, perhaps_handled, read_queues = _handled_values_and_queues(facts, group, final)
+    queues = _subscribed_queues(facts, read_queues, final)
+    is_owed = _acknowledged_and_retained(facts, queues) & _sends_matching_subscription(facts, group)
+    has_caught_up = _judge_catching_up(facts, findings, group, final, is_owed)
+    waited_until = max((wait.time for wait in _waits_for(facts, group)), default=0)
+    is_required = is_owed & ~_exempt_sends(facts, waited_until)
 
-    waits = _waits_for(facts, group)
-    waited_until = max((step.time for step in waits), default=0)
-    owed_queues = delivering_queues(history, facts.send_queue, group)[promised]
-    if reason := _why_not_caught_up(facts, final, waits, owed_queues):
-        findings.doubt(f"group {group}: {reason}")
-    has_caught_up = not reason
-    findings.coverage[group] = float(has_caught_up)
-
-    if history.meta.traits.routes is not None and not promised.any():
-        findings.doubt(f"group {group}: no acknowledged message matches its subscriptions")
-    required = promised & ~_exempt_sends(facts, waited_until)
-    missing = np.flatnonzero(required & ~handled[history.sends.value])
-    unhandled = missing[~perhaps_handled[history.sends.value[missing]]]
-    _report_perhaps_handled(facts, findings, group, len(missing) - len(unhandled))
+    unhandled = _certainly_unhandled(facts, findings, group, is_required, handled, perhaps_handled)
     _report_foreign_retries(facts, findings, group, final)
-
     proven, undecided = _proven_and_undecided(facts, group, unhandled, waited_until, has_caught_up=has_caught_up)
     report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
     if has_caught_up and not all(is_overdue(facts, message, waited_until) for message in undecided):
         findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
-    for name, count in _group_counts(facts, group, final, required, handled).items():
+
+    for name, count in _group_counts(facts, group, final, is_required, handled).items():
         findings.counts[f"{group} {name}"] = count
     return proven
+
+
+def _judge_catching_up(
+    facts: Facts, findings: Findings, group: str, final_state: dict[str, Any] | None, is_owed: Mask
+) -> bool:
+    """Return whether a group is proven to have read its queues to the end. `is_owed` marks the sends that it must get.
+
+    The check becomes undecided without that proof, or if the group's subscriptions match no message.
+    """
+    owed_queues = delivering_queues(facts.history, facts.send_queue, group)[is_owed]
+    reason = _why_not_caught_up(facts, final_state, _waits_for(facts, group), owed_queues)
+    if reason:
+        findings.doubt(f"group {group}: {reason}")
+    has_caught_up = not reason
+    findings.coverage[group] = float(has_caught_up)
+    has_subscriptions = facts.history.meta.traits.routes is not None
+    if has_subscriptions and not is_owed.any():
+        findings.doubt(f"group {group}: no acknowledged message matches its subscriptions")
+    return has_caught_up
+
+
+def _certainly_unhandled(
+    facts: Facts, findings: Findings, group: str, is_required: Mask, handled: Mask, perhaps_handled: Mask
+) -> Int:
+    """Return the rows of the required sends that a group did not handle, and report how many more have an unknown
+    outcome. `handled` and `perhaps_handled` are indexed by the number of a message's value."""
+    value_of_send = facts.history.sends.value
+    missing = np.flatnonzero(is_required & ~handled[value_of_send])
+    has_unknown_outcome = perhaps_handled[value_of_send[missing]]
+    unhandled: Int = missing[~has_unknown_outcome]
+    _report_perhaps_handled(facts, findings, group, len(missing) - len(unhandled))
+    return unhandled
 
 
 def _exempt_sends(facts: Facts, waited_until: int) -> Mask:
@@ -201,7 +229,7 @@ def _report_foreign_retries(facts: Facts, findings: Findings, group: str, final:
         )
 
 
-def _owed_sends(facts: Facts, group: str) -> Mask:
+def _sends_matching_subscription(facts: Facts, group: str) -> Mask:
     """Mark the sends that match a group's subscription.
 
     If a deployment changed the filter, the first filter still applies to the messages that the group had read past well
@@ -212,25 +240,35 @@ def _owed_sends(facts: Facts, group: str) -> Mask:
     routes = history.meta.traits.routes
     if routes is None or routes.bound or not deployments(facts.windows):
         return owed
-    is_received = deliveries_to(history, group).mask(history)[history.sends.value]
-    rows = np.flatnonzero(~owed & ~is_received & facts.promised & (facts.send_queue >= 0))
-    margin_ns = max(1.0, history.meta.claims.redelivery_s or 0) * 1e9
-    read_past_at = passed_by_consumers(history, facts.send_queue, rows, group)
-    has_first_filter = read_past_at < facts.windows[0].inject_begin - margin_ns
-    for row in rows[has_first_filter].tolist():
+    for row in _passed_before_first_step(facts, group, ~owed).tolist():
         topic = split_queue(facts.queue_name(int(facts.send_queue[row])))[0]
         owed[row] = routes.is_for(group, topic, str(history.values[history.sends.value[row]]))
     return owed
 
 
-def _promised_and_retained(facts: Facts, queues: Mask) -> Mask:
-    """Mark the promised sends to these queues, except those that retention deleted while the group lagged."""
-    offsets = facts.history.sends.offset
-    promised: Mask = facts.promised & (facts.send_queue >= 0)
-    promised[promised] = queues[facts.send_queue[promised]]
-    placed = np.flatnonzero(promised & (offsets >= 0))
-    promised[placed] = offsets[placed] >= facts.begins()[facts.send_queue[placed]]
-    return promised
+def _passed_before_first_step(facts: Facts, group: str, is_candidate: Mask) -> Int:
+    """Return the rows of the acknowledged sends, among the candidates, that a group never received although it had
+    read past them well before the run's first fault or deployment."""
+    history = facts.history
+    is_received = deliveries_to(history, group).mask(history)[history.sends.value]
+    has_queue = facts.send_queue >= 0
+    unreceived: Int = np.flatnonzero(is_candidate & ~is_received & facts.promised & has_queue)
+    margin_ns = max(1.0, history.meta.claims.redelivery_s or 0) * 1e9
+    read_past_at = passed_by_consumers(history, facts.send_queue, unreceived, group)
+    first_step_ns = facts.windows[0].inject_begin
+    return unreceived[read_past_at < first_step_ns - margin_ns]
+
+
+def _acknowledged_and_retained(facts: Facts, is_queue_subscribed: Mask) -> Mask:
+    """Mark the acknowledged sends to subscribed queues, except those that retention deleted while the group lagged."""
+    offset_of_send = facts.history.sends.offset
+    queue_of_send = facts.send_queue  # -1 if unknown, as for offsets
+    first_retained_offset = facts.begins()  # by queue
+    marked: Mask = facts.promised & (queue_of_send >= 0)
+    marked[marked] = is_queue_subscribed[queue_of_send[marked]]
+    with_offset = np.flatnonzero(marked & (offset_of_send >= 0))
+    marked[with_offset] = offset_of_send[with_offset] >= first_retained_offset[queue_of_send[with_offset]]
+    return marked
 
 
 def _waits_for(facts: Facts, group: str) -> list[Step]:
@@ -241,16 +279,16 @@ def _waits_for(facts: Facts, group: str) -> list[Step]:
     return [step for step in waits if step.scope in (*whole_run, group) or step.scope in facts.history.queues]
 
 
-def _why_not_caught_up(facts: Facts, final: dict[str, Any] | None, waits: list[Step], owed_queues: Int) -> str:
+def _why_not_caught_up(facts: Facts, final_state: dict[str, Any] | None, waits: list[Step], owed_queues: Int) -> str:
     """Return why it is not proven that a group read to the end of each of the `owed_queues`; "" if it is."""
     if is_broken(facts.history):
         return "the history is broken, and may lack what the group handled"
-    if final is None:
+    if final_state is None:
         return "nothing was recorded of it after the drain"
-    lag: dict[str, Any] = final.get("lag") or {}
+    lag: dict[str, Any] = final_state.get("lag") or {}
     if lagging := [name for name, count in lag.items() if not isinstance(count, int) or count != 0]:
         return f"it still lags, or is beyond the end, in {names_text(lagging)}"
-    if final.get("ok") is not True:
+    if final_state.get("ok") is not True:
         return "the lab could not read its final state"
     queues = {facts.queue_name(queue) for queue in np.unique(owed_queues).tolist()}
     if without_lag := queues - set(lag):
@@ -277,37 +315,50 @@ def _gone_from_log(facts: Facts) -> Mask:
     gone = np.zeros(len(sends), dtype=bool)
     gone[lost.lost] = True
     gone[lost.vanished] = True
-    gone[lost.undecided] = ~facts.logs.seen[sends.value[lost.undecided]]
+    was_read = facts.logs.seen[sends.value[lost.undecided]]
+    gone[lost.undecided] = ~was_read
     return gone
 
 
 def _never_sent(facts: Facts, names: list[Any]) -> list[Any]:
     """Return those of the values that no client tried to send."""
-    numbers = facts.history.value_numbers
-    return [name for name in names if (value := numbers.get(name, -1)) < 0 or not facts.logs.attempted[value]]
+    never_sent = []
+    for name in names:
+        number = facts.history.value_numbers.get(name, -1)
+        was_sent = number >= 0 and facts.logs.attempted[number]
+        if not was_sent:
+            never_sent.append(name)
+    return never_sent
 
 
 def _proven_and_undecided(
-    facts: Facts, group: str, rows: Int, finished: int, *, has_caught_up: bool
+    facts: Facts, group: str, unhandled_sends: Int, waited_until: int, *, has_caught_up: bool
 ) -> tuple[list[Unhandled], list[Unhandled]]:
     """Divide the sends that a group did not handle into those that it will never get, and those that may still come.
 
-    `finished` is when the lab stopped waiting. A send that was answered after the end marker (sentinel) of its queue
-    had been sent is undecided: it may have been stored when the group had already caught up.
+    A send that was answered after the end marker (sentinel) of its queue had been sent is undecided: it may have been
+    stored when the group had already caught up.
     """
-    sends = facts.history.sends
-    sentinel_sent = np.where(facts.send_queue >= 0, facts.drain.asked[facts.send_queue], -1)
-    after_sentinel = (sends.sentinel == 0) & (sentinel_sent >= 0) & (sends.returned > sentinel_sent)
+    after_sentinel = _answered_after_sentinel(facts)
     proven: list[Unhandled] = []
     undecided: list[Unhandled] = []
-    for message in with_causes(facts, group, rows):
-        is_proven = has_caught_up and not after_sentinel[message.row] and is_overdue(facts, message, finished)
+    for message in with_causes(facts, group, unhandled_sends):
+        is_proven = has_caught_up and not after_sentinel[message.row] and is_overdue(facts, message, waited_until)
         (proven if is_proven else undecided).append(message)
     return proven, undecided
 
 
+def _answered_after_sentinel(facts: Facts) -> Mask:
+    """Mark the ordinary sends that were answered after the end marker (sentinel) of their queue had been sent."""
+    sends = facts.history.sends
+    sentinel_event_by_queue = facts.drain.asked  # -1 for a queue without one
+    sentinel_event = np.where(facts.send_queue >= 0, sentinel_event_by_queue[facts.send_queue], -1)
+    is_ordinary: Mask = sends.sentinel == 0
+    return is_ordinary & (sentinel_event >= 0) & (sends.returned > sentinel_event)
+
+
 def _group_counts(
-    facts: Facts, group: str, final: dict[str, Any] | None, required: Mask, handled: Mask
+    facts: Facts, group: str, final_state: dict[str, Any] | None, required: Mask, handled: Mask
 ) -> dict[str, int]:
     """Return the counts of a group for the record. `required` marks sends, and `handled` marks values."""
     required_and_handled = required & handled[facts.history.sends.value]
@@ -315,8 +366,8 @@ def _group_counts(
     return {
         "required": int(np.count_nonzero(required)),
         "handled": int(np.count_nonzero(required_and_handled)),
-        "retry": len(_listed(final, "retry")),
-        "dead": len(_listed(final, "dead")),
+        "retry": len(_listed(final_state, "retry")),
+        "dead": len(_listed(final_state, "dead")),
         "duplicates": len(repetitions.value),
     }
 

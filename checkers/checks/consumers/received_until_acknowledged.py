@@ -63,11 +63,7 @@ class _Consumption:
             last_activity_ns = max(last_activity_ns, receive.returned.time)
             for value, _attempt in receive.result or ():
                 self.deliveries[value].append(Delivery(receive.invoked.time, receive.returned.time, receive.ops))
-        quiet_times: list[int] = []
-        for begin_ns, end_ns in empty_spans:
-            if begin_ns >= last_activity_ns:
-                quiet_times += [begin_ns, end_ns]
-        self.quiet_ns = max(quiet_times, default=0) - min(quiet_times, default=0)
+        self.quiet_ns = _extent_ns([(begin, end) for begin, end in empty_spans if begin >= last_activity_ns])
 
     def _add_acknowledgements(self, facts: Facts) -> None:
         """Record when each message's acknowledgement was first tried and first succeeded, and count the errors."""
@@ -80,12 +76,18 @@ class _Consumption:
                 self.failures[f"{error['code']} {error['text']}"] += 1
 
 
+def _extent_ns(spans: list[tuple[int, int]]) -> int:
+    """Return the time from the first begin to the last end of some spans, or 0 if there are none."""
+    times = [time for span in spans for time in span]
+    return max(times, default=0) - min(times, default=0)
+
+
 def check_received(facts: Facts) -> Record:
     """Check that each message is redelivered until it is acknowledged, and to one consumer at a time."""
     findings = Findings(NAME, TITLE)
     consumption = _Consumption(facts)
     is_undisturbed = _undisturbed_predicate(facts)
-    _report_foreign(facts, consumption, findings)
+    _report_never_sent(facts, consumption, findings)
     first_deliveries = {value: deliveries[0] for value, deliveries in consumption.deliveries.items() if value}
     report_early(facts, first_deliveries, findings)
     _report_missing(facts, consumption, findings)
@@ -93,16 +95,21 @@ def check_received(facts: Facts) -> Record:
     _report_overlaps(facts, consumption, is_undisturbed, findings)
     if facts.history.meta.traits.is_ordered:
         _report_overtaking(facts, consumption, is_undisturbed, findings)
-    for text, count in consumption.failures.most_common(3):
-        findings.found(Anomaly("ack-failed", Severity.NOTE, f"ack() failed {count} times: {text}"))
-    findings.counts["failed acks"] = consumption.failures.total()
-    findings.counts["received"] = len(consumption.deliveries)
-    findings.counts["acknowledged"] = len(consumption.acknowledged_ns)
+    _record_counts(consumption, findings)
     if None in _election_times(facts):
         findings.doubt("an election has no time, so it is not known which redeliveries it explains")
     if not consumption.acknowledged_ns:
         findings.doubt("no consumer acknowledged a message")
     return findings.record()
+
+
+def _record_counts(consumption: _Consumption, findings: Findings) -> None:
+    """Record how many messages were received and acknowledged, and note the three most frequent errors of `ack()`."""
+    for text, count in consumption.failures.most_common(3):
+        findings.found(Anomaly("ack-failed", Severity.NOTE, f"ack() failed {count} times: {text}"))
+    findings.counts["failed acks"] = consumption.failures.total()
+    findings.counts["received"] = len(consumption.deliveries)
+    findings.counts["acknowledged"] = len(consumption.acknowledged_ns)
 
 
 def _election_times(facts: Facts) -> list[int | None]:
@@ -136,71 +143,84 @@ def _report(findings: Findings, kind: str, severity: Severity, value: str, text:
     findings.found(Anomaly(kind, severity, f"{value} {text}", values=(value,), ops=ops, core=ops))
 
 
-def _report_foreign(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
+def _report_never_sent(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
     """Report deliveries of messages that nobody sent, or that were rolled back."""
     history = facts.history
     sends = facts.history.sends
-    row_of = {history.values[number]: row for row, number in enumerate(sends.value.tolist())}
+    send_row_by_value = {history.values[number]: row for row, number in enumerate(sends.value.tolist())}
     for value, (first, *_) in consumption.deliveries.items():
-        row = row_of.get(value) if value is not None else None
+        row = send_row_by_value.get(value) if value is not None else None
         if value is None or row is None or sends.type[row] == FAIL:
             text = "was received, although nobody sent it or it was rolled back"
             _report(findings, "never-sent", Severity.VIOLATION, value or "an unreadable body", text, first.ops)
 
 
 def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
-    """Report promised messages that are in the topic and that no consumer even tried to acknowledge.
+    """Report stored messages that no consumer even tried to acknowledge.
 
-    They are undecided unless consumers got nothing for several visibility timeouts (`invisible_ns`) at the end of the
-    run. In that case they are violations, or notes if the bound `never_handled` allows that many.
+    That they would never have come is proven only if consumers got nothing for several visibility timeouts at the end.
     """
     history = facts.history
-    sends = facts.history.sends
-    is_proven = consumption.quiet_ns >= QUIET_TIMES * history.meta.invisible_ns > 0
-    severity = Severity.VIOLATION if is_proven else Severity.UNDECIDED
-    ending = (
-        f"consumers got nothing for the last {consumption.quiet_ns / 1e9:.0f} s"
-        if is_proven
-        else "consumers may have needed more time (drain.consume_within)"
-    )
-    stored = np.flatnonzero(facts.promised & (sends.sentinel == 0) & facts.logs.drained[sends.value]).tolist()
-    missing = [row for row in stored if history.values[int(sends.value[row])] not in consumption.first_ack_ns]
+    visibility_timeout_ns = history.meta.invisible_ns
+    is_proven = visibility_timeout_ns > 0 and consumption.quiet_ns >= QUIET_TIMES * visibility_timeout_ns
+    missing = [(row, str(value)) for row, value in _stored_sends(facts) if value not in consumption.first_ack_ns]
     findings.counts[NEVER_HANDLED] = len(missing) if is_proven and not is_broken(history) else 0
-    if is_proven and len(missing) <= (history.meta.bounds.never_handled or 0):
-        severity = Severity.NOTE
-    for row in missing:
-        value = str(history.values[int(sends.value[row])])
+    if is_proven:
+        allowed_count = history.meta.bounds.never_handled or 0
+        severity = Severity.NOTE if len(missing) <= allowed_count else Severity.VIOLATION
+        ending = f"consumers got nothing for the last {consumption.quiet_ns / 1e9:.0f} s"
+    else:
+        severity = Severity.UNDECIDED
+        ending = "consumers may have needed more time (drain.consume_within)"
+    for row, value in missing:
         if deliveries := consumption.deliveries.get(value):
             text = f"was not acknowledged, and did not come again; {ending}"
             _report(findings, "not-redelivered", severity, value, text, deliveries[-1].ops)
         else:
-            ops = (int(sends.invoked[row]), int(sends.returned[row]))
+            ops = (int(history.sends.invoked[row]), int(history.sends.returned[row]))
             _report(findings, "never-received", severity, value, f"is in its topic, and never came; {ending}", ops)
+
+
+def _stored_sends(facts: Facts) -> Iterator[tuple[int, str]]:
+    """Yield the row and the value of each acknowledged send whose message the final read found, except end markers."""
+    sends = facts.history.sends
+    is_end_marker = sends.sentinel != 0
+    is_in_final_read = facts.logs.drained[sends.value]
+    for row in np.flatnonzero(facts.promised & ~is_end_marker & is_in_final_read).tolist():
+        yield row, facts.history.values[int(sends.value[row])]
 
 
 def _report_overlaps(
     facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
 ) -> None:
-    """Report messages that came again within their invisible time, or after their acknowledgement. A message that is
-    stored more than once may rightly do both, and a promotion may have taken one of its copies away."""
-    history = facts.history
-    logs = facts.logs
-    copies = np.bincount(logs.value[logs.observed & (logs.value >= 0)], minlength=len(history.values))
-    for value, deliveries in consumption.deliveries.items():
-        if value is None or len(deliveries) < 2 or value not in history.value_numbers:
-            continue
-        if copies[history.value_numbers[value]] != 1:
-            continue
+    """Report messages that came again within their visibility timeout (only a note around a fault or an election), and
+    note those that came again after their acknowledgement."""
+    visibility_timeout_ns = facts.history.meta.invisible_ns
+    for value, deliveries in _redelivered_and_stored_once(facts, consumption):
         for earlier, later in pairwise(deliveries):
             ops = (*earlier.ops, *later.ops)
             begin_ns = min(earlier.begin_ns, later.begin_ns)
             apart_ns = later.end_ns - begin_ns
-            if apart_ns < history.meta.invisible_ns - TIMER_PRECISION_NS:
+            if apart_ns < visibility_timeout_ns - TIMER_PRECISION_NS:
                 severity = Severity.VIOLATION if is_undisturbed(begin_ns, later.end_ns) else Severity.NOTE
                 text = f"came twice within {apart_ns / 1e9:.1f} s, less than its invisible time"
                 _report(findings, "overlap", severity, value, text, ops)
-            elif consumption.acknowledged_ns.get(value, later.begin_ns) < later.begin_ns:
+            elif value in consumption.acknowledged_ns and consumption.acknowledged_ns[value] < later.begin_ns:
                 _report(findings, "acknowledged-again", Severity.NOTE, value, "came after its acknowledgement", ops)
+
+
+def _redelivered_and_stored_once(facts: Facts, consumption: _Consumption) -> Iterator[tuple[str, list[Delivery]]]:
+    """Yield each value that was delivered several times although readers saw it at only one offset, with its
+    deliveries. A message with several copies may rightly come again at any time, even if a promotion took one away."""
+    history = facts.history
+    logs = facts.logs
+    values_read = logs.value[logs.observed & (logs.value >= 0)]
+    copies_by_value = np.bincount(values_read, minlength=len(history.values))
+    for value, deliveries in consumption.deliveries.items():
+        if value is None or len(deliveries) < 2 or value not in history.value_numbers:
+            continue
+        if copies_by_value[history.value_numbers[value]] == 1:
+            yield value, deliveries
 
 
 def _report_overtaking(
@@ -228,8 +248,8 @@ def _with_predecessors(facts: Facts) -> Iterator[tuple[str, str, int]]:
     history = facts.history
     sends = history.sends
     last_of_thread: dict[str, tuple[str, int]] = {}
-    for row in np.flatnonzero(facts.promised & (sends.sentinel == 0) & facts.logs.drained[sends.value]).tolist():
-        value = str(history.values[int(sends.value[row])])
+    for row, sent_value in _stored_sends(facts):
+        value = str(sent_value)
         thread = value.rpartition("/")[0]  # a value is "run/thread/counter"
         previous, previous_sent_ns = last_of_thread.get(thread, ("", 0))
         last_of_thread[thread] = (value, int(history.events.time[sends.invoked[row]]))

@@ -42,13 +42,18 @@ def count_redeliveries(facts: Facts, groups: Sequence[str], findings: Findings) 
     bound = history.meta.bounds.redelivered
     if bound is not None and total > bound:
         value_number, event = examples[0]
-        value = value_text(history, value_number)
-        count = "1 redelivery" if total == 1 else f"{total:,} redeliveries"
-        text = f"{count}, allowed are {bound:,}; the first was {value} at {history.time_of(event) / 1e9:.3f} s"
-        fault = max(table, key=lambda row: row["messages"])["fault"]
-        findings.found(
-            Anomaly(EXCEEDED, Severity.VIOLATION, text, values=(value,), ops=(event,), core=(event,), fault=fault)
-        )
+        worst_fault = max(table, key=lambda row: row["messages"])["fault"]
+        findings.found(_exceeded_anomaly(facts, total, bound, value_number, event, worst_fault))
+
+
+def _exceeded_anomaly(
+    facts: Facts, total: int, bound: int, value_number: int, event: int, fault: str | None
+) -> Anomaly:
+    """Return the violation for more redeliveries than `bound`. The value and the event are those of the first one."""
+    value = value_text(facts.history, value_number)
+    count = "1 redelivery" if total == 1 else f"{total:,} redeliveries"
+    text = f"{count}, allowed are {bound:,}; the first was {value} at {facts.history.time_of(event) / 1e9:.3f} s"
+    return Anomaly(EXCEEDED, Severity.VIOLATION, text, values=(value,), ops=(event,), core=(event,), fault=fault)
 
 
 def _rows_by_fault(facts: Facts, group: str, values: Int, times: Int) -> list[dict[str, Any]]:
@@ -57,7 +62,8 @@ def _rows_by_fault(facts: Facts, group: str, values: Int, times: Int) -> list[di
     faults = disruptions(facts.windows)
     fault_ids = [None, *(fault.id for fault in faults)]
     fault_index = np.searchsorted([fault.inject_begin for fault in faults], times, side="right")
-    first_refused_at = occurrences(facts.history, group, HANDLE, FAIL).first_times(facts.history)[values]
-    fault_index[first_refused_at < times] = fault_ids.index(None)
+    refusals = occurrences(facts.history, group, HANDLE, FAIL)
+    was_refused_before = refusals.first_times(facts.history)[values] < times
+    fault_index[was_refused_before] = fault_ids.index(None)
     counts = enumerate(np.bincount(fault_index).tolist())
     return [{"group": group, "fault": fault_ids[index], "messages": count} for index, count in counts if count]

@@ -62,22 +62,28 @@ def with_causes(facts: Facts, group: str, rows: Int) -> list[Unhandled]:
     history = facts.history
     kills = client_kills(facts)
     values = history.sends.value[rows]
-    received = deliveries_to(history, group).last_events(history)[values].tolist()
-    refused = occurrences(history, group, HANDLE, FAIL).last_events(history)[values].tolist()
-    result = []
-    for row, receipt, refusal in zip(rows.tolist(), received, refused, strict=True):
-        if facts.retention.too_late[history.sends.value[row]]:
-            result.append(Unhandled(row, receipt, EXPIRED))
-        elif facts.retention.perhaps_too_late[history.sends.value[row]]:
-            result.append(Unhandled(row, receipt, EXPIRED_OR_SKIPPED))
-        elif receipt < 0:
-            result.append(Unhandled(row, receipt, NOT_RECEIVED))
-        elif refusal >= receipt:
-            result.append(Unhandled(row, refusal, REFUSED))
-        else:
-            kill = _kill_after_receipt(facts, kills, receipt)
-            result.append(Unhandled(row, receipt, RECEIVED if kill is None else KILLED, kill))
-    return result
+    last_receipts = deliveries_to(history, group).last_events(history)[values].tolist()
+    last_refusals = occurrences(history, group, HANDLE, FAIL).last_events(history)[values].tolist()
+    return [
+        _with_cause(facts, kills, row, receipt, refusal)
+        for row, receipt, refusal in zip(rows.tolist(), last_receipts, last_refusals, strict=True)
+    ]
+
+
+def _with_cause(facts: Facts, kills: Sequence[Window], send_row: int, receipt: int, refusal: int) -> Unhandled:
+    """Return why a group did not handle one message. `receipt` and `refusal` are the last events in which a consumer
+    got it and in which a handler refused it, or -1 if that never happened."""
+    value = facts.history.sends.value[send_row]
+    if facts.retention.too_late[value]:
+        return Unhandled(send_row, receipt, EXPIRED)
+    if facts.retention.perhaps_too_late[value]:
+        return Unhandled(send_row, receipt, EXPIRED_OR_SKIPPED)
+    if receipt < 0:
+        return Unhandled(send_row, receipt, NOT_RECEIVED)
+    if refusal >= receipt:
+        return Unhandled(send_row, refusal, REFUSED)
+    kill = _kill_after_receipt(facts, kills, receipt)
+    return Unhandled(send_row, receipt, RECEIVED if kill is None else KILLED, kill)
 
 
 def _kill_after_receipt(facts: Facts, kills: Sequence[Window], receipt: int) -> Window | None:
@@ -98,10 +104,12 @@ def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
     system claims no time for a redelivery (`redelivery_s`), or that time has passed."""
     claims = facts.history.meta.claims
     value = facts.history.sends.value[message.row]
-    if facts.retention.removed[value] and not _may_be_held(facts, message):
+    if facts.retention.removed[value] and not _may_be_at_consumer(facts, message):
         return True
     if claims.consuming_removes and not facts.logs.drained[value]:
-        return bool(facts.drain.decided[facts.send_queue[message.row]])  # what has left the queue cannot come again
+        # The final read lacks it. That proves that it has left the queue only if the read was complete.
+        queue = facts.send_queue[message.row]
+        return bool(facts.drain.decided[queue])
     if not claims.redelivery_s:
         return True
     return until_ns - _redelivery_wait_begin_ns(facts, message) >= claims.redelivery_s * 1e9
@@ -120,7 +128,7 @@ def _redelivery_wait_begin_ns(facts: Facts, message: Unhandled) -> int:
     return max([facts.history.time_of(last_event), *fault_ends])
 
 
-def _may_be_held(facts: Facts, message: Unhandled) -> bool:
+def _may_be_at_consumer(facts: Facts, message: Unhandled) -> bool:
     """Tell whether a consumer has received a message, and no kill came after that."""
     if message.last_seen < 0:
         return False
@@ -152,7 +160,8 @@ def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, 
         ops += (message.last_seen, *message.kill.ops)
         text += f"a consumer had received it before {message.kill.kind} ({fault}); "
     elif message.cause == EXPIRED:
-        text += f"{facts.retention.settings(history, sends.value[[row]])[0]} removed it; "
+        retention_setting = facts.retention.settings(history, sends.value[[row]])[0]
+        text += f"{retention_setting} removed it; "
     if severity is Severity.UNDECIDED:
         text += f"group {group} has not been seen to handle it"
     else:

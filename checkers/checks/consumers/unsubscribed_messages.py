@@ -11,6 +11,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.message_order import receipts
 from checkers.facts.subscriptions import forbidden_values, named_queues
 from checkers.facts.text import value_text
+from checkers.history.columns import Int
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 MISROUTED: Final = "misrouted"
@@ -18,18 +19,24 @@ MISROUTED: Final = "misrouted"
 
 def report_misrouted(facts: Facts, findings: Findings) -> None:
     """Add a violation for each message that a group received although it matches none of its subscriptions."""
-    history = facts.history
-    routes = history.meta.traits.routes
+    routes = facts.history.meta.traits.routes
     if routes is None:
         return
     for group in routes.groups:
-        send_rows, read_rows = receipts(history, group)
-        is_wrong = forbidden_values(history, group)[history.sends.value[send_rows]]
-        wrong_sends, first_receipts = np.unique(send_rows[is_wrong], return_index=True)
-        first_reads = read_rows[is_wrong][first_receipts]
+        wrong_sends, first_reads = _misrouted_sends(facts, group)
         for send, read in zip(wrong_sends[:KEPT_PER_TYPE].tolist(), first_reads.tolist(), strict=False):
             findings.found(_misrouted_anomaly(facts, group, send, read))
         findings.more(MISROUTED, Severity.VIOLATION, len(wrong_sends) - KEPT_PER_TYPE)
+
+
+def _misrouted_sends(facts: Facts, group: str) -> tuple[Int, Int]:
+    """Return the rows of the sends whose message a group got without a subscription, and of its first read of each."""
+    history = facts.history
+    send_rows, read_rows = receipts(history, group)  # one element for each time that the group got a message
+    received_values = history.sends.value[send_rows]
+    is_misrouted = forbidden_values(history, group)[received_values]
+    misrouted_sends, first_receipts = np.unique(send_rows[is_misrouted], return_index=True)
+    return misrouted_sends, read_rows[is_misrouted][first_receipts]
 
 
 def _misrouted_anomaly(facts: Facts, group: str, send: int, read: int) -> Anomaly:
