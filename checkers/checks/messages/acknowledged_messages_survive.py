@@ -46,7 +46,7 @@ def check_acknowledged_survive(facts: Facts) -> Record:
     _report_never_sent(facts, findings)
     _report_unreadable(facts, findings)
     _report_unacknowledged(facts, findings)
-    _report_duplicates(facts, findings)
+    _judge_copies(facts, findings)
     _report_unstable_drains(facts, findings)
     _report_incomplete_restart(facts, findings)
     _report_undecidable(facts, findings)
@@ -114,19 +114,13 @@ def _count_sends(facts: Facts, findings: Findings) -> None:
         findings.counts["lost and never delivered"] = undelivered
     findings.details["by status"] = status_table(facts)
     is_judged = ~mask_of(lost.undecided, len(sends))
-    if promised := _count(facts.promised):
-        findings.coverage["promised messages"] = _count(facts.promised & is_judged) / promised
+    if acknowledged_count := _count(facts.promised):
+        findings.coverage["promised messages"] = _count(facts.promised & is_judged) / acknowledged_count
 
 
 def status_table(facts: Facts) -> list[dict[str, object]]:
     """Return a table row for each status of sends, with the numbers of messages sent, kept, lost and undecided."""
-    sends = facts.history.sends
-    lost = facts.lost
-    is_lost = mask_of(np.concatenate([lost.lost, lost.vanished, lost.weak]), len(sends))
-    is_undecided = mask_of(np.concatenate([lost.undecided, lost.weak_undecided]), len(sends))
-    is_removed = facts.retention.by_commands.excused[sends.value]
-    was_stored = facts.logs.seen[sends.value] | (sends.type == OK)
-    is_kept = was_stored & ~(is_lost | is_undecided | is_removed)
+    is_kept, is_lost, is_undecided = _kept_lost_and_undecided(facts)
     table: list[dict[str, object]] = []
     for outcome, status, has_status in _sends_by_status(facts):
         is_promised = bool(facts.promised[has_status].all())
@@ -143,6 +137,21 @@ def status_table(facts: Facts) -> list[dict[str, object]]:
             }
         )
     return sorted(table, key=lambda row: (_PROMISE_ORDER.index(row["promise"]), str(row["status"])))
+
+
+def _kept_lost_and_undecided(facts: Facts) -> tuple[Mask, Mask, Mask]:
+    """Return three masks of the sends: the message is still stored, is proven lost, or is missing without proof.
+
+    One that was never stored, or that an operator's command removed, does not count as kept.
+    """
+    sends = facts.history.sends
+    lost = facts.lost
+    is_lost = mask_of(np.concatenate([lost.lost, lost.vanished, lost.weak]), len(sends))
+    is_undecided = mask_of(np.concatenate([lost.undecided, lost.weak_undecided]), len(sends))
+    is_removed = facts.retention.by_commands.excused[sends.value]
+    was_stored = facts.logs.seen[sends.value] | (sends.type == OK)
+    is_kept = was_stored & ~(is_lost | is_undecided | is_removed)
+    return is_kept, is_lost, is_undecided
 
 
 def _sends_by_status(facts: Facts) -> Iterator[tuple[int, str, Mask]]:
@@ -171,9 +180,11 @@ def _count(mask: Mask) -> int:
 def _report_never_sent(facts: Facts, findings: Findings) -> None:
     """Report delivered values that nobody sent, that were rolled back, or that have a damaged body."""
     history = facts.history
-    logs = facts.logs
-    unexpected = np.flatnonzero(logs.seen & ~logs.attempted)
-    unexpected = unexpected[np.argsort(first_seen(history)[unexpected], kind="stable")]
+    was_read = facts.logs.seen  # both are indexed by the number of a value
+    was_sent = facts.logs.attempted
+    unexpected = np.flatnonzero(was_read & ~was_sent)
+    order_of_first_reads = np.argsort(first_seen(history)[unexpected], kind="stable")
+    unexpected = unexpected[order_of_first_reads]
     is_damaged = np.array([history.values[value].endswith(DAMAGED) for value in unexpected.tolist()], dtype=bool)
     rolled_back = {operation.argument for operation in operations_of(history, "rollback")} if len(unexpected) else set()
     for kind, values in (("damaged", unexpected[is_damaged]), ("unexpected", unexpected[~is_damaged])):
@@ -207,12 +218,13 @@ def _report_unacknowledged(facts: Facts, findings: Findings) -> None:
     logs = facts.logs
     if not len(sends):
         return
-    failed = np.flatnonzero((sends.type == FAIL) & logs.seen[sends.value])
+    was_delivered = logs.seen[sends.value]
+    failed = np.flatnonzero((sends.type == FAIL) & was_delivered)
     _report_sends(
         facts, findings, "revived", Severity.VIOLATION, failed,
         "it was reported as certainly not done, and was delivered all the same",
     )  # fmt: skip
-    recovered = np.flatnonzero((sends.type == INFO) & logs.seen[sends.value])
+    recovered = np.flatnonzero((sends.type == INFO) & was_delivered)
     findings.more("recovered", Severity.NOTE, len(recovered))
 
 
@@ -238,26 +250,37 @@ def _copy_counts(facts: Facts, rows: Int) -> Int:
     """
     values = facts.logs.value[rows]
     queues = facts.logs.queue[rows].astype(np.int64)
-    is_copied = is_bound(facts.history, queues)
-    most = np.zeros(len(facts.history.values), dtype=np.int64)
-    for queue in np.unique(queues[is_copied]):
-        most = np.maximum(most, np.bincount(values[queues == queue], minlength=len(most)))
-    return most + np.bincount(values[~is_copied], minlength=len(most))
+    value_count = len(facts.history.values)
+    is_in_bound_queue = is_bound(facts.history, queues)
+    most_in_one_bound_queue = np.zeros(value_count, dtype=np.int64)
+    for queue in np.unique(queues[is_in_bound_queue]):
+        in_this_queue = np.bincount(values[queues == queue], minlength=value_count)
+        most_in_one_bound_queue = np.maximum(most_in_one_bound_queue, in_this_queue)
+    in_other_queues = np.bincount(values[~is_in_bound_queue], minlength=value_count)
+    return most_in_one_bound_queue + in_other_queues
 
 
-def _report_duplicates(facts: Facts, findings: Findings) -> None:
-    """Report values that were read at several offsets. It is only a note if the client's retries explain the copies."""
-    history = facts.history
+def _judge_copies(facts: Facts, findings: Findings) -> None:
+    """Count at how many offsets readers found each value, record the totals, and report the duplicates."""
     logs = facts.logs
     read_rows = np.flatnonzero(logs.observed & (logs.value >= 0))
-    copies = _copy_counts(facts, read_rows)
-    copies[logs.seen & (copies == 0)] = 1  # these were read only from topics of duplicates, such as a retry topic
-    _count_deliveries(facts, findings, copies)
-    duplicated = np.flatnonzero(logs.attempted & (copies > 1))
+    copies_by_value = _copy_counts(facts, read_rows)
+    is_outside_logs = logs.seen & (copies_by_value == 0)  # read only from topics of duplicates, such as a retry topic
+    copies_by_value[is_outside_logs] = 1
+    _count_deliveries(facts, findings, copies_by_value)
+    _report_duplicates(facts, findings, copies_by_value, read_rows)
+
+
+def _report_duplicates(facts: Facts, findings: Findings, copies_by_value: Int, read_rows: Int) -> None:
+    """Report sent values with several copies among the log rows that were read. It is only a note if the send had as
+    many attempts, or if the run allows copies."""
+    history = facts.history
+    logs = facts.logs
+    duplicated = np.flatnonzero(logs.attempted & (copies_by_value > 1))
     if not len(duplicated):
         return
-    attempts = history.sends.attempts[logs.sender[duplicated]]
-    is_allowed = (copies[duplicated] <= attempts) | history.meta.allows_copies
+    send_rows = logs.sender[duplicated]
+    is_allowed = (copies_by_value[duplicated] <= history.sends.attempts[send_rows]) | history.meta.allows_copies
     for values, kind, severity in (
         (duplicated[~is_allowed], "duplicated", Severity.VIOLATION),
         (duplicated[is_allowed], "retry-duplicate", Severity.NOTE),
@@ -306,19 +329,12 @@ def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
     for unstable in drain.unstable:
         ready = facts.step(DrainRule.READY, unstable.queue) is True
         name = facts.queue_name(unstable.queue)
-        findings.found(
-            Anomaly(
-                "unstable-drain",
-                Severity.VIOLATION if ready else Severity.UNDECIDED,
-                f"the reads of {name} after the load had stopped differ from {history.meta.words.position} "
-                f"{unstable.offset} on",
-                scope=name,
-                values=tuple(value_text(history, value) for value in unstable.values),
-                offsets=(unstable.offset,),
-                ops=unstable.ops,
-                core=unstable.ops,
-            )
-        )
+        severity = Severity.VIOLATION if ready else Severity.UNDECIDED
+        place = f"{history.meta.words.position} {unstable.offset}"
+        text = f"the reads of {name} after the load had stopped differ from {place} on"
+        values = tuple(value_text(history, value) for value in unstable.values)
+        ops = unstable.ops
+        findings.found(Anomaly("unstable-drain", severity, text, name, values, (unstable.offset,), ops=ops, core=ops))
 
 
 def _report_incomplete_restart(facts: Facts, findings: Findings) -> None:
@@ -334,12 +350,8 @@ def _report_undecidable(facts: Facts, findings: Findings) -> None:
     This includes queues without an acknowledged message, since they may hold a message whose send failed.
     """
     drain = facts.drain
-    history = facts.history
-    configured = history.meta.queues()
-    configured_numbers = {history.queue_numbers[name] for name in configured if name in history.queue_numbers}
-    used = sorted(configured_numbers | {int(queue) for queue in np.unique(facts.send_queue) if queue >= 0})
+    used, untouched = _used_and_untouched_queues(facts)
     undecided_queues = [queue for queue in used if not drain.decided[queue]]
-    untouched = [name for name in configured if name not in history.queue_numbers]
     if untouched:
         findings.doubt(f"nobody wrote to {names_text(untouched)} or read from there, so what stands there is not known")
     if total := len(used) + len(untouched):
@@ -348,6 +360,17 @@ def _report_undecidable(facts: Facts, findings: Findings) -> None:
         reasons = "; ".join(map(str, drain.doubts.get(queue, ())))
         text = f"{facts.queue_name(queue)}: what is missing proves nothing, because {reasons}"
         findings.found(Anomaly("undecidable", Severity.UNDECIDED, text, scope=facts.queue_name(queue)))
+
+
+def _used_and_untouched_queues(facts: Facts) -> tuple[list[int], list[str]]:
+    """Return the numbers of the queues that got sends, or are configured and occur in the history; and the names of
+    the configured queues that do not occur in it."""
+    number_by_name = facts.history.queue_numbers
+    configured = facts.history.meta.queues()
+    in_history = {number_by_name[name] for name in configured if name in number_by_name}
+    sent_to = {int(queue) for queue in np.unique(facts.send_queue) if queue >= 0}
+    untouched = [name for name in configured if name not in number_by_name]
+    return sorted(in_history | sent_to), untouched
 
 
 CHECKER: Final = Checker(

@@ -99,22 +99,25 @@ def _local_promise_text(level: Level, meta: GroupMeta, claims: Claims, faults: s
     return f"{text}; a power loss or a kill may lose it"
 
 
-def _replicated_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claims, faults: str) -> str:
-    """Return the conditions under which a message with several promised copies survives `faults`."""
-    text = f"on {meta.copies} nodes: survives {faults}"
-    some_node_may_lack_it = meta.copies < len(meta.nodes)
-    if meta.partial or (elects == "any" and some_node_may_lack_it):
+def _replicated_promise_text(level: Level, group: GroupMeta, election_rule: str, claims: Claims, faults: str) -> str:
+    """Return the conditions under which a message with several promised copies survives `faults`.
+
+    For example: "on 2 nodes: survives kills, pauses, partitions and power loss, if one of them is promoted".
+    """
+    text = f"on {group.copies} nodes: survives {faults}"
+    some_node_may_lack_it = group.copies < len(group.nodes)
+    if group.partial or (election_rule == "any" and some_node_may_lack_it):
         text += ", if a replica that holds it takes over"
-    if elects == "by-hand" and some_node_may_lack_it:
+    if election_rule == "by-hand" and some_node_may_lack_it:
         text += ", if one of them is promoted"
-    if elects == "majority":
-        spare_disks = meta.copies + meta.votes - len(meta.electors) - 1
+    if election_rule == "majority":
+        spare_disks = group.copies + group.votes - len(group.electors) - 1
         if spare_disks > 0:
             text += f" and the loss of {spare_disks} of their disks"
     if not level.flushed:
         text += "; weaker, power loss counts as the loss of a disk"
         text += _why_unsynced(claims) if claims.written else ", and a kill may do the same harm"
-    if meta.unclean:
+    if group.unclean:
         text += "; not if all are down at once (unclean elections are allowed)"
     return text
 
@@ -130,17 +133,17 @@ def check_acknowledgement_levels(facts: Facts) -> Record:
     lost = facts.lost
     lost_rows = np.concatenate([lost.lost, lost.vanished, lost.weak])
     undecided_rows = np.concatenate([lost.undecided, lost.weak_undecided])
-    judge = _Judge(facts)
-    broken, excused = judge.split_by_promise(lost_rows)
+    judge = _SurvivalJudge(facts)
+    lost_despite_promise, lost_without_promise = judge.split_by_promise(lost_rows)
     undecided, _ = judge.split_by_promise(undecided_rows)
-    _report_missing(facts, findings, "lost-promised", Severity.VIOLATION, broken)
+    _report_missing(facts, findings, "lost-promised", Severity.VIOLATION, lost_despite_promise)
     _report_missing(facts, findings, "promised-undecided", Severity.UNDECIDED, undecided)
-    _report_missing(facts, findings, "lost-weak", Severity.NOTE, excused)
-    findings.details["durability"] = _table(facts, judge, lost_rows, undecided_rows)
+    _report_missing(facts, findings, "lost-weak", Severity.NOTE, lost_without_promise)
+    findings.details["durability"] = _durability_table(facts, judge, lost_rows, undecided_rows)
     if weaker := weaker_promises(facts):
         findings.details["weaker promises"] = msgspec.to_builtins(weaker)
-    promise = facts.history.meta.words.acknowledgement or "acknowledged message"
-    findings.details["promise"] = f"acknowledged-survive decides whether a lost {promise} is a violation: it always is"
+    ack_name = facts.history.meta.words.acknowledgement or "acknowledged message"
+    findings.details["promise"] = f"acknowledged-survive decides whether a lost {ack_name} is a violation: it always is"
     _add_doubts(facts, judge, findings)
     return findings.record()
 
@@ -162,18 +165,18 @@ def _report_missing(
     findings.more(kind, severity, len(missing) - KEPT_PER_TYPE)
 
 
-def _add_doubts(facts: Facts, judge: _Judge, findings: Findings) -> None:
+def _add_doubts(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> None:
     """Make the check undecided if an acknowledged message has no known broker group, or its queue was not drained."""
     if not facts.history.meta.groups:
         findings.doubt("the run names no broker group, so nothing says what an acknowledgement promised")
-    without_group = facts.promised & (judge.group < 0)
+    without_group = facts.promised & (judge.group_of_send < 0)
     if bool(without_group.any()):
-        promises = facts.history.meta.words.acknowledgements
-        findings.doubt(f"{int(without_group.sum())} {promises} belong to no broker group that the run names")
-    used = np.unique(facts.send_queue[facts.promised])
-    undecided_queues = [queue for queue in used.tolist() if queue >= 0 and not facts.drain.decided[queue]]
+        acks_name = facts.history.meta.words.acknowledgements
+        findings.doubt(f"{int(without_group.sum())} {acks_name} belong to no broker group that the run names")
+    used_queues = np.unique(facts.send_queue[facts.promised])
+    undecided_queues = [queue for queue in used_queues.tolist() if queue >= 0 and not facts.drain.decided[queue]]
     if undecided_queues and not len(facts.lost.undecided):
-        text = f"{len(undecided_queues)} of {len(used)} queues were not drained so that loss could be decided"
+        text = f"{len(undecided_queues)} of {len(used_queues)} queues were not drained so that loss could be decided"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
 
 
@@ -187,14 +190,22 @@ def _successions(facts: Facts) -> dict[str, list[tuple[int, str]]]:
         return changes
     leaders: dict[str, str] = {}
     for status in facts.observed.statuses:
-        if status.leads and leaders.setdefault(status.group, status.node) != status.node:
-            # A deposed leader that is cut off or paused may acknowledge until that fault is over.
-            begun = [fault for fault in facts.cluster_windows if fault.inject_begin <= status.time]
-            heal_times = [fault.heal_end for fault in begun if status.time <= fault.heal_end]
-            until = min(max([status.time, *heal_times]) + facts.history.meta.recovery_ns, int(NEVER))
+        if not status.leads:
+            continue
+        previous_leader = leaders.setdefault(status.group, status.node)
+        if status.node != previous_leader:
+            until = _old_leader_deadline_ns(facts, status.time)
             changes.setdefault(status.group, []).append((until, status.node))
             leaders[status.group] = status.node
     return changes
+
+
+def _old_leader_deadline_ns(facts: Facts, replaced_ns: int) -> int:
+    """Return until when a replaced leader may still acknowledge sends. It may be cut off or paused, so that is until
+    the faults of that moment have healed and the time for recovery has passed."""
+    ongoing = [fault for fault in facts.cluster_windows if fault.inject_begin <= replaced_ns <= fault.heal_end]
+    healed_ns = max((fault.heal_end for fault in ongoing), default=replaced_ns)
+    return min(healed_ns + facts.history.meta.recovery_ns, int(NEVER))
 
 
 def _group_of_sends(facts: Facts, groups: list[str]) -> Int:
@@ -228,18 +239,19 @@ def _unpromised_losses(facts: Facts) -> dict[int, str]:
     return reasons
 
 
-class _Judge:
+class _SurvivalJudge:
     """Decides for single sends whether they were promised to survive, and gives the reason."""
 
     def __init__(self, facts: Facts) -> None:
+        """Collect what can excuse a loss: changes of leader, times with two leaders, and settings that allow it."""
         self.facts = facts
-        self.names = sorted(facts.history.meta.groups)
-        self.group = _group_of_sends(facts, self.names)
+        self.group_names = sorted(facts.history.meta.groups)
+        self.group_of_send = _group_of_sends(facts, self.group_names)
         self._levels = list(facts.history.acks)
         self._last_acknowledgements = _last_acknowledgements(facts)
         self._successions = _successions(facts)
-        self._two_leader_spans = [possible_splits(facts, name) for name in self.names]
-        self._unpromised = _unpromised_losses(facts)
+        self._two_leader_spans = [possible_splits(facts, name) for name in self.group_names]
+        self._allowed_loss_reasons = _unpromised_losses(facts)
         self._change_times = self._times_of_changes()
         self._decisions: dict[tuple[Level, int, int, int, int], tuple[bool, str]] = {}
 
@@ -274,16 +286,16 @@ class _Judge:
             return Level(WEAK, False)
         level_number = int(sends.ack[row])
         recorded_kind = self._levels[level_number] if level_number >= 0 else ""
-        group = int(self.group[row])
+        group = int(self.group_of_send[row])
         if recorded_kind in (REPLICATED, LOCAL, WEAK, "weak"):
             return Level(WEAK if recorded_kind == "weak" else recorded_kind, flushed)
-        copies = self.facts.history.meta.groups[self.names[group]].copies if group >= 0 else 1
+        copies = self.facts.history.meta.groups[self.group_names[group]].copies if group >= 0 else 1
         return Level(REPLICATED if copies >= 2 else LOCAL, flushed)
 
     def must_survive(self, row: int) -> tuple[bool, str]:
         """Tell whether a send was promised to survive what happened, and return the reason as text."""
         level = self.level(row)
-        group = int(self.group[row])
+        group = int(self.group_of_send[row])
         if level.kind == WEAK:
             return False, "that status promises nothing"
         if group < 0:
@@ -291,8 +303,13 @@ class _Judge:
         acked_ns = self.facts.history.time_of(int(self.facts.history.sends.returned[row]))
         if any(begin <= acked_ns <= end for begin, end in self._two_leader_spans[group]):
             return False, "the settings allowed two leaders then, and keep the messages of only one"
-        if row in self._unpromised:
-            return False, self._unpromised[row]
+        if row in self._allowed_loss_reasons:
+            return False, self._allowed_loss_reasons[row]
+        return self._cached_decision(row, level, group, acked_ns)
+
+    def _cached_decision(self, row: int, level: Level, group: int, acked_ns: int) -> tuple[bool, str]:
+        """Tell whether a send had to survive, and why. Sends share one decision if they have the same level, group and
+        node, and no fault or change of leader lies between them."""
         node = int(self.facts.history.sends.node[row])
         acked_period = bisect_left(self._change_times, acked_ns)
         stored_period = bisect_left(self._change_times, self._stored_from_ns(row))
@@ -301,106 +318,119 @@ class _Judge:
             self._decisions[cache_key] = self._decide(row, level, group, acked_ns)
         return self._decisions[cache_key]
 
-    def _decide(self, row: int, level: Level, group_number: int, acked: int) -> tuple[bool, str]:
-        """Tell whether a send that was acknowledged at the time `acked` had to survive, and why."""
-        group = self.names[group_number]
+    def _decide(self, row: int, level: Level, group_number: int, acked_ns: int) -> tuple[bool, str]:
+        """Tell whether a send that was acknowledged at the time `acked_ns` had to survive, and why."""
+        group = self.group_names[group_number]
         meta = self.facts.history.meta.groups[group]
         if level.kind == REPLICATED:
-            return self._must_replicated_survive(level, row, group, meta, acked)
-        return self._must_local_survive(level, row, group, meta, acked)
+            return self._must_replicated_survive(level, row, group, meta, acked_ns)
+        return self._must_local_survive(level, row, group, meta, acked_ns)
 
     def _stored_from_ns(self, row: int) -> int:
         """Return from when on a message may have been stored. A fault may strike while the answer is on its way."""
         history = self.facts.history
         sent = history.time_of(int(history.sends.invoked[row]))
-        acked = history.time_of(int(history.sends.returned[row]))
-        return max(sent, acked - IN_FLIGHT_NS)
+        acked_ns = history.time_of(int(history.sends.returned[row]))
+        return max(sent, acked_ns - IN_FLIGHT_NS)
 
-    def _destroyed_copies(self, meta: GroupMeta, stored: int, flushed: bool) -> dict[str, Window]:
+    def _destroyed_copies(self, group: GroupMeta, stored_ns: int, flushed: bool) -> dict[str, Window]:
         """Return the nodes whose copy may have been destroyed after it was stored, each with the fault."""
+        destructive_effects: list[Effect] = [*TAKES_STORE, Effect.CORRUPTS_STORE]
+        if not flushed:
+            destructive_effects.append(Effect.LOSES_UNSYNCED)
+            if not self.facts.history.meta.claims.written:  # the copy may be only in the memory of the process
+                destructive_effects.extend(KILLS)
         destroyed: dict[str, Window] = {}
-        for window in self.facts.windows:
-            destroys = window.has(*TAKES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not flushed)
-            destroys |= window.has(Effect.CORRUPTS_STORE)
-            destroys |= window.has(*KILLS) and not flushed and not self.facts.history.meta.claims.written
-            if destroys and window.inject_end >= stored:
-                targets = window.targets or tuple(meta.nodes)
-                destroyed.update({node: window for node in targets if node in meta.nodes or node in meta.electors})
+        for fault in self.facts.windows:
+            if fault.has(*destructive_effects) and fault.inject_end >= stored_ns:
+                targets = fault.targets or tuple(group.nodes)
+                destroyed.update({node: fault for node in targets if node in group.nodes or node in group.electors})
         return destroyed
 
     def _must_replicated_survive(
-        self, level: Level, row: int, group: str, meta: GroupMeta, acked: int
+        self, level: Level, row: int, group: str, meta: GroupMeta, acked_ns: int
     ) -> tuple[bool, str]:
         """Tell whether a message with several promised copies had to survive, and why."""
-        if excuse := self._election_excuse(row, group, meta, acked):
+        if excuse := self._election_excuse(row, group, meta, acked_ns):
             return False, excuse
         if destroyed := self._destroyed_copies(meta, self._stored_from_ns(row), level.flushed):
             return self._must_survive_disk_loss(row, group, meta, sorted(destroyed))
         may_promote_any = self.facts.history.meta.elects(group) == "by-hand" and meta.copies < len(meta.nodes)
-        if may_promote_any and (promoted := self._promoted(meta, acked)):
+        if may_promote_any and (promoted := self._promoted_node(meta, acked_ns)):
             return False, f"{promoted} was promoted by hand, which need not have been one of the {meta.copies} holders"
         return True, f"it was on {meta.copies} copies and no disk of the group was lost"
 
-    def _election_excuse(self, row: int, group: str, meta: GroupMeta, acked: int) -> str:
+    def _election_excuse(self, row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
         """Return why the settings allowed a node without a replicated message to become leader; "" if they did not."""
-        if meta.unclean and self._all_down(meta, acked):
+        if meta.unclean and self._all_down(meta, acked_ns):
             return "all replicas were down at once and unclean elections are allowed"
-        if meta.partial and (successor := self._later_master(group, self._answering_node(row), acked)):
+        if meta.partial and (successor := self._later_master(group, self._answering_node(row), acked_ns)):
             return f"{successor} took over, which was in sync and need not have held it"
-        elects = self.facts.history.meta.elects(group)
-        voters_without_copy = len(meta.electors) - meta.copies
-        if elects == "majority":
-            winner_may_lack_it = voters_without_copy >= meta.votes
-        else:
-            winner_may_lack_it = elects == "any" and voters_without_copy > 0
-        if winner_may_lack_it and (successor := self._successor(group, acked)):
+        if self._may_elect_node_without_copy(group, meta) and (successor := self._successor(group, acked_ns)):
             return f"{successor} took over, which need not have been one of the {meta.copies} holders"
         return ""
+
+    def _may_elect_node_without_copy(self, group: str, meta: GroupMeta) -> bool:
+        """Tell whether a group's rule of election lets a node win that lacks an acknowledged message."""
+        election_rule = self.facts.history.meta.elects(group)
+        voters_without_copy = len(meta.electors) - meta.copies
+        if election_rule == "majority":
+            quorum = meta.votes
+            return voters_without_copy >= quorum
+        return election_rule == "any" and voters_without_copy > 0
 
     def _must_survive_disk_loss(self, row: int, group: str, meta: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
         """Tell whether a replicated message had to survive although the `destroyed` nodes lost their data, and why."""
         copies = meta.copies
         voters = len(meta.electors)
         quorum = meta.votes
-        elects = self.facts.history.meta.elects(group)
+        election_rule = self.facts.history.meta.elects(group)
         copies_left = copies - len(destroyed)
-        lost = ", ".join(destroyed)
-        if elects == "majority":
+        names = ", ".join(destroyed)
+        if election_rule == "majority":
             if copies_left + quorum > voters:
                 meets = f"every quorum of {quorum} of {voters} still meets a holder"
-                return True, f"of {copies} copies at most {len(destroyed)} were destroyed ({lost}), and {meets}"
-            return False, f"{lost} lost its copy, and {quorum} of {voters} that never held it may elect each other"
-        if elects == "leaderless":
-            return copies_left > 0, f"of {copies} copies up to {len(destroyed)} were destroyed ({lost})"
-        if elects == "by-hand" and len(destroyed) < len(meta.nodes) <= copies:
-            return True, f"every replica held it, and only {lost} lost its disk"
+                return True, f"of {copies} copies at most {len(destroyed)} were destroyed ({names}), and {meets}"
+            return False, f"{names} lost its copy, and {quorum} of {voters} that never held it may elect each other"
+        if election_rule == "leaderless":
+            return copies_left > 0, f"of {copies} copies up to {len(destroyed)} were destroyed ({names})"
+        if election_rule == "by-hand" and len(destroyed) < len(meta.nodes) <= copies:
+            return True, f"every replica held it, and only {names} lost its disk"
         leader = "primary" if self._answering_node(row) is not None else self.facts.history.meta.words.leader
-        return False, f"{lost} lost its copy, and no majority elects the next {leader}"
+        return False, f"{names} lost its copy, and no majority elects the next {leader}"
 
-    def _must_local_survive(self, level: Level, row: int, group: str, meta: GroupMeta, acked: int) -> tuple[bool, str]:
+    def _must_local_survive(
+        self, level: Level, row: int, group: str, meta: GroupMeta, acked_ns: int
+    ) -> tuple[bool, str]:
         """Tell whether a message with only one promised copy had to survive, and why. In general it had to, unless its
         node lost its disk or another node took over."""
         node = self._answering_node(row)
         if meta.unclean:
             return False, "one copy promises nothing where unclean elections are allowed"
-        damage = self._destroyed_copies(meta, self._stored_from_ns(row), level.flushed)
-        if self.facts.history.meta.claims.successor_has_all and not damage and not self._promoted(meta, acked):
+        destroyed = self._destroyed_copies(meta, self._stored_from_ns(row), level.flushed)
+        claims = self.facts.history.meta.claims
+        if claims.successor_has_all and not destroyed and not self._promoted_node(meta, acked_ns):
             return True, "it was on every replica in sync, only those may take over, and no disk of the group was lost"
         if node is None:
-            cause = self._promoted(meta, acked) or self._successor(group, acked) or next(iter(sorted(damage)), "")
-            if cause:
-                return (
-                    False,
-                    f"nobody knows which node held the only promised copy, and {cause} lost its copy or took over",
-                )
-            return True, "the node that held the only promised copy is not known, and no disk of the group was lost"
-        if node in damage or node in self.facts.drain.excluded:
+            return self._must_survive_on_unknown_node(group, meta, acked_ns, destroyed)
+        if node in destroyed or node in self.facts.drain.excluded:
             return False, f"the only promised copy was on {node}, whose disk was lost"
-        promoted = self._promoted(meta, acked, node)
-        successor = promoted or self._later_master(group, node, acked)
+        promoted = self._promoted_node(meta, acked_ns, node)
+        successor = promoted or self._later_master(group, node, acked_ns)
         if successor:
             return False, f"the only promised copy was on {node}, and {successor} took over"
         return True, f"its copy was on {node}, which kept its disk, and nobody else took over"
+
+    def _must_survive_on_unknown_node(
+        self, group: str, meta: GroupMeta, acked_ns: int, nodes_with_lost_data: Mapping[str, Window]
+    ) -> tuple[bool, str]:
+        """Tell whether a message had to survive whose only promised copy may have been on any node, and why. It had
+        to, unless some node took over or lost its data."""
+        new_leader = self._promoted_node(meta, acked_ns) or self._successor(group, acked_ns)
+        cause = new_leader or min(nodes_with_lost_data, default="")
+        if cause:
+            return False, f"nobody knows which node held the only promised copy, and {cause} lost its copy or took over"
+        return True, "the node that held the only promised copy is not known, and no disk of the group was lost"
 
     def _answering_node(self, row: int) -> str | None:
         """Return which node answered a send, if that is known."""
@@ -408,30 +438,30 @@ class _Judge:
         number = int(history.sends.node[row])
         return history.meta.node_at(history.nodes[number]) if number >= 0 else None
 
-    def _later_master(self, group: str, node: str | None, acked: int) -> str:
-        """Return a node of the group, other than `node`, that acknowledged a send made after `acked`; else ""."""
+    def _later_master(self, group: str, node: str | None, acked_ns: int) -> str:
+        """Return a node of the group, other than `node`, that acknowledged a send made after `acked_ns`; else ""."""
         for last_send_ns, other in self._last_acknowledgements.get(group, ()):
-            if other != node and last_send_ns > acked:
+            if other != node and last_send_ns > acked_ns:
                 return other
         return ""
 
-    def _successor(self, group: str, acked: int) -> str:
+    def _successor(self, group: str, acked_ns: int) -> str:
         """Return a node that may have replaced the leader that gave an acknowledgement; empty if there is none."""
-        return next((node for until, node in self._successions.get(group, ()) if until >= acked), "")
+        return next((node for until, node in self._successions.get(group, ()) if until >= acked_ns), "")
 
-    def _promoted(self, meta: GroupMeta, acked: int, besides: str = "") -> str:
+    def _promoted_node(self, meta: GroupMeta, acked_ns: int, besides: str = "") -> str:
         """Return a node other than `besides` that was promoted by hand after an acknowledgement; empty if there is
         none."""
         for window in self.facts.windows:
-            if window.has(Effect.PROMOTES) and window.inject_end >= acked:
+            if window.has(Effect.PROMOTES) and window.inject_end >= acked_ns:
                 for node in window.targets:
                     if node in meta.nodes and node != besides:
                         return node
         return ""
 
-    def _all_down(self, meta: GroupMeta, acked: int) -> bool:
+    def _all_down(self, meta: GroupMeta, acked_ns: int) -> bool:
         """Tell whether all replicas may have been down at one instant after an acknowledgement."""
-        unhealed = [fault for fault in self.facts.windows if fault.heal_end >= acked]
+        unhealed = [fault for fault in self.facts.windows if fault.heal_end >= acked_ns]
         outages = [fault for fault in unhealed if fault.has(*SILENCES, *TAKES_STORE)]
         for outage in outages:
             down: set[str] = set()
@@ -443,7 +473,7 @@ class _Judge:
         return False
 
 
-def _table(facts: Facts, judge: _Judge, lost_rows: Int, undecided_rows: Int) -> list[dict[str, Any]]:
+def _durability_table(facts: Facts, judge: _SurvivalJudge, lost_rows: Int, undecided_rows: Int) -> list[dict[str, Any]]:
     """Return a table row for each group and level of acknowledgement, with its promise and its counts of messages.
     `lost_rows` has the lost sends, and `undecided_rows` the undecided ones."""
     meta = facts.history.meta
@@ -453,7 +483,7 @@ def _table(facts: Facts, judge: _Judge, lost_rows: Int, undecided_rows: Int) -> 
     sends_by_level = _sends_by_group_and_level(facts, judge)
     table: list[dict[str, Any]] = []
     for group, level in sorted(sends_by_level, key=_table_order):
-        name = judge.names[group]
+        name = judge.group_names[group]
         has_level = sends_by_level[group, level]
         lost = np.flatnonzero(has_level & is_lost)
         promise = level_promise_text(level, meta.groups[name], meta.elects(name), meta.claims)
@@ -475,19 +505,19 @@ def _table(facts: Facts, judge: _Judge, lost_rows: Int, undecided_rows: Int) -> 
 def _table_order(group_and_level: tuple[int, Level]) -> tuple[int, int]:
     """Return a key that sorts by group, and then puts the strongest level first."""
     group, level = group_and_level
-    return group, _ORDER[level.kind]
+    return group, _RANK_OF_LEVEL[level.kind]
 
 
-def _sends_by_group_and_level(facts: Facts, judge: _Judge) -> dict[tuple[int, Level], Mask]:
+def _sends_by_group_and_level(facts: Facts, judge: _SurvivalJudge) -> dict[tuple[int, Level], Mask]:
     """Return a mask of the successful sends for each pair of a group's number and a level of acknowledgement."""
     sends = facts.history.sends
-    is_answered = (sends.type == OK) & (judge.group >= 0)
-    keys = _level_keys(facts, judge.group)  # for speed, the level is computed for only one send of each key
+    is_answered = (sends.type == OK) & (judge.group_of_send >= 0)
+    keys = _level_keys(facts, judge.group_of_send)  # for speed, the level is computed for only one send of each key
     masks: dict[tuple[int, Level], Mask] = {}
     for key in np.unique(keys[is_answered]).tolist():
         has_key = is_answered & (keys == key)
         first_row = int(np.argmax(has_key))
-        pair = (int(judge.group[first_row]), judge.level(first_row))
+        pair = (int(judge.group_of_send[first_row]), judge.level(first_row))
         masks[pair] = has_key | masks.get(pair, False)
     return masks
 
@@ -514,7 +544,7 @@ def _losses_by_fault_kind(facts: Facts, lost: Int) -> dict[str, int]:
     return dict(sorted(counts.items()))
 
 
-_ORDER: Final[Mapping[str, int]] = {REPLICATED: 0, LOCAL: 1, WEAK: 2}
+_RANK_OF_LEVEL: Final[Mapping[str, int]] = {REPLICATED: 0, LOCAL: 1, WEAK: 2}
 
 
 CHECKER: Final = Checker(

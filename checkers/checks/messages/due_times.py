@@ -59,15 +59,17 @@ def report_early(facts: Facts, first_deliveries: Mapping[str, Delivery], finding
     sends = history.sends
     if not history.meta.delay_ns or any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows):
         return
-    delayed = np.flatnonzero((sends.type != FAIL) & (sends.sentinel == 0)).tolist()
-    invocations = {history.values[int(sends.value[row])]: int(sends.invoked[row]) for row in delayed}
-    for value, first in first_deliveries.items():
-        if (invoked := invocations.get(value)) is None:
+    delayed_sends = np.flatnonzero((sends.type != FAIL) & (sends.sentinel == 0)).tolist()
+    send_event_by_value = {history.values[int(sends.value[row])]: int(sends.invoked[row]) for row in delayed_sends}
+    for value, delivery in first_deliveries.items():
+        send_event = send_event_by_value.get(value)
+        if send_event is None:
             continue
-        early_ns = history.time_of(invoked) + history.meta.delay_ns - first.end_ns
+        due_ns = history.time_of(send_event) + history.meta.delay_ns
+        early_ns = due_ns - delivery.end_ns
         if early_ns > TIMER_PRECISION_NS:
             text = f"was received {early_ns / 1e9:.1f} s before its time"
-            _report(findings, "too-early", Severity.VIOLATION, value, text, (invoked, *first.ops))
+            _report(findings, "too-early", Severity.VIOLATION, value, text, (send_event, *delivery.ops))
 
 
 def report_lateness(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:
@@ -98,7 +100,8 @@ def _arrivals_under_load(facts: Facts, first_deliveries: Mapping[str, Delivery])
     if not history.meta.delay_ns:
         return []
     arrivals = []
-    for row in np.flatnonzero(facts.promised & (sends.sentinel == 0)).tolist():
+    acknowledged_sends = np.flatnonzero(facts.promised & (sends.sentinel == 0))  # without the lab's end markers
+    for row in acknowledged_sends.tolist():
         invoked = int(sends.invoked[row])
         value = history.values[int(sends.value[row])]
         due_ns = history.time_of(invoked) + history.meta.delay_ns

@@ -17,7 +17,7 @@ from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.held_messages import stuck_messages
-from checkers.history.columns import DRAIN, History
+from checkers.history.columns import DRAIN, History, Int
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 
@@ -41,11 +41,8 @@ def _first_deliveries(history: History) -> dict[str, Delivery]:
     """Return the first read of each message by its value, in order of time. The lab's final read does not count."""
     reads = history.reads
     entries = history.entries
-    rows = np.flatnonzero((entries.value >= 0) & (reads.kind != DRAIN)[entries.read])
-    rows_by_time = rows[np.argsort(reads.returned[entries.read[rows]], kind="stable")]
-    _, first_of_each_value = np.unique(entries.value[rows_by_time], return_index=True)
     deliveries = {}
-    for row in rows_by_time[np.sort(first_of_each_value)].tolist():
+    for row in _first_entry_of_each_value(history).tolist():
         invoked = int(reads.invoked[entries.read[row]])
         returned = int(reads.returned[entries.read[row]])
         delivery = Delivery(history.time_of(invoked), history.time_of(returned), (invoked, returned))
@@ -53,15 +50,24 @@ def _first_deliveries(history: History) -> dict[str, Delivery]:
     return deliveries
 
 
+def _first_entry_of_each_value(history: History) -> Int:
+    """Return for each message the row of `history.entries` (all messages that reads returned) in which it first came,
+    in order of time. The lab's final read does not count."""
+    entries = history.entries
+    is_readable = entries.value >= 0
+    is_of_final_read = (history.reads.kind == DRAIN)[entries.read]
+    rows = np.flatnonzero(is_readable & ~is_of_final_read)
+    received_at = history.reads.returned[entries.read[rows]]
+    rows_by_time: Int = rows[np.argsort(received_at, kind="stable")]
+    _, first_of_each_value = np.unique(entries.value[rows_by_time], return_index=True)
+    return rows_by_time[np.sort(first_of_each_value)]
+
+
 def _report_stuck(facts: Facts, findings: Findings) -> None:
-    """Report messages that a broker still held back long after they were due or committed. They are violations if all
-    faults were healed, all nodes ran and no clock was shifted, and otherwise undecided."""
+    """Report messages that a broker still held back long after they were due or committed."""
     history = facts.history
     sends = history.sends
-    whole_run = ("*", "")  # the scopes of the steps that concern all nodes
-    is_healed = all(facts.drain.step(rule, whole_run) for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING))
-    clocks_hold = not any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows)
-    severity = Severity.VIOLATION if is_healed and clocks_hold else Severity.UNDECIDED
+    severity = Severity.VIOLATION if _could_release_on_time(facts) else Severity.UNDECIDED
     for stuck in stuck_messages(facts):
         for row in stuck.rows[:KEPT_PER_TYPE].tolist():
             value = history.values[int(sends.value[row])]
@@ -71,13 +77,18 @@ def _report_stuck(facts: Facts, findings: Findings) -> None:
         findings.more("stuck", severity, len(stuck.rows) - KEPT_PER_TYPE)
 
 
+def _could_release_on_time(facts: Facts) -> bool:
+    """Tell whether all faults were healed and all nodes ran at the end of the run, and no clock was ever shifted."""
+    whole_run = ("*", "")  # the scopes of the steps that concern all nodes
+    is_healed = all(facts.drain.step(rule, whole_run) for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING))
+    is_clock_shifted = any(fault.has(Effect.SHIFTS_CLOCK) for fault in facts.windows)
+    return is_healed and not is_clock_shifted
+
+
 def _report_repeated(facts: Facts, findings: Findings) -> None:
     """Note the messages that the final read has found at more positions than their send had attempts."""
     history = facts.history
-    entries = history.entries
-    rows = np.flatnonzero((entries.value >= 0) & (history.reads.kind == DRAIN)[entries.read])
-    value_of_copy, _offsets = np.unique(np.stack([entries.value[rows], entries.offset[rows]]), axis=1)
-    copies = np.bincount(value_of_copy, minlength=len(history.values))[history.sends.value]
+    copies = _copies_in_final_read(history)
     repeated = np.flatnonzero(copies > np.maximum(1, history.sends.attempts))
     for row in repeated[:KEPT_PER_TYPE].tolist():
         value = history.values[int(history.sends.value[row])]
@@ -86,6 +97,18 @@ def _report_repeated(facts: Facts, findings: Findings) -> None:
         findings.found(Anomaly("repeated", Severity.NOTE, text, values=(value,), ops=ops, core=ops))
     findings.more("repeated", Severity.NOTE, len(repeated) - KEPT_PER_TYPE)
     findings.counts["released"] = int(np.count_nonzero((copies > 0) & (history.sends.sentinel == 0)))
+
+
+def _copies_in_final_read(history: History) -> Int:
+    """Return for each send at how many different offsets the final read has found its message."""
+    entries = history.entries  # one row for each message that a read returned
+    is_readable = entries.value >= 0
+    is_of_final_read = (history.reads.kind == DRAIN)[entries.read]
+    rows = np.flatnonzero(is_readable & is_of_final_read)
+    value_offset_pairs = np.stack([entries.value[rows], entries.offset[rows]])
+    value_of_copy, _offsets = np.unique(value_offset_pairs, axis=1)
+    copies_by_value: Int = np.bincount(value_of_copy, minlength=len(history.values))
+    return copies_by_value[history.sends.value]
 
 
 CHECKER: Final = Checker(

@@ -74,9 +74,10 @@ class _MissingSends:
 def losses(facts: Facts) -> list[Loss]:
     """Measure what each fault cost. Losses that no fault explains come last."""
     missing = _missing_by_fault(facts)
-    windows: dict[str, Window | None] = {window.id: window for window in facts.windows}
-    windows |= dict.fromkeys(missing.keys() - windows.keys())
-    return [_measure(facts, window, missing[fault]) for fault, window in windows.items()]
+    faults_by_id = {fault.id: fault for fault in facts.windows}
+    unattributed_ids = missing.keys() - faults_by_id.keys()
+    fault_ids = [*faults_by_id, *unattributed_ids]
+    return [_measure_loss(facts, faults_by_id.get(fault_id), missing[fault_id]) for fault_id in fault_ids]
 
 
 def _missing_by_fault(facts: Facts) -> defaultdict[str, _MissingSends]:
@@ -102,30 +103,31 @@ def _blamed_faults(facts: Facts, rows: Int) -> Iterator[tuple[int, str, Blame]]:
             yield row, fault, blame
 
 
-def _measure(facts: Facts, window: Window | None, missing: _MissingSends) -> Loss:
-    """Return the figures of one fault's loss. `window` is None for the messages that no fault explains."""
-    promised = np.array(missing.promised, dtype=np.int64)
-    acked_ns = facts.history.events.time[facts.history.sends.returned[promised]]
-    if window is None:
-        fault = UNATTRIBUTED
-        age = (0.0, 0.0)
+def _measure_loss(facts: Facts, fault: Window | None, missing: _MissingSends) -> Loss:
+    """Return how many messages one fault lost, how old the oldest was, and how many were acknowledged during the fault.
+    `fault` is None for the messages that no fault explains."""
+    lost_sends = np.array(missing.promised, dtype=np.int64)
+    acked_ns = facts.history.events.time[facts.history.sends.returned[lost_sends]]
+    if fault is None:
+        fault_id = UNATTRIBUTED
+        oldest_age_s = (0.0, 0.0)
         acked_during_ns = acked_ns[:0]
     else:
-        fault = window.id
-        age = _oldest_age_s(acked_ns, window)
-        acked_during_ns = acked_ns[acked_ns >= window.inject_end]
+        fault_id = fault.id
+        oldest_age_s = _oldest_age_s(acked_ns, fault)
+        acked_during_ns = acked_ns[acked_ns >= fault.inject_end]
     blamed_faults = {name for blame in missing.blames for name in blame.faults}
     is_proven = not missing.blames or any(blame.is_proven for blame in missing.blames)
     return Loss(
-        fault=fault,
-        promised=len(promised),
+        fault=fault_id,
+        promised=len(lost_sends),
         weak=len(missing.weak),
         undecided=len(missing.undecided),
-        age=age,
+        age=oldest_age_s,
         acked_during=len(acked_during_ns),
         acked_during_span=_first_and_last_s(acked_during_ns),
-        longest_run=_longest_run(facts, promised),
-        shared_with=tuple(sorted(blamed_faults - {fault})),
+        longest_run=_longest_run(facts, lost_sends),
+        shared_with=tuple(sorted(blamed_faults - {fault_id})),
         is_proven=is_proven,
     )
 
@@ -153,12 +155,12 @@ def _longest_run(facts: Facts, lost: Int) -> int:
         return 0
     is_lost = np.zeros(len(sends), dtype=bool)
     is_lost[lost] = True
-    rows = np.flatnonzero(facts.promised & (sends.offset >= 0))
-    order = rows[np.lexsort((sends.begin[rows], sends.offset[rows], sends.queue[rows]))]
+    acked = np.flatnonzero(facts.promised & (sends.offset >= 0))
+    in_log_order = acked[np.lexsort((sends.begin[acked], sends.offset[acked], sends.queue[acked]))]
     longest = 1
     length = 0
     previous_queue = -1
-    for queue, was_lost in zip(sends.queue[order].tolist(), is_lost[order].tolist(), strict=True):
+    for queue, was_lost in zip(sends.queue[in_log_order].tolist(), is_lost[in_log_order].tolist(), strict=True):
         if queue != previous_queue:
             length = 0
         length = length + 1 if was_lost else 0
@@ -176,7 +178,7 @@ def check_loss(facts: Facts) -> Record:
     findings.counts["lost weaker"] = len(lost.weak)
     findings.counts["undecided SEND_OK"] = len(lost.undecided)
     findings.details["losses"] = [loss.to_json() for loss in measured]
-    findings.details["taken over"] = _costly_changes(facts)
+    findings.details["taken over"] = _leader_changes_with_loss(facts)
     promise = facts.history.meta.words.an_acknowledgement
     findings.details["promise"] = f"only {promise} is a promise; acknowledged-survive decides whether one was broken"
     for loss in measured:
@@ -204,35 +206,36 @@ def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:
         findings.doubt(
             f"{len(lost.weak_undecided)} messages with a weaker status are missing, and the drain proves nothing"
         )
-    used = np.unique(facts.send_queue[facts.promised])
-    open_queues = [queue for queue in used.tolist() if queue >= 0 and not facts.drain.decided[queue]]
+    used_queues = np.unique(facts.send_queue[facts.promised])
+    undecided_queues = [queue for queue in used_queues.tolist() if queue >= 0 and not facts.drain.decided[queue]]
     if len(lost.undecided):
         text = f"{len(lost.undecided)} acknowledged messages are missing where the drain proves nothing"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
-    elif open_queues:
-        text = f"{len(open_queues)} of {len(used)} queues were not drained so that loss could be decided"
+    elif undecided_queues:
+        text = f"{len(undecided_queues)} of {len(used_queues)} queues were not drained so that loss could be decided"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
 
 
-_BOUNDED: Final = {
+_DESCRIPTION_OF_BOUND: Final = {
     "rpo_count": "messages {acknowledged} that it lost",
     "rpo_s": "seconds that the oldest acknowledgement it lost was old when it struck",
     "lost_weak": "messages answered with a weaker status that it lost",
 }
 
 
-def _costly_changes(facts: Facts) -> list[dict[str, Any]]:
+def _leader_changes_with_loss(facts: Facts) -> list[dict[str, Any]]:
     """Return a table row for each change of leader that lost messages, ordered by group and term."""
-    rows = np.concatenate([facts.lost.lost, facts.lost.vanished, facts.lost.weak])
-    lost: Counter[Cause] = Counter()
-    lost_weak: Counter[Cause] = Counter()
-    for row, cause, blame in zip(rows, loss_causes(facts, rows), blames(facts, rows), strict=True):
-        if cause.at is not None:
+    lost_sends = np.concatenate([facts.lost.lost, facts.lost.vanished, facts.lost.weak])
+    lost_by_change: Counter[Cause] = Counter()
+    weakly_acked_by_change: Counter[Cause] = Counter()
+    for row, cause, blame in zip(lost_sends, loss_causes(facts, lost_sends), blames(facts, lost_sends), strict=True):
+        is_leader_change = cause.at is not None
+        if is_leader_change:
             change = replace(cause, fault=blame.faults[-1])
-            lost[change] += 1
-            lost_weak[change] += int(facts.weak[row])
-    changes = sorted(lost, key=lambda change: (change.group, change.term or 0))
-    return [_change_row(change, lost[change], lost_weak[change]) for change in changes]
+            lost_by_change[change] += 1
+            weakly_acked_by_change[change] += int(facts.weak[row])
+    changes = sorted(lost_by_change, key=lambda change: (change.group, change.term or 0))
+    return [_change_row(change, lost_by_change[change], weakly_acked_by_change[change]) for change in changes]
 
 
 def _change_row(change: Cause, lost: int, lost_weak: int) -> dict[str, Any]:
@@ -256,7 +259,7 @@ def _check_bound(
         return
     proven = lower > bound
     measured = f"{lower:g}" if lower == upper else f"between {lower:g} and {upper:g}"
-    subject = _BOUNDED[bound_name].format(acknowledged=facts.history.meta.words.acknowledged)
+    subject = _DESCRIPTION_OF_BOUND[bound_name].format(acknowledged=facts.history.meta.words.acknowledged)
     text = f"fault {loss.fault}: {subject}: {measured}, allowed are {bound:g} ({bound_name})"
     severity = Severity.VIOLATION if proven else Severity.UNDECIDED
     findings.found(Anomaly("rpo-exceeded", severity, text, fault=loss.fault))

@@ -9,6 +9,7 @@ that, any fault may take back an unacknowledged message.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from itertools import product
 from typing import Any, Final
 
@@ -32,7 +33,7 @@ def check_dirty_reads(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     history = facts.history
     findings.counts["entries judged"] = 0
-    # All messages count that were read before the lab's very last read, even if their handling or the read failed.
+    # An entry is one message that a read returned. It counts even if its handling or the read failed.
     is_before_final_read = (~facts.drain.final)[history.entries.read]
     if not is_before_final_read.any():
         findings.judged_nothing = NOBODY_READ
@@ -40,8 +41,10 @@ def check_dirty_reads(facts: Facts) -> Record:
         if history.meta.abilities.commits_by_majority:
             findings.doubt("nothing was read, so nothing could be taken back")
         return findings.record()
-    is_relevant = is_before_final_read & (facts.logs.entry_row >= 0)
-    is_final_log_known = facts.drain.decided[history.reads.queue[history.entries.read]]
+    is_in_a_log = facts.logs.entry_row >= 0
+    is_relevant = is_before_final_read & is_in_a_log
+    queue_of_entry = history.reads.queue[history.entries.read]
+    is_final_log_known = facts.drain.decided[queue_of_entry]
     is_judged = is_relevant & is_final_log_known
     _record_coverage(findings, judged=int(np.count_nonzero(is_judged)), total=int(np.count_nonzero(is_relevant)))
     _report_missing_rows(facts, findings, is_judged)
@@ -63,31 +66,40 @@ def _missing_rows(facts: Facts, is_judged: Mask) -> Int:
     except those that retention may have removed."""
     logs = facts.logs
     read_rows = np.flatnonzero(mask_of(logs.entry_row[is_judged], len(logs.queue)))
-    missing: Int = read_rows[~logs.in_drain[read_rows] & (logs.value[read_rows] >= 0)]
-    return missing[facts.retention.beyond_limits(logs.value[missing])]
+    is_in_final_read = logs.in_drain[read_rows]
+    is_readable = logs.value[read_rows] >= 0
+    missing: Int = read_rows[is_readable & ~is_in_final_read]
+    must_be_retained = facts.retention.beyond_limits(logs.value[missing])
+    return missing[must_be_retained]
 
 
 def _report_missing_rows(facts: Facts, findings: Findings, is_judged: Mask) -> None:
-    """Report messages that were read and are gone: "dirty-read" if another one has their offset now, and else
-    "vanished-read". It is only a note for an unacknowledged message that a fault was allowed to discard."""
+    """Report messages that a client read and that the final log lacks, each with its first read and with what has its
+    offset now. `is_judged` selects from all messages that reads returned (`history.entries`)."""
     logs = facts.logs
     missing = _missing_rows(facts, is_judged)
     final_rows = np.flatnonzero(logs.in_drain)
     final_keys = _offset_keys(facts, final_rows)
-    replaced = np.isin(_offset_keys(facts, missing), final_keys)
-    promised = logs.holds_promise[missing]
-    excused = ~promised & logs.revocable[missing]
-    for was_promised, was_replaced, is_note in product((True, False), repeat=3):
-        rows = missing[(promised == was_promised) & (replaced == was_replaced) & (excused == is_note)]
-        kind = "dirty-read" if was_replaced else "vanished-read"
-        if not was_promised:
-            kind = f"unacked-{kind}"
-        severity = Severity.NOTE if is_note else Severity.VIOLATION
+    is_replaced = np.isin(_offset_keys(facts, missing), final_keys)
+    for kind, severity, rows in _by_kind_and_severity(facts, missing, is_replaced):
         for row in rows[:KEPT_PER_TYPE].tolist():
             first_read = int(facts.history.entries.read[is_judged & (logs.entry_row == row)][0])
             replacements = final_rows[final_keys == _offset_keys(facts, row)]
             findings.found(_anomaly(facts, kind, severity, row, first_read, replacements))
         findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+
+
+def _by_kind_and_severity(facts: Facts, missing: Int, is_replaced: Mask) -> Iterator[tuple[str, Severity, Int]]:
+    """Group the log rows that were read and are gone: "dirty-read" if another message has their offset now, and else
+    "vanished-read". It is only a note for an unacknowledged message that a fault was allowed to discard."""
+    is_acknowledged = facts.logs.holds_promise[missing]
+    is_excused = ~is_acknowledged & facts.logs.revocable[missing]
+    for acknowledged, replaced, excused in product((True, False), repeat=3):
+        is_in_group = (is_acknowledged == acknowledged) & (is_replaced == replaced) & (is_excused == excused)
+        prefix = "" if acknowledged else "unacked-"
+        kind = "dirty-read" if replaced else "vanished-read"
+        severity = Severity.NOTE if excused else Severity.VIOLATION
+        yield prefix + kind, severity, missing[is_in_group]
 
 
 def _offset_keys(facts: Facts, rows: Any) -> Any:
@@ -96,33 +108,25 @@ def _offset_keys(facts: Facts, rows: Any) -> Any:
     return facts.logs.queue[rows].astype(np.int64) * offset_count + facts.logs.offset[rows]
 
 
-def _anomaly(facts: Facts, kind: str, severity: Severity, row: int, read: int, current_rows: Int) -> Anomaly:
-    """Return the finding for a row of the log table that a reader got and that the final log does not have."""
+def _anomaly(facts: Facts, kind: str, severity: Severity, row: int, read: int, replacing_rows: Int) -> Anomaly:
+    """Return the finding for a log row that a read returned and that the final log lacks. `replacing_rows` are those
+    that have its offset now, if any."""
     history = facts.history
     logs = facts.logs
-    reads = facts.history.reads
-    value = int(logs.value[row])
-    queue = int(logs.queue[row])
+    reads = history.reads
+    value = value_text(history, int(logs.value[row]))
+    queue = facts.queue_name(int(logs.queue[row]))
     offset = int(logs.offset[row])
-    instead = (
-        f"there is {value_text(history, int(logs.value[current_rows[0]]))} now"
-        if len(current_rows)
-        else "nothing of it is left"
-    )
-    words = history.meta.words
-    explanation = _excuse_text(facts) if severity is Severity.NOTE else ""
+    text = f"process {int(reads.process[read])} was given {value} at {history.meta.words.position} {offset} of {queue}"
+    if len(replacing_rows):
+        replacement = value_text(history, int(logs.value[replacing_rows[0]]))
+        text += f", and there is {replacement} now"
+    else:
+        text += ", and nothing of it is left"
+    if severity is Severity.NOTE:
+        text += _excuse_text(facts)
     ops = (int(reads.invoked[read]), int(reads.returned[read]))
-    return Anomaly(
-        kind,
-        severity,
-        f"process {int(reads.process[read])} was given {value_text(history, value)} at {words.position} {offset} of "
-        f"{facts.queue_name(queue)}, and {instead}{explanation}",
-        scope=facts.queue_name(queue),
-        values=(value_text(history, value),),
-        offsets=(offset,),
-        ops=ops,
-        core=ops,
-    )
+    return Anomaly(kind, severity, text, scope=queue, values=(value,), offsets=(offset,), ops=ops, core=ops)
 
 
 def _excuse_text(facts: Facts) -> str:

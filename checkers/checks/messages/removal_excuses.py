@@ -11,56 +11,70 @@ from checkers.facts.commands import removing_commands
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.fault_windows import Window
-from checkers.history.columns import Mask
+from checkers.history.columns import Int, Mask
 from checkers.text.formatting import many
 
 
 def removal_excuses(facts: Facts) -> Iterator[Excuse]:
     """Yield the reasons why the final read may lack acknowledged messages or nodes, such as a retention limit.
 
-    Messages that another step of the run (a rival) may have removed as well get a separate excuse.
+    Messages that something else may have lost as well (`contested`) get separate excuses.
     """
     retention = facts.retention
-    for has_rivals in (False, True):
-        is_listed = (retention.contested if has_rivals else retention.removed) & ~facts.logs.drained
-        for number, command in enumerate(removing_commands(facts.windows)):
-            covered = is_listed & (retention.by_commands.command == number)
-            yield from _excuse_for(facts, covered, f"the {command.title}", command)
-        for number, limit in enumerate(facts.history.meta.claims.limits):
-            covered = is_listed & (retention.by_commands.command < 0) & (retention.limit == number)
-            yield from _excuse_for(facts, covered, limit.setting, None)
-    yield from _new_topics(facts)
-    yield from _emptied_nodes(facts)
+    is_absent = ~facts.logs.drained
+    yield from _excuses_by_cause(facts, retention.removed & is_absent)
+    yield from _excuses_by_cause(facts, retention.contested & is_absent)
+    yield from _recreated_queue_excuses(facts)
+    yield from _emptied_node_excuses(facts)
 
 
-def _excuse_for(facts: Facts, covered: Mask, source: str, command: Window | None) -> Iterator[Excuse]:
-    """Yield one excuse for the absence of the acknowledged messages among the `covered` values, if there are any.
+def _excuses_by_cause(facts: Facts, is_removed: Mask) -> Iterator[Excuse]:
+    """Yield an excuse for each operator's command and each retention limit that removed some of the marked values. If
+    both apply to a value, the command counts."""
+    command_of_value = facts.retention.by_commands.command  # -1: none
+    limit_of_value = facts.retention.limit
+    for number, command in enumerate(removing_commands(facts.windows)):
+        by_this_command = is_removed & (command_of_value == number)
+        yield from _excuse_for(facts, by_this_command, f"the {command.title}", command)
+    for number, limit in enumerate(facts.history.meta.claims.limits):
+        by_this_limit = is_removed & (command_of_value < 0) & (limit_of_value == number)
+        yield from _excuse_for(facts, by_this_limit, limit.setting, None)
+
+
+def _excuse_for(facts: Facts, removed: Mask, source: str, command: Window | None) -> Iterator[Excuse]:
+    """Yield one excuse for the absence of the acknowledged messages among the `removed` values, if there are any.
 
     `command` is the command that may have removed them, or None for a retention limit. The excuse's `rivals` are the
     other steps of the run that may have removed some of them.
     """
     history = facts.history
-    rows = np.flatnonzero(facts.promised & covered[history.sends.value])
-    if not len(rows):
+    send_rows = np.flatnonzero(facts.promised & removed[history.sends.value])
+    if not len(send_rows):
         return
-    values = history.sends.value[rows]
-    sent = history.events.time[history.sends.invoked[rows]]
-    rivals = tuple(step for step, at_stake in facts.retention.rivals.items() if np.isin(at_stake, values).any())
+    values = history.sends.value[send_rows]
+    sent_ns = history.events.time[history.sends.invoked[send_rows]]
+    rivals = _other_possible_causes(facts, values)
     is_contradicted_by_count = not rivals and facts.retention.contested[values].any()
-    evidence = () if is_contradicted_by_count else _removal_events(facts, covered, command)
+    evidence = () if is_contradicted_by_count else _removal_events(facts, removed, command)
     examples = tuple(history.values[value] for value in values[:LISTED])
-    sent_span_s = span_s(int(sent.min()), int(sent.max()))
+    sent_span_s = span_s(int(sent_ns.min()), int(sent_ns.max()))
     yield Excuse(
         kind=ExcuseKind.MAY_REMOVE if command else ExcuseKind.RETENTION,
         source=source,
-        harm=f"the absence of {many(len(rows), 'acknowledged message')}",
+        harm=f"the absence of {many(len(send_rows), 'acknowledged message')}",
         evidence=evidence[:LISTED],
         steps=(command.id,) if command else (),
-        messages=len(rows),
+        messages=len(send_rows),
         values=examples,
         span_s=sent_span_s,
         rivals=rivals,
     )
+
+
+def _other_possible_causes(facts: Facts, values: Int) -> tuple[str, ...]:
+    """Return the ids of the run's steps, such as faults, that may have lost some of these values."""
+    endangered_by_step = facts.retention.rivals
+    return tuple(step for step, endangered in endangered_by_step.items() if np.isin(endangered, values).any())
 
 
 def _removal_events(facts: Facts, removed: Mask, command: Window | None) -> tuple[int, ...]:
@@ -69,8 +83,8 @@ def _removal_events(facts: Facts, removed: Mask, command: Window | None) -> tupl
     return (*events, *facts.retention.events_showing(removed))
 
 
-def _new_topics(facts: Facts) -> Iterator[Excuse]:
-    """Yield an excuse for each queue that counts its positions from the start again."""
+def _recreated_queue_excuses(facts: Facts) -> Iterator[Excuse]:
+    """Yield an excuse for each queue that a command deleted and that was created again, so that its offsets repeat."""
     for recreation in facts.logs.recreations:
         command = recreation.command
         yield Excuse(
@@ -83,7 +97,7 @@ def _new_topics(facts: Facts) -> Iterator[Excuse]:
         )
 
 
-def _emptied_nodes(facts: Facts) -> Iterator[Excuse]:
+def _emptied_node_excuses(facts: Facts) -> Iterator[Excuse]:
     """Yield an excuse for each node that the final read left out because a proven fault had destroyed its data."""
     for fault in facts.windows:
         if not (fault.has(*TAKES_STORE) and fault.injected.holds):

@@ -38,22 +38,28 @@ def check_transactions(facts: Facts) -> Record:
     for kind, value, text, ops in _wrong_outcomes(facts, rolled_back):
         sentence = f"{value} {text}{_check_back_text(facts, answers.get(value))}"
         findings.found(Anomaly(kind, Severity.VIOLATION, sentence, values=(value,), ops=ops, core=ops))
-    _note_failed_ends(facts, findings)
+    _note_failed_commits_and_rollbacks(facts, findings)
     findings.counts["committed"] = int(np.count_nonzero(facts.promised & (history.sends.sentinel == 0)))
     findings.counts["rolled back"] = len(rolled_back)
     if len(facts.lost.undecided):
         findings.doubt(f"{len(facts.lost.undecided)} committed messages are missing, and the drain proves nothing")
-    if _is_checked_back(facts):
-        findings.counts["asked about"] = len(answers)
-        findings.counts["failed commits and rollbacks"] = len(history.lab("end-failed"))
-        if not answers:
-            findings.doubt("no broker asked about a transaction, so the run shows nothing of check-backs")
+    if _uses_check_backs(facts):
+        _count_check_backs(facts, findings, len(answers))
     else:
         _judge_whole_transactions(facts, findings)
     return findings.record()
 
 
-def _is_checked_back(facts: Facts) -> bool:
+def _count_check_backs(facts: Facts, findings: Findings, checked_back: int) -> None:
+    """Record for how many open transactions a broker asked the producer for the outcome (a check-back), and how many
+    calls to end one failed. Without any check-back, the check is undecided."""
+    findings.counts["asked about"] = checked_back
+    findings.counts["failed commits and rollbacks"] = len(facts.history.lab("end-failed"))
+    if not checked_back:
+        findings.doubt("no broker asked about a transaction, so the run shows nothing of check-backs")
+
+
+def _uses_check_backs(facts: Facts) -> bool:
     """Tell whether the system's brokers ask a producer for the outcome of an open transaction, as RocketMQ's do."""
     return facts.history.meta.claims.transactions == "checked-back"
 
@@ -68,7 +74,7 @@ def _check_back_answers(facts: Facts) -> dict[str, list[str]]:
 
 def _check_back_text(facts: Facts, answers: list[str] | None) -> str:
     """Return the end of a finding's sentence, with the producers' answers about one transaction."""
-    if not _is_checked_back(facts):
+    if not _uses_check_backs(facts):
         return ""
     return f"; check-backs were answered {', '.join(answers)}" if answers else "; nobody was asked"
 
@@ -102,16 +108,23 @@ def _wrong_outcomes(
     for value, ops in rolled_back.items():
         number = facts.history.value_numbers.get(value)
         if number is not None and facts.logs.seen[number]:
-            has_stayed = _is_checked_back(facts) or facts.logs.drained[number]
+            has_stayed = _uses_check_backs(facts) or facts.logs.drained[number]
             seen = "is in its topic" if has_stayed else "a reader got it"
             yield "rolled-back-visible", value, f"was rolled back, and {seen}", ops
 
 
-def _note_failed_ends(facts: Facts, findings: Findings) -> None:
+def _note_failed_commits_and_rollbacks(facts: Facts, findings: Findings) -> None:
     """Add a note for each of the three most frequent errors of `commit()` and `rollback()`."""
     errors = Counter(f"{event.value['code']} {event.value['text']}" for event in facts.history.lab("end-failed"))
     for text, count in errors.most_common(3):
         findings.found(Anomaly("end-failed", Severity.NOTE, f"commit() or rollback() failed {count} times: {text}"))
+
+
+def _note_failed_begins(facts: Facts, findings: Findings) -> None:
+    """Add a note for each of the three most frequent errors that kept a transaction from beginning."""
+    errors = Counter(event.value["text"] for event in facts.history.lab("begin-failed"))
+    for text, count in errors.most_common(3):
+        findings.found(Anomaly("begin-failed", Severity.NOTE, f"no transaction could begin {count} times: {text}"))
 
 
 def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
@@ -119,9 +132,7 @@ def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
     transactions = transactions_of(facts)
     for transaction in transactions:
         _report_if_partial(facts, findings, transaction)
-    errors = Counter(event.value["text"] for event in facts.history.lab("begin-failed"))
-    for text, count in errors.most_common(3):
-        findings.found(Anomaly("begin-failed", Severity.NOTE, f"no transaction could begin {count} times: {text}"))
+    _note_failed_begins(facts, findings)
     committed = [transaction for transaction in transactions if transaction.outcome == "committed"]
     with_several_messages = sum(len(transaction.parts) > 1 for transaction in committed)
     findings.counts["transactions of several messages"] = with_several_messages
@@ -134,22 +145,26 @@ def _judge_whole_transactions(facts: Facts, findings: Findings) -> None:
 def _report_if_partial(facts: Facts, findings: Findings, transaction: Transaction) -> None:
     """Report a transaction of which only some messages were found. It is torn if another is proven to be missing."""
     found = [part for part in transaction.parts if part.is_there]
-    if not transaction.is_torn:
-        if 0 < len(found) < len(transaction.parts):
-            findings.doubt("some transactions are there in part, and the drain does not prove that the rest is missing")
-        return
-    if transaction.outcome == "failed":
-        return
+    if transaction.is_torn:
+        if transaction.outcome != "failed":
+            findings.found(_torn_anomaly(facts, transaction, found[0]))
+    elif 0 < len(found) < len(transaction.parts):
+        findings.doubt("some transactions are there in part, and the drain does not prove that the rest is missing")
+
+
+def _torn_anomaly(facts: Facts, transaction: Transaction, found: Part) -> Anomaly:
+    """Return the finding for a transaction of which one message was `found` and another is missing. It is a violation
+    if the transaction was committed or the system claims atomicity, and otherwise a note."""
     missing = next(part for part in transaction.parts if part.is_missing)
     is_committed = transaction.outcome == "committed"
     is_atomic = facts.history.meta.claims.transactions == "atomic"
     state = "committed" if is_committed else "of unknown outcome"
     text = (
-        f"of the transaction at {seconds_text(transaction.time)} ({state}), {found[0].value} is in the topic and "
+        f"of the transaction at {seconds_text(transaction.time)} ({state}), {found.value} is in the topic and "
         f"{missing.value} is not"
     )
     severity = Severity.VIOLATION if is_atomic or is_committed else Severity.NOTE
-    findings.found(_anomaly(facts, "torn", severity, text, transaction.parts))
+    return _anomaly(facts, "torn", severity, text, transaction.parts)
 
 
 def _judge_pipeline(facts: Facts, findings: Findings, transactions: Sequence[Transaction]) -> None:
@@ -184,7 +199,7 @@ def _input_anomalies(
     input, or a commit without an output. `committed_inputs` is None if they are unknown."""
     stored = [output for output in outputs if output.is_there]
     if len(stored) > 1:
-        severity = _severity_without_progress(facts, stored[:-1])
+        severity = _severity_of_uncommitted_input(facts, stored[:-1])
         text = f"{stage} wrote {len(stored)} outputs for input {position}: {', '.join(part.value for part in stored)}"
         yield _anomaly(facts, "processed-twice", severity, text, stored)
         if severity is Severity.VIOLATION:
@@ -193,13 +208,13 @@ def _input_anomalies(
         return
     if stored and position not in committed_inputs:
         text = f"{stored[-1].value} is in the topic, and {stage} has not committed its input {position}"
-        yield _anomaly(facts, "torn", _severity_without_progress(facts, stored), text, stored)
+        yield _anomaly(facts, "torn", _severity_of_uncommitted_input(facts, stored), text, stored)
     elif position in committed_inputs and all(output.is_missing for output in outputs):
         text = f"{stage} has committed its progress past input {position}, which has no output"
         yield _anomaly(facts, "never-processed", Severity.VIOLATION, text, outputs)
 
 
-def _severity_without_progress(facts: Facts, outputs: Sequence[Part]) -> Severity:
+def _severity_of_uncommitted_input(facts: Facts, outputs: Sequence[Part]) -> Severity:
     """Return the severity of outputs that were stored although their input was not marked as processed. It is a note
     only if the system does not claim atomicity and none of their transactions is known to have committed."""
     is_atomic = facts.history.meta.claims.transactions == "atomic"

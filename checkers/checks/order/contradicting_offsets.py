@@ -45,15 +45,21 @@ def find_clashes(facts: Facts) -> Clashes:
     rows = logs.clashes
     if not len(rows):
         return Clashes(rows, rows)
-    is_wrongly_replaced = ~logs.revocable & ~logs.holds_promise & ~logs.drained[logs.value]
-    acknowledged = _count_at_same_offset(facts, logs.holds_promise)[rows]
-    wrongly_replaced = _count_at_same_offset(facts, is_wrongly_replaced)[rows]
-    is_excused = logs.rewound[logs.queue[rows]] & (acknowledged <= 1) & (wrongly_replaced == 0)
+    is_acknowledged = logs.holds_promise
+    is_in_final_read = logs.drained[logs.value]
+    is_wrongly_replaced = ~(logs.revocable | is_acknowledged | is_in_final_read)
+    acknowledged_count = _count_at_same_offset(facts, is_acknowledged)[rows]
+    wrongly_replaced_count = _count_at_same_offset(facts, is_wrongly_replaced)[rows]
+    may_be_truncated = logs.rewound[logs.queue[rows]]
+    is_excused = may_be_truncated & (acknowledged_count <= 1) & (wrongly_replaced_count == 0)
     return Clashes(violations=rows[~is_excused], notes=rows[is_excused])
 
 
 def _count_at_same_offset(facts: Facts, marked: Mask) -> Int:
-    """Return for each row of the logs how many marked rows with a readable value have the same queue and offset."""
+    """Return for each row of the sorted logs how many marked rows with a readable value share its queue and offset.
+
+    The offsets [4, 4, 5] with the marks [True, True, False] give [2, 2, 0].
+    """
     logs = facts.logs
     begins_offset = np.ones(len(logs.queue), dtype=bool)
     begins_offset[1:] = ~(equals_next(logs.queue) & equals_next(logs.offset))
@@ -92,18 +98,28 @@ def _wrong_positions(facts: Facts) -> Mask:
     """Mark the rows of the logs whose acknowledgement named a wrong offset: the message was sent once, nobody read it
     there, and the final read found it at exactly one other offset of the queue."""
     logs = facts.logs
-    value_count = len(logs.promised)
     is_readable = logs.value >= 0
-    in_final_read = is_readable & logs.in_drain
-    offset_counts = np.bincount(logs.value[is_readable], minlength=value_count)
-    final_queue = np.full(value_count + 1, -1, dtype=np.int64)  # the extra element is for unreadable values (-1)
-    final_queue[logs.value[in_final_read]] = logs.queue[in_final_read]
-    suspects = np.flatnonzero(is_readable & ~logs.observed & (final_queue[logs.value] == logs.queue))
-    suspects = suspects[offset_counts[logs.value[suspects]] == 2]  # the acknowledged offset and the real one
-    was_sent_once = facts.history.sends.attempts[logs.sender[logs.value[suspects]]] <= 1
+    was_never_read = is_readable & ~logs.observed
+    suspects = np.flatnonzero(was_never_read & _is_value_finally_in_queue(facts))
+    offset_count_by_value = np.bincount(logs.value[is_readable], minlength=len(logs.promised))
+    suspects = suspects[offset_count_by_value[logs.value[suspects]] == 2]  # the acknowledged offset and the real one
+    send_rows = logs.sender[logs.value[suspects]]
+    was_sent_once = facts.history.sends.attempts[send_rows] <= 1
     is_wrong = np.zeros(len(logs.value), dtype=bool)
-    is_wrong[suspects[was_sent_once]] = not facts.history.meta.allows_copies
+    if not facts.history.meta.allows_copies:
+        is_wrong[suspects[was_sent_once]] = True
     return is_wrong
+
+
+def _is_value_finally_in_queue(facts: Facts) -> Mask:
+    """Mark the log rows (queue, offset, value) whose value the final read found in that queue, at any offset."""
+    logs = facts.logs
+    value_count = len(logs.promised)
+    in_final_read = (logs.value >= 0) & logs.in_drain
+    final_queue_by_value = np.full(value_count + 1, -1, dtype=np.int64)  # the last one is for unreadable values (-1)
+    final_queue_by_value[logs.value[in_final_read]] = logs.queue[in_final_read]
+    is_same_queue: Mask = final_queue_by_value[logs.value] == logs.queue
+    return is_same_queue
 
 
 def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
@@ -111,20 +127,18 @@ def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
     it."""
     history = facts.history
     logs = facts.logs
-    events: list[int] = []
-    sends = np.flatnonzero(logs.send_row == row)
-    events.extend(int(history.sends.returned[send]) for send in sends[:1])
-    entries = np.flatnonzero(logs.entry_row == row)
-    events.extend(int(history.reads.returned[history.entries.read[entry]]) for entry in entries[:1])
-    return tuple(events)
+    first_send = np.flatnonzero(logs.send_row == row)[:1]  # each has one element, or none
+    first_entry = np.flatnonzero(logs.entry_row == row)[:1]
+    first_read = history.entries.read[first_entry]
+    return (*history.sends.returned[first_send].tolist(), *history.reads.returned[first_read].tolist())
 
 
-def _promise_text(facts: Facts, value: int) -> str:
-    """Return a text that says what the sender of a value was promised."""
-    sender = int(facts.logs.sender[value])
-    if sender < 0:
+def _send_status_text(facts: Facts, value: int) -> str:
+    """Return how the send of a value was answered, such as "acknowledged", "unknown outcome" or "never sent"."""
+    send_row = int(facts.logs.sender[value])
+    if send_row < 0:
         return "never sent"
-    status = int(facts.history.sends.status[sender])
+    status = int(facts.history.sends.status[send_row])
     if facts.logs.promised[value]:
         return facts.history.meta.words.acknowledgement or "acknowledged"
     return facts.history.statuses[status] if status >= 0 else "unknown outcome"
@@ -134,9 +148,11 @@ def report_clashes(facts: Facts, findings: Findings) -> None:
     """Report offsets that hold two values."""
     clashes = find_clashes(facts)
     violations = clashes.violations
-    if len(violations):  # `report_copies` names the cause of those that follow from a wrong position
-        wrong = _wrong_positions(facts)
-        violations = violations[~wrong[violations] & ~wrong[violations - 1]]  # a row clashes with the one before it
+    if len(violations):
+        # Leave out those caused by an acknowledgement that named a wrong offset: `report_copies` reports them.
+        has_wrong_offset = _wrong_positions(facts)
+        other_rows = violations - 1  # a row clashes with the one before it
+        violations = violations[~(has_wrong_offset[violations] | has_wrong_offset[other_rows])]
     for rows, severity in ((violations, Severity.VIOLATION), (clashes.notes, Severity.NOTE)):
         for row in rows[:KEPT_PER_TYPE].tolist():
             findings.found(_clash_anomaly(facts, severity, row))
@@ -147,21 +163,21 @@ def _clash_anomaly(facts: Facts, severity: Severity, row: int) -> Anomaly:
     """Return the finding for a row of the logs that has the same offset as the readable row before it."""
     logs = facts.logs
     meta = facts.history.meta
-    before = row - 1
-    while logs.value[before] < 0:
-        before -= 1
-    values = (int(logs.value[before]), int(logs.value[row]))
+    other_row = row - 1
+    while logs.value[other_row] < 0:
+        other_row -= 1
+    values = (int(logs.value[other_row]), int(logs.value[row]))
     names = tuple(value_text(facts.history, value) for value in values)
-    promises = [_promise_text(facts, value) for value in values]
+    statuses = [_send_status_text(facts, value) for value in values]
     queue = facts.queue_name(int(logs.queue[row]))
     offset = int(logs.offset[row])
     text = (
-        f"{meta.words.position} {offset} of {queue} is both {names[0]} ({promises[0]}) and {names[1]} ({promises[1]})"
+        f"{meta.words.position} {offset} of {queue} is both {names[0]} ({statuses[0]}) and {names[1]} ({statuses[1]})"
     )
     if severity is not Severity.VIOLATION:
         change = "a promotion" if meta.abilities.acknowledgements_name_node else f"a change of the {meta.words.leader}"
         text += f"; after {change} or the loss of a store only a promise must keep its place"
-    ops = events_of_row(facts, before) + events_of_row(facts, row)
+    ops = events_of_row(facts, other_row) + events_of_row(facts, row)
     return Anomaly("inconsistent-offsets", severity, text, queue, names, (offset,), ops=ops, core=ops)
 
 
@@ -205,25 +221,30 @@ def _copy_anomaly(facts: Facts, kind: str, severity: Severity, row: int) -> Anom
 
 
 def report_wrong_queues(facts: Facts, findings: Findings) -> None:
-    """Report values in another queue than the one that they were sent to.
-
-    Where the client library chooses the queue, it may have tried another one before, and that attempt may have been
-    stored.
-    """
+    """Report values in another queue than the one that they were sent to. Negative numbers stand for "unknown"."""
     logs = facts.logs
     sends = facts.history.sends
     if not len(sends):
         return
-    is_requested = sends.requested_queue >= 0
-    target = np.where(is_requested, sends.requested_queue, sends.queue)
-    has_one_target = (target >= 0) & (is_requested | (sends.attempts <= 1))
-    rows = np.flatnonzero((logs.value >= 0) & (logs.sender[logs.value] >= 0))
-    sender = logs.sender[logs.value[rows]]
-    misplaced = rows[has_one_target[sender] & (target[sender] != logs.queue[rows])]
+    target_by_send = _only_possible_queues(facts)
+    rows_with_send = np.flatnonzero((logs.value >= 0) & (logs.sender[logs.value] >= 0))
+    send_rows = logs.sender[logs.value[rows_with_send]]
+    targets = target_by_send[send_rows]
+    misplaced = rows_with_send[(targets >= 0) & (targets != logs.queue[rows_with_send])]
     for row in misplaced[:KEPT_PER_TYPE].tolist():
         send = int(logs.sender[logs.value[row]])
-        findings.found(_wrong_queue_anomaly(facts, row, send, int(target[send])))
+        findings.found(_wrong_queue_anomaly(facts, row, send, int(target_by_send[send])))
     findings.more("cross-queue", Severity.VIOLATION, len(misplaced) - KEPT_PER_TYPE)
+
+
+def _only_possible_queues(facts: Facts) -> Int:
+    """Return for each send the only queue in which its message may be stored, or -1 if that is not known.
+
+    If the client library chose the queue and retried, an earlier attempt may have been stored in another one.
+    """
+    sends = facts.history.sends
+    chosen_by_library = np.where(sends.attempts <= 1, sends.queue, -1)
+    return np.where(sends.requested_queue >= 0, sends.requested_queue, chosen_by_library)
 
 
 def _wrong_queue_anomaly(facts: Facts, row: int, send: int, target: int) -> Anomaly:
@@ -243,16 +264,10 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
 
     Messages that retention may have deleted are exempt, and so are systems in which consuming removes a message.
     """
-    logs = facts.logs
-    sends = facts.history.sends
     if not len(facts.history.entries) or facts.history.meta.claims.consuming_removes:
         return
     read_in_order = _entries_read_in_order(facts)
-    lowest, highest = _offsets_covered_by_reads(facts, read_in_order)
-    has_offset = (sends.type == OK) & (logs.send_row >= 0)
-    is_missing = ~logs.seen[sends.value] & facts.retention.beyond_limits(sends.value)
-    was_passed = (lowest[sends.queue] <= sends.offset) & (sends.offset <= highest[sends.queue])
-    is_lost = has_offset & is_missing & was_passed
+    is_lost = _sends_passed_unread(facts, read_in_order)
     for kind, severity, rows in (
         ("lost-write", Severity.VIOLATION, np.flatnonzero(is_lost & facts.promised)),
         ("lost-write-weak", Severity.NOTE, np.flatnonzero(is_lost & ~facts.promised)),
@@ -260,6 +275,19 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
         for row in rows[:KEPT_PER_TYPE].tolist():
             findings.found(_lost_write_anomaly(facts, kind, severity, row, read_in_order))
         findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+
+
+def _sends_passed_unread(facts: Facts, read_in_order: Mask) -> Mask:
+    """Mark the successful sends whose message nobody read, although reads covered its offset and retention cannot
+    have removed it."""
+    sends = facts.history.sends
+    lowest, highest = _offsets_covered_by_reads(facts, read_in_order)  # by queue
+    has_offset: Mask = (sends.type == OK) & (facts.logs.send_row >= 0)
+    was_read = facts.logs.seen[sends.value]
+    must_be_retained = facts.retention.beyond_limits(sends.value)
+    was_passed = (lowest[sends.queue] <= sends.offset) & (sends.offset <= highest[sends.queue])
+    is_lost: Mask = has_offset & ~was_read & must_be_retained & was_passed
+    return is_lost
 
 
 def _entries_read_in_order(facts: Facts) -> Mask:
@@ -285,11 +313,22 @@ def _offsets_covered_by_reads(facts: Facts, read_in_order: Mask) -> tuple[Int, I
     queues = reads.queue[entries.read[read_in_order]]
     np.minimum.at(lowest, queues, entries.offset[read_in_order])
     np.maximum.at(highest, queues, entries.offset[read_in_order])
-    began_at_offset = (reads.requested_offset >= 0) & (reads.type == OK) & (reads.stop > reads.start)
+    lowest = np.minimum(lowest, _lowest_requested_offsets(facts))
+    first_retained = facts.begins()
+    return np.maximum(lowest, first_retained), highest
+
+
+def _lowest_requested_offsets(facts: Facts) -> Int:
+    """Return for each queue the lowest offset from which a read asked for messages and got some, or the largest
+    integer if none did. A complete final read counts as one from offset 0."""
+    reads = facts.history.reads
+    lowest = np.full(len(facts.history.queues), np.iinfo(np.int64).max, dtype=np.int64)
+    has_messages = (reads.type == OK) & (reads.stop > reads.start)
+    began_at_offset = has_messages & (reads.requested_offset >= 0)
     np.minimum.at(lowest, reads.queue[began_at_offset], reads.requested_offset[began_at_offset])
     is_complete_drain = (reads.kind == DRAIN) & (reads.complete == 1) & (reads.type == OK)
     lowest[reads.queue[is_complete_drain]] = 0
-    return np.maximum(lowest, facts.begins()), highest
+    return lowest
 
 
 def _lost_write_anomaly(facts: Facts, kind: str, severity: Severity, send: int, read_in_order: Mask) -> Anomaly:

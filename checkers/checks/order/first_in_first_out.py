@@ -30,7 +30,7 @@ from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.text import seconds_text, value_text
-from checkers.history.columns import FAIL, MODE_ASSIGN, NEVER, OK, POLL, Int, equals_next
+from checkers.history.columns import FAIL, MODE_ASSIGN, NEVER, OK, POLL, Int, Mask, equals_next
 from checkers.linearizability.checker import decide
 from checkers.linearizability.decision import Budget, Decision, Witness
 from checkers.linearizability.delivery_contracts import first_deliveries
@@ -68,11 +68,11 @@ class Stream:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class _Rows:
+class _JudgedStream:
     """A stream and the sends of its queue in the rows that the engine judged: first the sends, then the deliveries."""
 
     stream: Stream
-    puts: Int
+    send_rows: Int
     decision: Decision
 
 
@@ -80,16 +80,16 @@ def check_first_in_first_out(facts: Facts) -> Record:
     """Check that each consumer got the messages of each queue in an order that a FIFO queue allows."""
     findings = Findings(NAME, TITLE)
     judged, not_judged = streams(facts)
-    listed: list[dict[str, Any]] = []
+    table: list[dict[str, Any]] = []
     for stream in judged:
-        rows = _judge(facts, stream)
-        _report_decision(facts, findings, rows)
-        listed.append(_table_row(rows))
+        result = _judge_stream(facts, stream)
+        _report_decision(facts, findings, result)
+        table.append(_table_row(result))
     findings.counts["streams"] = len(judged)
     findings.counts["streams not judged"] = len(not_judged)
     findings.counts["deliveries"] = sum(len(stream.value) for stream in judged)
     findings.counts["redeliveries"] = sum(stream.again for stream in judged)
-    findings.details["streams"] = listed[:STREAMS_LISTED]
+    findings.details["streams"] = table[:STREAMS_LISTED]
     findings.details["not judged"] = not_judged[:STREAMS_LISTED]
     if judged or not_judged:
         findings.coverage["streams"] = len(judged) / (len(judged) + len(not_judged))
@@ -100,31 +100,31 @@ def check_first_in_first_out(facts: Facts) -> Record:
     return findings.record()
 
 
-def _report_decision(facts: Facts, findings: Findings, rows: _Rows) -> None:
+def _report_decision(facts: Facts, findings: Findings, result: _JudgedStream) -> None:
     """Add the linearizability checker's result for one queue and consumer: its violations, or why it is undecided."""
-    stream = rows.stream
-    decision = rows.decision
+    stream = result.stream
+    decision = result.decision
     if decision.validity is Validity.INVALID:
         for witness in decision.witnesses:
-            findings.found(_anomaly(facts, rows, witness))
+            findings.found(_anomaly(facts, result, witness))
     for anomaly, count in decision.counts.items():
-        shown = sum(witness.anomaly == anomaly for witness in decision.witnesses)
-        findings.more(CLASSES.get(anomaly, "order"), Severity.VIOLATION, count - shown)
+        reported = sum(witness.anomaly == anomaly for witness in decision.witnesses)
+        findings.more(CLASSES.get(anomaly, "order"), Severity.VIOLATION, count - reported)
     if decision.validity is Validity.UNKNOWN:
         reasons = "; ".join(decision.reasons)
         findings.doubt(f"{stream.queue_name} as {stream.consumer} read it could not be decided: {reasons}")
 
 
-def _table_row(rows: _Rows) -> dict[str, Any]:
+def _table_row(result: _JudgedStream) -> dict[str, Any]:
     """Return the report's row for one queue and consumer, with its counts of messages and its verdict."""
     return {
-        "queue": rows.stream.queue_name,
-        "consumer": rows.stream.consumer,
-        "put in": len(rows.puts),
-        "taken": len(rows.stream.value),
-        "redelivered": rows.stream.again,
-        "verdict": rows.decision.verdict,
-        "method": rows.decision.method,
+        "queue": result.stream.queue_name,
+        "consumer": result.stream.consumer,
+        "put in": len(result.send_rows),
+        "taken": len(result.stream.value),
+        "redelivered": result.stream.again,
+        "verdict": result.decision.verdict,
+        "method": result.decision.method,
     }
 
 
@@ -141,19 +141,26 @@ def streams(facts: Facts) -> tuple[list[Stream], list[str]]:
     not_judged: list[str] = []
     two_masters = _groups_with_two_masters(facts)
     for queue, consumer, reads in _readers(facts):
-        name = f"{facts.queue_name(queue)} as {consumer} read it"
-        table = facts.history.reads
-        if (why := two_masters.get(split_queue(facts.queue_name(queue))[1])) is not None:
-            not_judged.append(f"{name}: {why}")
-        elif bool((table.mode[reads] != MODE_ASSIGN).any()):
-            not_judged.append(f"{name}: without an assignment of its own, so others may have read between")
-        elif bool((table.gaps_allowed[reads] == 1).any()):
-            not_judged.append(f"{name}: by a filter or while queues moved, so messages may be left out")
-        elif _seeks_past_unread(facts, reads):
-            not_judged.append(f"{name}: from a position beyond messages that it had not read")
+        queue_name = facts.queue_name(queue)
+        broker_group = split_queue(queue_name)[1]
+        reason = two_masters.get(broker_group) or _why_gaps_are_allowed(facts, reads)
+        if reason:
+            not_judged.append(f"{queue_name} as {consumer} read it: {reason}")
         elif (stream := _stream_of(facts, queue, consumer, reads)) is not None:
             judged.append(stream)
     return judged, not_judged
+
+
+def _why_gaps_are_allowed(facts: Facts, read_rows: Int) -> str:
+    """Return why one consumer's reads of a queue may rightly lack messages, or "" if they must have all."""
+    reads = facts.history.reads
+    if (reads.mode[read_rows] != MODE_ASSIGN).any():
+        return "without an assignment of its own, so others may have read between"
+    if (reads.gaps_allowed[read_rows] == 1).any():
+        return "by a filter or while queues moved, so messages may be left out"
+    if _seeks_past_unread(facts, read_rows):
+        return "from a position beyond messages that it had not read"
+    return ""
 
 
 def _groups_with_two_masters(facts: Facts) -> dict[str, str]:
@@ -187,15 +194,22 @@ def _readers(facts: Facts) -> Iterator[tuple[int, str, Int]]:
     rows = np.flatnonzero(polls & ~facts.logs.alias[reads.queue]) if len(reads) else np.zeros(0, np.int64)
     if not len(rows):
         return
-    # A consumer is a group, or a process without a group. Processes get negative keys to keep them apart from groups.
-    consumers = np.where(reads.group >= 0, reads.group, -2 - reads.process.astype(np.int64))
-    rows = rows[np.lexsort((reads.begin[rows], consumers[rows], reads.queue[rows]))]
-    is_same_as_next = equals_next(reads.queue[rows]) & equals_next(consumers[rows])
-    for of_consumer in np.split(rows, np.flatnonzero(~is_same_as_next) + 1):
+    for of_consumer in _split_by_queue_and_consumer(facts, rows):
         first = of_consumer[0]
         group = int(reads.group[first])
         name = f"group {history.groups[group]}" if group >= 0 else f"process {int(reads.process[first])}"
         yield int(reads.queue[first]), name, of_consumer.astype(np.int64)
+
+
+def _split_by_queue_and_consumer(facts: Facts, read_rows: Int) -> list[Int]:
+    """Split rows of `Reads` into one array for each queue and consumer, in the order in which the reads began."""
+    reads = facts.history.reads
+    # A consumer is a group, or a process without a group. Processes get negative keys to keep them apart from groups.
+    consumers = np.where(reads.group >= 0, reads.group, -2 - reads.process.astype(np.int64))
+    ordered = read_rows[np.lexsort((reads.begin[read_rows], consumers[read_rows], reads.queue[read_rows]))]
+    is_same_as_next = equals_next(reads.queue[ordered]) & equals_next(consumers[ordered])
+    boundaries = np.flatnonzero(~is_same_as_next) + 1
+    return np.split(ordered, boundaries)
 
 
 def _entries(facts: Facts, reads: Int) -> tuple[Int, Int]:
@@ -214,19 +228,26 @@ def _seeks_past_unread(facts: Facts, reads: Int) -> bool:
 
     Only a reader that goes on from one answer to the next must get every message in between.
     """
-    table = facts.history.reads
-    lowest, highest = _rank_ranges(facts, reads)
-    with_messages = np.flatnonzero(lowest < NEVER)
+    lowest_by_read, highest_by_read = _rank_ranges(facts, reads)
+    with_messages = np.flatnonzero(lowest_by_read < NEVER)
     if not len(with_messages):
         return False
-    is_seek = table.clear[reads] == 1
-    is_seek[0] = True
-    is_seek[1:] |= ~equals_next(table.process[reads])  # another process of the group took over
-    seeks_so_far = np.cumsum(is_seek)[with_messages]
+    seeks_so_far = np.cumsum(_begins_at_new_position(facts, reads))[with_messages]
     follows_seek = np.diff(seeks_so_far, prepend=0) > 0
-    highest_so_far = np.maximum.accumulate(highest[with_messages])
+    highest_so_far = np.maximum.accumulate(highest_by_read[with_messages])
     first_unread = np.concatenate([[0], highest_so_far[:-1] + 1])
-    return bool((follows_seek & (lowest[with_messages] > first_unread)).any())
+    skips_unread = lowest_by_read[with_messages] > first_unread
+    return bool((follows_seek & skips_unread).any())
+
+
+def _begins_at_new_position(facts: Facts, read_rows: Int) -> Mask:
+    """Mark those of a consumer's reads that need not go on where the previous one ended: the first, those after a
+    seek (`clear`), and those at which another process of the group took over."""
+    reads = facts.history.reads
+    is_new: Mask = reads.clear[read_rows] == 1
+    is_new[0] = True
+    is_new[1:] |= ~equals_next(reads.process[read_rows])
+    return is_new
 
 
 def _rank_ranges(facts: Facts, reads: Int) -> tuple[Int, Int]:
@@ -244,19 +265,16 @@ def _rank_ranges(facts: Facts, reads: Int) -> tuple[Int, Int]:
 
 
 def _stream_of(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | None:
-    """Return the first delivery of each message in a consumer's `reads`, or None if there is none. Unreadable messages
-    are left out, and so are those that a failover has rightly discarded (not `settled`)."""
-    table = facts.history.reads
-    entries, read_index = _entries(facts, reads)
-    log_rows = facts.logs.entry_row[entries]
-    is_judged = facts.history.entries.value[entries] >= 0
-    is_judged[log_rows >= 0] &= facts.logs.settled[log_rows[log_rows >= 0]]
-    values = facts.history.entries.value[entries][is_judged].astype(np.int64)
-    read_rows = reads[read_index[is_judged]]
+    """Return the first delivery of each message in a consumer's `reads`, or None if they have no message.
+
+    A message that came several times gets the earliest begin and the earliest end of those reads.
+    """
+    all_reads = facts.history.reads
+    values, read_rows = _delivered_values(facts, reads)
     if not len(values):
         return None
-    begin = table.begin[read_rows]
-    end = np.where(table.type[read_rows] == OK, table.end[read_rows], NEVER)
+    begin = all_reads.begin[read_rows]
+    end = np.where(all_reads.type[read_rows] == OK, all_reads.end[read_rows], NEVER)
     first_begun, first_ended = first_deliveries(values, begin, end)
     return Stream(
         queue=queue,
@@ -265,81 +283,105 @@ def _stream_of(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | 
         value=values[first_begun],
         begin=begin[first_begun],
         end=end[first_ended],
-        asked=table.invoked[read_rows[first_begun]].astype(np.int64),
-        answered=table.returned[read_rows[first_ended]].astype(np.int64),
+        asked=all_reads.invoked[read_rows[first_begun]].astype(np.int64),
+        answered=all_reads.returned[read_rows[first_ended]].astype(np.int64),
         again=len(values) - len(first_begun),
     )
 
 
-def _judge(facts: Facts, stream: Stream) -> _Rows:
+def _delivered_values(facts: Facts, reads: Int) -> tuple[Int, Int]:
+    """Return the values that these reads returned, and for each the row of its read. Unreadable messages are left out,
+    and so are those that a failover has rightly discarded (not `settled`)."""
+    entries, read_index = _entries(facts, reads)
+    values = facts.history.entries.value[entries]
+    log_rows = facts.logs.entry_row[entries]
+    is_in_log = log_rows >= 0
+    is_kept = values >= 0
+    is_kept[is_in_log] &= facts.logs.settled[log_rows[is_in_log]]
+    return values[is_kept].astype(np.int64), reads[read_index[is_kept]]
+
+
+def _judge_stream(facts: Facts, stream: Stream) -> _JudgedStream:
     """Decide whether the sends to a queue and one consumer's deliveries are linearizable as a FIFO queue. A send
     without a full acknowledgement counts as never completed."""
     sends = facts.history.sends
-    puts = _sends_to_queue(facts, stream)
-    put_ends = np.where(facts.promised[puts] & (facts.send_queue[puts] == stream.queue), sends.end[puts], NEVER)
-    ops = columns(
-        np.concatenate([sends.begin[puts], stream.begin]),
-        np.concatenate([put_ends, stream.end]),
-        np.repeat([int(Code.ENQUEUE), int(Code.DEQUEUE)], [len(puts), len(stream.value)]),
-        np.concatenate([sends.value[puts].astype(np.int64), stream.value]),
-    )
-    return _Rows(stream, puts, decide("fifo-queue", ops, budget=BUDGET))
+    send_rows = _sends_to_queue(facts, stream)
+    is_acknowledged = facts.promised[send_rows] & (facts.send_queue[send_rows] == stream.queue)
+    send_ends = np.where(is_acknowledged, sends.end[send_rows], NEVER)
+    # Each column has first the sends, and then the deliveries.
+    begins = np.concatenate([sends.begin[send_rows], stream.begin])
+    ends = np.concatenate([send_ends, stream.end])
+    codes = np.repeat([int(Code.ENQUEUE), int(Code.DEQUEUE)], [len(send_rows), len(stream.value)])
+    values = np.concatenate([sends.value[send_rows].astype(np.int64), stream.value])
+    decision = decide("fifo-queue", columns(begins, ends, codes, values), budget=BUDGET)
+    return _JudgedStream(stream, send_rows, decision)
 
 
 def _sends_to_queue(facts: Facts, stream: Stream) -> Int:
     """Return the rows of the sends that may have put a message into the queue that a consumer read.
 
-    Two kinds count only if the consumer got their message: those that retention may have removed, and those whose
-    queue is uncertain because the client library chose it, and then got no answer or retried.
+    One that retention may have removed before the consumer's last read counts only if the consumer got it.
     """
     sends = facts.history.sends
     to_this_queue = (sends.type != FAIL) & (facts.send_queue == stream.queue)
     last_read_ns = facts.history.events.time[stream.answered].max()
     expired = np.flatnonzero(facts.retention.perhaps_gone[sends.value] <= last_read_ns)
     to_this_queue[expired] &= np.isin(sends.value[expired], stream.value)  # read-as-written judges each such skip
-    is_queue_uncertain = (facts.send_queue < 0) | ((sends.requested_queue < 0) & (sends.attempts > 1))
-    uncertain = np.flatnonzero((sends.type != FAIL) & is_queue_uncertain & (facts.send_queue != stream.queue))
-    if len(uncertain):
-        uncertain = uncertain[np.isin(sends.value[uncertain], stream.value)]
-    return np.concatenate([np.flatnonzero(to_this_queue), uncertain])
+    return np.concatenate([np.flatnonzero(to_this_queue), _delivered_sends_of_uncertain_queue(facts, stream)])
+
+
+def _delivered_sends_of_uncertain_queue(facts: Facts, stream: Stream) -> Int:
+    """Return the rows of the sends whose message a consumer got from its queue, and that may have gone there without
+    a record of it: the client library chose the queue, and then got no answer or retried."""
+    sends = facts.history.sends
+    is_queue_unknown = facts.send_queue < 0
+    may_have_tried_others = (sends.requested_queue < 0) & (sends.attempts > 1)
+    is_uncertain = (is_queue_unknown | may_have_tried_others) & (facts.send_queue != stream.queue)
+    rows = np.flatnonzero((sends.type != FAIL) & is_uncertain)
+    if not len(rows):
+        return rows
+    was_delivered = np.isin(sends.value[rows], stream.value)
+    return rows[was_delivered]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class _RowTexts:
+class _OperationTexts:
     """Renders the rows of a stream as text: their values, and when clients asked and were answered."""
 
     facts: Facts
-    rows: _Rows
+    result: _JudgedStream
 
-    def is_put(self, row: int) -> bool:
+    def is_send(self, row: int) -> bool:
         """Tell whether a row is a send. The other rows are deliveries."""
-        return row < len(self.rows.puts)
+        return row < len(self.result.send_rows)
 
     def events(self, row: int) -> tuple[int, ...]:
         """Return the indices of the events at which a send or a delivery began and ended."""
         sends = self.facts.history.sends
-        stream = self.rows.stream
-        if self.is_put(row):
-            send = int(self.rows.puts[row])
+        stream = self.result.stream
+        if self.is_send(row):
+            send = int(self.result.send_rows[row])
             pair = (int(sends.invoked[send]), int(sends.returned[send]))
         else:
-            delivery = row - len(self.rows.puts)  # the rows of deliveries follow those of all sends
+            delivery = row - len(self.result.send_rows)  # the rows of deliveries follow those of all sends
             pair = (int(stream.asked[delivery]), int(stream.answered[delivery]))
         return tuple(dict.fromkeys(index for index in pair if index >= 0))
 
-    def number(self, row: int) -> int:
+    def value_number(self, row: int) -> int:
         """Return the number of the value that a row sent or delivered."""
-        sends = self.facts.history.sends
-        stream = self.rows.stream
-        return int(sends.value[self.rows.puts[row]] if self.is_put(row) else stream.value[row - len(self.rows.puts)])
+        send_rows = self.result.send_rows
+        if self.is_send(row):
+            return int(self.facts.history.sends.value[send_rows[row]])
+        delivery = row - len(send_rows)  # the rows of deliveries follow those of all sends
+        return int(self.result.stream.value[delivery])
 
     def value(self, row: int) -> str:
-        return value_text(self.facts.history, self.number(row))
+        return value_text(self.facts.history, self.value_number(row))
 
-    def origin(self, row: int) -> str:
+    def why_unexpected(self, row: int) -> str:
         """Return a text that says why a value cannot have been in the queue."""
         facts = self.facts
-        number = self.number(row)
+        number = self.value_number(row)
         send = int(facts.logs.sender[number])
         if send < 0:
             return "which nobody ever sent"
@@ -347,69 +389,70 @@ class _RowTexts:
             return "although its send had certainly failed"
         return f"which was sent to {facts.queue_name(int(facts.send_queue[send]))}"
 
-    def begun(self, row: int) -> str:
+    def begin_time(self, row: int) -> str:
         """Return the time at which a send or a delivery began, as text."""
         return seconds_text(self.facts.history.time_of(self.events(row)[0]))
 
-    def over(self, row: int) -> str:
+    def end_time(self, row: int) -> str:
         """Return the time at which a send or a delivery ended, as text."""
         return seconds_text(self.facts.history.time_of(self.events(row)[-1]))
 
 
-def _anomaly(facts: Facts, rows: _Rows, witness: Witness) -> Anomaly:
-    """Return an anomaly with a sentence about it, and the events of the few operations that prove it."""
-    texts = _RowTexts(facts, rows)
-    listed = [int(row) for row in witness.rows]
-    events = tuple(dict.fromkeys(index for row in listed for index in texts.events(row)))
-    values = tuple(dict.fromkeys(texts.value(row) for row in listed))
-    text = f"in {rows.stream.queue_name}, {_anomaly_text(texts, witness, listed)}"
+def _anomaly(facts: Facts, result: _JudgedStream, witness: Witness) -> Anomaly:
+    """Convert a counter-example of the linearizability checker to a finding, with its values and events."""
+    texts = _OperationTexts(facts, result)
+    witness_rows = [int(row) for row in witness.rows]
+    events = tuple(dict.fromkeys(index for row in witness_rows for index in texts.events(row)))
+    values = tuple(dict.fromkeys(texts.value(row) for row in witness_rows))
+    text = f"in {result.stream.queue_name}, {_anomaly_text(texts, witness, witness_rows)}"
     kind = CLASSES.get(witness.anomaly, "order")
-    return Anomaly(kind, Severity.VIOLATION, text, rows.stream.queue_name, values[:KEPT_PER_TYPE], (), events, events)
+    return Anomaly(kind, Severity.VIOLATION, text, result.stream.queue_name, values[:KEPT_PER_TYPE], (), events, events)
 
 
-def _anomaly_text(texts: _RowTexts, witness: Witness, rows: list[int]) -> str:
+def _anomaly_text(texts: _OperationTexts, witness: Witness, rows: list[int]) -> str:
     """Return a sentence about a violation of FIFO order. `rows` are the sends and deliveries that prove it."""
-    consumer = texts.rows.stream.consumer
+    consumer = texts.result.stream.consumer
     if witness.anomaly == "order":
         return _overtaken_text(texts, rows)
     if witness.anomaly == "lost":
         return _skipped_text(texts, rows)
     if witness.anomaly == "premature":
         send, delivery = rows
-        return (
-            f"{consumer} had {texts.value(send)} by {texts.over(delivery)}, before it was sent at {texts.begun(send)}"
-        )
+        sent_at = texts.begin_time(send)
+        return f"{consumer} had {texts.value(send)} by {texts.end_time(delivery)}, before it was sent at {sent_at}"
     if witness.anomaly == "unexpected":
         delivery = rows[0]
-        return f"{consumer} had {texts.value(delivery)} by {texts.over(delivery)}, {texts.origin(delivery)}"
+        return f"{consumer} had {texts.value(delivery)} by {texts.end_time(delivery)}, {texts.why_unexpected(delivery)}"
     return witness.text
 
 
-def _overtaken_text(texts: _RowTexts, rows: list[int]) -> str:
+def _overtaken_text(texts: _OperationTexts, rows: list[int]) -> str:
     """Return a sentence about two messages that were delivered in the opposite order of their sends."""
     older_send, newer_send, newer_delivery, older_delivery = rows
     older = texts.value(older_send)
     newer = texts.value(newer_send)
     return (
-        f"{older} was acknowledged at {texts.over(older_send)}, before {newer} was sent at {texts.begun(newer_send)}, "
-        f"but {texts.rows.stream.consumer} had {newer} by {texts.over(newer_delivery)} "
-        f"and {older} not before {texts.begun(older_delivery)}"
+        f"{older} was acknowledged at {texts.end_time(older_send)}, "
+        f"before {newer} was sent at {texts.begin_time(newer_send)}, "
+        f"but {texts.result.stream.consumer} had {newer} by {texts.end_time(newer_delivery)} "
+        f"and {older} not before {texts.begin_time(older_delivery)}"
     )
 
 
-def _skipped_text(texts: _RowTexts, rows: list[int]) -> str:
+def _skipped_text(texts: _OperationTexts, rows: list[int]) -> str:
     """Return a sentence about messages that were never delivered although a newer one was."""
-    sends = [row for row in rows if texts.is_put(row)]
-    delivery = next(row for row in rows if not texts.is_put(row))
-    newer_send = next(row for row in sends if texts.number(row) == texts.number(delivery))
+    sends = [row for row in rows if texts.is_send(row)]
+    delivery = next(row for row in rows if not texts.is_send(row))
+    newer_send = next(row for row in sends if texts.value_number(row) == texts.value_number(delivery))
     skipped = [row for row in sends if row != newer_send]
     newer = texts.value(newer_send)
     older = texts.value(skipped[0])
     if len(skipped) > 1:
         older += f" (and {len(skipped) - 1} more)"
     return (
-        f"{older} was acknowledged at {texts.over(skipped[0])}, before {newer} was sent at {texts.begun(newer_send)}, "
-        f"but {texts.rows.stream.consumer} had {newer} by {texts.over(delivery)} and {older} never"
+        f"{older} was acknowledged at {texts.end_time(skipped[0])}, "
+        f"before {newer} was sent at {texts.begin_time(newer_send)}, "
+        f"but {texts.result.stream.consumer} had {newer} by {texts.end_time(delivery)} and {older} never"
     )
 
 

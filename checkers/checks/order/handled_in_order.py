@@ -6,6 +6,7 @@ group may go back to an older offset. A message that was lost or never handled i
 
 from __future__ import annotations
 
+from collections.abc import Container, Iterator
 from typing import Final
 
 import numpy as np
@@ -35,25 +36,32 @@ def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
     handled = occurrences(history, group, HANDLE)
     numbers, indices = np.unique(handled.value, return_index=True)
     first_handling = dict(zip(numbers.tolist(), indices.tolist(), strict=True))
-    last_of_key: dict[str, int] = {}
     compared = 0
-    for number in history.sends.value[facts.promised & (history.sends.sentinel == 0)].tolist():
-        if number not in first_handling:
-            continue
-        value = history.values[number]
-        key = value.rpartition("/")[0]  # a value is "run/thread/counter", and each thread has one key
-        previous = last_of_key.get(key)
-        last_of_key[key] = number
-        if previous is None:
-            continue
+    for older, newer in _consecutive_values_of_keys(facts, among=first_handling):
         compared += 1
-        if first_handling[number] < first_handling[previous]:
-            ops = (int(handled.event[first_handling[number]]), int(handled.event[first_handling[previous]]))
-            text = f"group {group} handled {value} before {history.values[previous]}, which was sent first"
+        if first_handling[newer] < first_handling[older]:
+            value = history.values[newer]
+            ops = (int(handled.event[first_handling[newer]]), int(handled.event[first_handling[older]]))
+            text = f"group {group} handled {value} before {history.values[older]}, which was sent first"
             findings.found(Anomaly("overtook", Severity.VIOLATION, text, group, (value,), (), ops, ops))
     findings.counts[f"{group} compared"] = compared
     if not compared:
         findings.doubt(f"group {group} handled no two messages with the same ordering key")
+
+
+def _consecutive_values_of_keys(facts: Facts, among: Container[int]) -> Iterator[tuple[int, int]]:
+    """Yield (older, newer) for each two acknowledged messages, `among` the given value numbers, that were sent one
+    after the other with the same ordering key."""
+    sends = facts.history.sends
+    acknowledged = sends.value[facts.promised & (sends.sentinel == 0)]  # without the lab's end markers
+    last_of_key: dict[str, int] = {}
+    for number in acknowledged.tolist():
+        if number not in among:
+            continue
+        key = facts.history.values[number].rpartition("/")[0]  # a value is "run/thread/counter"; a thread has one key
+        if key in last_of_key:
+            yield last_of_key[key], number
+        last_of_key[key] = number
 
 
 CHECKER: Final = Checker(

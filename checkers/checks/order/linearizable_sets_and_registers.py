@@ -44,20 +44,28 @@ def check_set(facts: Facts) -> Record:
     for add in _operations(facts, "add"):
         adds.setdefault(canonical(add.argument), []).append(add)
     reads = sorted(_operations(facts, SET_READ), key=lambda read: read.invoked)
-    last_reads = {read.node: read for read in reads if read.outcome == "ok"}
-    if not last_reads:
+    last_read_by_node = {read.node: read for read in reads if read.outcome == "ok"}
+    if not last_read_by_node:
         findings.doubt("no read of the set ended ok")
     judged: list[Operation] = []
     for read in reads:
         elements = {canonical(element) for element in read.result}
-        if last_reads.get(read.node) is read:
+        if last_read_by_node.get(read.node) is read:
             absent = {element: of_element for element, of_element in adds.items() if element not in elements}
             elements |= _acknowledged_before(read, absent, findings)
-        key = f"line {read.invoked_line}"
-        judged.append(replace(read, outcome="ok", key=key))
-        for element in elements:
-            judged += [replace(add, key=key) for add in adds.get(element, ())]
+        judged += _history_of_one_read(read, elements, adds)
     return _judge(findings, judged, "set")
+
+
+def _history_of_one_read(
+    read: Operation, elements: set[Any], adds_by_element: dict[Any, list[Operation]]
+) -> list[Operation]:
+    """Return copies of a read and of the adds of `elements` under a new key, so that they are judged as one set."""
+    key = f"line {read.invoked_line}"
+    operations = [replace(read, outcome="ok", key=key)]
+    for element in elements:
+        operations += [replace(add, key=key) for add in adds_by_element.get(element, ())]
+    return operations
 
 
 def _acknowledged_before(last_read: Operation, absent: dict[Any, list[Operation]], findings: Findings) -> set[Any]:

@@ -11,6 +11,7 @@ Reads may lag behind, since consumers read from replicas. So a read can only con
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -28,7 +29,7 @@ NAME: Final = CheckCode.LOG_FOLLOWS_TIME
 TITLE: Final = "order of the log agrees with real time"
 MODE: Final = "appends only; reads not judged for freshness"
 
-_ANY: Final = NEVER
+_UNBOUNDED: Final = NEVER
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -54,21 +55,26 @@ def inversions(ops: Ranged) -> tuple[Int, Int]:
     Each operation allows the states `lo` to `hi` of its queue's log. It contradicts one that ended before it began and
     needs a later state. Takes O(n log n) time.
     """
-    ended = np.flatnonzero(ops.end < NEVER)
-    ended = ended[np.lexsort((ops.end[ended], ops.queue[ended]))]
-    bounded = np.flatnonzero(ops.hi < _ANY)
-    bounded = bounded[np.argsort(ops.queue[bounded], kind="stable")]
-    ended_queues = ops.queue[ended]
-    bounded_queues = ops.queue[bounded]
     all_later: list[Int] = [np.zeros(0, np.int64)]
     all_earlier: list[Int] = [np.zeros(0, np.int64)]
-    for queue in np.intersect1d(ended_queues, bounded_queues).tolist():
-        ended_in_queue = ended[_slice_of(ended_queues, queue)]
-        bounded_in_queue = bounded[_slice_of(bounded_queues, queue)]
-        later, earlier = _inversions_in_queue(ops, ended_in_queue, bounded_in_queue)
+    for ended, bounded in _ended_and_bounded_by_queue(ops):
+        later, earlier = _inversions_in_queue(ops, ended, bounded)
         all_later.append(later)
         all_earlier.append(earlier)
     return np.concatenate(all_later), np.concatenate(all_earlier)
+
+
+def _ended_and_bounded_by_queue(ops: Ranged) -> Iterator[tuple[Int, Int]]:
+    """Yield two arrays of rows for each queue that has both: the operations that ended, in the order of their ends,
+    and those that set an upper bound (`hi`) on the state of the log."""
+    ended = np.flatnonzero(ops.end < NEVER)
+    ended = ended[np.lexsort((ops.end[ended], ops.queue[ended]))]
+    bounded = np.flatnonzero(ops.hi < _UNBOUNDED)
+    bounded = bounded[np.argsort(ops.queue[bounded], kind="stable")]
+    ended_queues = ops.queue[ended]
+    bounded_queues = ops.queue[bounded]
+    for queue in np.intersect1d(ended_queues, bounded_queues).tolist():
+        yield ended[_slice_of(ended_queues, queue)], bounded[_slice_of(bounded_queues, queue)]
 
 
 def _slice_of(sorted_queues: Int, queue: int) -> slice:
@@ -97,21 +103,30 @@ def _appends(facts: Facts) -> Ranged:
     sends = facts.history.sends
     rows = np.flatnonzero(logs.settled & (logs.value >= 0))
     rows = rows[logs.sender[logs.value[rows]] >= 0]
-    send = logs.sender[logs.value[rows]]
-    is_this_copy = (sends.queue[send] == logs.queue[rows]) & (sends.offset[send] == logs.offset[rows])
-    if not facts.history.meta.claims.resends:  # then a single attempt has one copy, even if its answer has no offset
-        is_this_copy |= (sends.offset[send] < 0) & (sends.attempts[send] == 1)
-    answered = (sends.type[send] == OK) & is_this_copy
+    send_rows = logs.sender[logs.value[rows]]
+    is_acknowledged = _is_acknowledged_copy(facts, rows, send_rows)
     state = 2 * logs.offset[rows] + 1  # the log is in state 2k with k messages, and in 2k + 1 during the next append
     return Ranged(
         queue=logs.queue[rows].astype(np.int64),
-        begin=sends.begin[send],
-        end=np.where(answered, sends.end[send], NEVER),
+        begin=sends.begin[send_rows],
+        end=np.where(is_acknowledged, sends.end[send_rows], NEVER),
         lo=state,
         hi=state,
-        event=sends.invoked[send].astype(np.int64),
+        event=sends.invoked[send_rows].astype(np.int64),
         offset=logs.offset[rows],
     )
+
+
+def _is_acknowledged_copy(facts: Facts, log_rows: Int, send_rows: Int) -> Mask:
+    """Mark the pairs of a log row and its send in which the send succeeded and its answer was about this very copy."""
+    logs = facts.logs
+    sends = facts.history.sends
+    answered_offset = sends.offset[send_rows]
+    is_this_copy = (sends.queue[send_rows] == logs.queue[log_rows]) & (answered_offset == logs.offset[log_rows])
+    if not facts.history.meta.claims.resends:  # then a single attempt has one copy, even if its answer has no offset
+        is_this_copy |= (answered_offset < 0) & (sends.attempts[send_rows] == 1)
+    is_acknowledged: Mask = (sends.type[send_rows] == OK) & is_this_copy
+    return is_acknowledged
 
 
 def _highest_settled(facts: Facts) -> Int:
@@ -121,28 +136,26 @@ def _highest_settled(facts: Facts) -> Int:
     entries = facts.history.entries
     logs = facts.logs
     highest = np.full(len(reads), -1, dtype=np.int64)
-    row = logs.entry_row
-    usable = row >= 0
-    usable[usable] = logs.settled[row[usable]]
-    usable[usable] = ~_may_be_discarded_copies(facts, row[usable], entries.read[usable])
+    in_log = np.flatnonzero(logs.entry_row >= 0)  # an entry is one message that a read returned
+    settled = in_log[logs.settled[logs.entry_row[in_log]]]
+    is_doubtful = _may_be_discarded_copies(facts, logs.entry_row[settled], entries.read[settled])
+    usable = settled[~is_doubtful]
     np.maximum.at(highest, entries.read[usable], entries.offset[usable])
     return highest
 
 
 def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
-    """Mark the entries that may have come from a tail which a failover has discarded, although the log has their value
-    at their offset: a retry of the send has stored it there again.
+    """Mark the pairs of a log row and a read of it in which the read may have seen an earlier copy: a failover
+    discarded that one, and a retry stored the value at the same offset again.
 
-    That needs a send with several attempts that outlasted the read, and a discarded message further down in the queue.
+    That needs a discarded message at a lower offset, and a send with several attempts that outlasted the read.
     """
     logs = facts.logs
     sends = facts.history.sends
     marked = np.zeros(len(rows), dtype=bool)
     if facts.history.meta.claims.abilities.reads_committed or logs.settled.all():
         return marked
-    lowest_discarded = np.full(int(logs.queue.max()) + 1, NEVER, dtype=np.int64)
-    discarded = ~logs.settled & logs.rewound[logs.queue]
-    np.minimum.at(lowest_discarded, logs.queue[discarded], logs.offset[discarded])
+    lowest_discarded = _lowest_discarded_offsets(facts)
     values = logs.value[rows]
     is_above_discarded = logs.offset[rows] > lowest_discarded[logs.queue[rows]]
     candidates = np.flatnonzero(is_above_discarded & (values >= 0))
@@ -151,6 +164,16 @@ def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
     outlasts_read = facts.history.reads.end[read_rows[candidates]] < sends.end[send_rows]
     marked[candidates] = (sends.attempts[send_rows] > 1) & outlasts_read
     return marked
+
+
+def _lowest_discarded_offsets(facts: Facts) -> Int:
+    """Return for each queue the lowest offset whose message a failover has rightly discarded, or NEVER."""
+    logs = facts.logs
+    lowest = np.full(int(logs.queue.max()) + 1, NEVER, dtype=np.int64)
+    is_in_truncated_queue = logs.rewound[logs.queue]
+    is_discarded = ~logs.settled & is_in_truncated_queue
+    np.minimum.at(lowest, logs.queue[is_discarded], logs.offset[is_discarded])
+    return lowest
 
 
 def _reads(facts: Facts) -> Ranged:
@@ -166,7 +189,7 @@ def _reads(facts: Facts) -> Ranged:
         begin=reads.begin[rows],
         end=reads.end[rows],
         lo=2 * (highest[rows] + 1),
-        hi=np.full(len(rows), _ANY, dtype=np.int64),
+        hi=np.full(len(rows), _UNBOUNDED, dtype=np.int64),
         event=reads.invoked[rows].astype(np.int64),
         offset=highest[rows],
     )
@@ -182,7 +205,7 @@ def _join(parts: list[Ranged], is_queue_skipped: Mask) -> Ranged:
     return Ranged(**{name: column[kept] for name, column in columns.items()})
 
 
-def _unreliable(facts: Facts, clashes: Clashes, findings: Findings) -> Mask:
+def _unreliable_queues(facts: Facts, clashes: Clashes, findings: Findings) -> Mask:
     """Return a mask of the queues whose order cannot be judged: those of topics that hold duplicates (`alias`), and
     those whose offsets contradict each other. The latter are also reported as undecided."""
     unusable = facts.logs.alias.copy()
@@ -201,13 +224,9 @@ def check_log_follows_time(facts: Facts) -> Record:
     """Check that the order of each queue's log agrees with the real-time order of the operations on it."""
     findings = Findings(NAME, TITLE)
     findings.mode = MODE
-    unusable = _unreliable(facts, find_clashes(facts), findings)
+    unusable = _unreliable_queues(facts, find_clashes(facts), findings)
     ops = _join([_appends(facts), _reads(facts)], unusable)
-    later, earlier = inversions(ops)
-    worst_first = np.argsort(ops.hi[later] - ops.lo[earlier], kind="stable")
-    for pair in worst_first[:KEPT_PER_TYPE].tolist():
-        findings.found(_inversion(facts, ops, int(later[pair]), int(earlier[pair])))
-    findings.more("order", Severity.VIOLATION, len(worst_first) - KEPT_PER_TYPE)
+    _report_inversions(facts, findings, ops)
     findings.counts["operations"] = len(ops)
     if not len(ops):
         findings.judged_nothing = "no message has a known place in a log"
@@ -217,13 +236,23 @@ def check_log_follows_time(facts: Facts) -> Record:
     return findings.record()
 
 
+def _report_inversions(facts: Facts, findings: Findings, ops: Ranged) -> None:
+    """Report the pairs of operations whose order in the log is the opposite of that in time, farthest apart first."""
+    later, earlier = inversions(ops)
+    distance_in_log = ops.lo[earlier] - ops.hi[later]
+    worst_first = np.argsort(-distance_in_log, kind="stable")
+    for pair in worst_first[:KEPT_PER_TYPE].tolist():
+        findings.found(_inversion_anomaly(facts, ops, int(later[pair]), int(earlier[pair])))
+    findings.more("order", Severity.VIOLATION, len(worst_first) - KEPT_PER_TYPE)
+
+
 def _record_coverage(facts: Facts, findings: Findings) -> None:
     """Record the share of queues that could be judged, and that of acknowledgements that named an offset."""
     if queue_count := len(np.unique(facts.logs.queue)):
         findings.coverage["queues"] = 1 - findings.count(Severity.UNDECIDED, "unreliable-offsets") / queue_count
-    if promised_count := int(np.count_nonzero(facts.promised)):
+    if acknowledged_count := int(np.count_nonzero(facts.promised)):
         has_offset = facts.promised & (facts.logs.send_row >= 0)
-        findings.coverage["promised messages"] = int(np.count_nonzero(has_offset)) / promised_count
+        findings.coverage["promised messages"] = int(np.count_nonzero(has_offset)) / acknowledged_count
 
 
 def _report_unknown_offsets(facts: Facts, findings: Findings) -> None:
@@ -251,7 +280,7 @@ def _operation_text(facts: Facts, ops: Ranged, row: int) -> str:
     return f"a read at {at} that returned {place}"
 
 
-def _inversion(facts: Facts, ops: Ranged, later: int, earlier: int) -> Anomaly:
+def _inversion_anomaly(facts: Facts, ops: Ranged, later: int, earlier: int) -> Anomaly:
     """Return the violation for two operations of which the `earlier` one has the higher place in the log."""
     history = facts.history
     queue = int(ops.queue[later])

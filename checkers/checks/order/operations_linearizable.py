@@ -20,6 +20,7 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
+from checkers.linearizability.decision import Decision
 from checkers.linearizability.formats.calls import Call
 from checkers.linearizability.formats.lab_calls import model_of_run, model_operations, name_in_model, recorded_calls
 from checkers.linearizability.formats.recording import FAIL, INFO, OK
@@ -61,12 +62,14 @@ def check_operations(facts: Facts) -> Record:
     with garbage_collection_paused():
         calls = recorded_calls(facts.history)
     model = model_of_run(facts.history, facts.model)
-    result = _counted(calls, traits.name if model is None else _model_name(model))
+    result = _count_outcomes(calls, traits.name if model is None else _model_name(model))
     if model is None:
         text = f"the model {traits.name} is not a part of the run; name its file with --model"
         findings.found(Anomaly(MODEL_MISSING, Severity.UNDECIDED, text))
-    elif (checked := _checked(calls, model, findings)) and checked.decision.validity is Validity.INVALID:
-        result = _with_counter_example(result, checked, facts, findings)
+    else:
+        checked = _check_linearizability(calls, model, findings)
+        if checked and checked.decision.validity is Validity.INVALID:
+            result = _with_counter_example(result, checked, facts, findings)
     _doubt_unread_keys(facts, calls, traits, findings)
     _doubt_drain(facts, findings)
     findings.mode = result.model
@@ -79,7 +82,7 @@ def _model_name(model: Any) -> str:
     return model if isinstance(model, str) else type(model).__name__
 
 
-def _counted(calls: Sequence[Call], model: str) -> CallResult:
+def _count_outcomes(calls: Sequence[Call], model: str) -> CallResult:
     """Count the calls by outcome, and their keys. A call that failed without an error counts as rejected."""
     outcomes = Counter(call.kind for call in calls)
     rejected = sum(call.kind == FAIL and call.error is None for call in calls)
@@ -95,7 +98,7 @@ def _budget(calls: Sequence[Call], model: Any) -> api.Budget:
     return BUDGET
 
 
-def _checked(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:
+def _check_linearizability(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHistory | None:
     """Run the linearizability checker on the calls and return its result. What it leaves undecided is added to the
     findings. Returns None if the model does not fit the calls, or if a user's own model raises an exception."""
     budget = _budget(calls, model)
@@ -115,11 +118,16 @@ def _checked(calls: Sequence[Call], model: Any, findings: Findings) -> CheckedHi
     findings.details["method"] = decision.method
     for doubt in converted.doubts:
         findings.doubt(doubt)
+    _report_if_undecided(decision, findings)
+    return CheckedHistory(history, model, decision, {"budget": budget})
+
+
+def _report_if_undecided(decision: Decision, findings: Findings) -> None:
+    """Make the check undecided if the linearizability checker gave up, or if no answer depended on the stored state."""
     if decision.validity is Validity.UNKNOWN:
         findings.doubt(f"the operations were not decided: {'; '.join(decision.reasons[:3])}")
     if decision.is_vacuous:
         findings.found(Anomaly(VACUOUS, Severity.UNDECIDED, "no operation showed what was stored"))
-    return CheckedHistory(history, model, decision, {"budget": budget})
 
 
 def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Facts, findings: Findings) -> CallResult:
@@ -129,15 +137,20 @@ def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Fa
         findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, "No order of the operations fits the model."))
         return replace(result, anomaly="no legal order")
     culprit = example.finding.culprit or example.operations[-1]
-    shown = example.most_telling(OPERATIONS_SHOWN)
-    lines = {operation.invoked_line for operation in shown} | {operation.returned_line for operation in shown}
-    events = tuple(sorted(line - 1 for line in lines if line is not None))  # lines count from 1, and events from 0
+    excerpt = example.most_telling(OPERATIONS_SHOWN)
+    events = _events_of(excerpt)
     sentence = re.sub(r" \(line \d+\)", "", example.finding.sentence)  # the example has times instead
     findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, sentence, example.key or "*", ops=events, core=events))
     findings.details["picture"] = msgspec.to_builtins(example_picture(example, checked.model_name, OPERATIONS_SHOWN))
-    operations = tuple(_example_operation(facts, operation, checked.model_name, culprit) for operation in shown)
+    operations = tuple(_example_operation(facts, operation, checked.model_name, culprit) for operation in excerpt)
     size = len(example.operations)
     return replace(result, anomaly=example.finding.name, key=example.key, example=operations, example_size=size)
+
+
+def _events_of(operations: Sequence[api.Operation]) -> tuple[int, ...]:
+    """Return the sorted indices of the events at which these operations began and ended."""
+    lines = {operation.invoked_line for operation in operations} | {operation.returned_line for operation in operations}
+    return tuple(sorted(line - 1 for line in lines if line is not None))  # lines count from 1, and events from 0
 
 
 def _example_operation(
@@ -181,7 +194,7 @@ def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits,
     elif traits.is_own:  # of a user's own model it is not known which answers depend on the state
         return
     else:
-        read_keys = _keys_shown_by_answers(calls, traits.name)
+        read_keys = _keys_with_observed_state(calls, traits.name)
     unread_keys = {call.key for call in writes} - read_keys
     if unread_keys:
         names = sorted("(no key)" if key is None else str(key) for key in unread_keys)
@@ -196,7 +209,7 @@ def _last_change_ns(facts: Facts, writes: Sequence[Call]) -> int:
     return max([0, *fault_ends, *write_ends])
 
 
-def _keys_shown_by_answers(calls: Sequence[Call], model: str) -> set[Any]:
+def _keys_with_observed_state(calls: Sequence[Call], model: str) -> set[Any]:
     """Return the keys for which some call got an answer that depends on the stored state, as that of a `cas` does."""
     recorded_names = {call.f for call in calls}
     names = {name: name_in_model(name, model) for name in recorded_names}

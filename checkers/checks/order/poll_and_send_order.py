@@ -24,33 +24,39 @@ LAG_QUEUES: Final = 64
 def _entry_ranks(facts: Facts) -> Int:
     """Return the rank of each entry (a message that a read returned) among the messages of its queue. It is -1 if the
     offset is unknown, or was rightly given to another message later."""
-    row = facts.logs.entry_row
-    rank = np.full(len(row), -1, dtype=np.int64)
-    rank[row >= 0] = facts.logs.rank[row[row >= 0]]
+    log_row = facts.logs.entry_row
+    rank = np.full(len(log_row), -1, dtype=np.int64)
+    rank[log_row >= 0] = facts.logs.rank[log_row[log_row >= 0]]
     return rank
 
 
 def _follows_removal(facts: Facts, entries: Int) -> Mask:
-    """Mark the entries whose predecessor in the queue a limit or a command may have removed before they were read."""
+    """Mark the entries (messages that reads returned) whose predecessor in the queue may have been removed by then, by
+    a retention limit or an operator's command."""
     history = facts.history
     logs = facts.logs
-    if not (history.meta.claims.limits or (facts.retention.by_commands.command >= 0).any()) or not len(logs.value):
+    may_remove = history.meta.claims.limits or (facts.retention.by_commands.command >= 0).any()
+    if not may_remove or not len(logs.value):
         return np.zeros(len(entries), dtype=bool)
     log_row = logs.entry_row[entries]
     previous_value = logs.value[np.maximum(log_row - 1, 0)]
-    read_ns = history.events.time[history.reads.returned[history.entries.read[entries]]]
-    result: Mask = (log_row > 0) & (previous_value >= 0) & (facts.retention.perhaps_gone[previous_value] <= read_ns)
+    has_predecessor = (log_row > 0) & (previous_value >= 0)
+    earliest_removal_ns = facts.retention.perhaps_gone[previous_value]
+    read_rows = history.entries.read[entries]
+    read_ns = history.events.time[history.reads.returned[read_rows]]
+    result: Mask = has_predecessor & (earliest_removal_ns <= read_ns)
     return result
 
 
 def _follows_consumed(facts: Facts, entries: Int) -> Mask:
-    """Mark the entries before which their batch skips only messages that a consumer has received. Such a skip is
-    correct in a system in which consuming removes a message; in other systems nothing is marked."""
+    """For entries (messages that reads returned) that follow a gap in their batch, mark those where consumers have
+    received all messages of the gap. Nothing is marked unless consuming removes a message in this system."""
     history = facts.history
     logs = facts.logs
     if not history.meta.claims.consuming_removes:
         return np.zeros(len(entries), dtype=bool)
-    received = history.entries.value[history.reads.group[history.entries.read] >= 0]
+    is_read_by_consumer = history.reads.group[history.entries.read] >= 0
+    received = history.entries.value[is_read_by_consumer]
     unconsumed_so_far = np.cumsum(logs.settled & ~np.isin(logs.value, received))
     previous_row = logs.entry_row[entries - 1]
     last_skipped_row = logs.entry_row[entries] - 1
@@ -64,7 +70,9 @@ def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
     logs = facts.logs
     marked = np.zeros(len(later), dtype=bool)
     groups = history.reads.group[history.entries.read[later]]
-    for number, group in enumerate(history.groups if history.meta.traits.routes else ()):
+    if not history.meta.traits.routes:  # no group has a filter
+        return marked
+    for number, group in enumerate(history.groups):
         is_rejected = (logs.value >= 0) & unsubscribed_values(history, group)[logs.value]
         wanted_so_far = np.cumsum(logs.settled & ~is_rejected)
         wanted_between: Int = wanted_so_far[logs.entry_row[later] - 1] - wanted_so_far[logs.entry_row[earlier]]
@@ -104,17 +112,8 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
     entries = facts.history.entries
     if len(entries) < 2:
         return
-    rank = _entry_ranks(facts)
-    has_rank = rank >= 0
-    # Element i of the following arrays describes the step from entry i to entry i + 1.
-    is_judged = _must_precede_next(facts) & has_rank[:-1] & has_rank[1:]
-    rank_step = np.diff(rank)
     offset_step = np.diff(entries.offset)
-    skips = is_judged & (rank_step > 1)
-    after_skips = np.flatnonzero(skips) + 1
-    skips[skips] = ~_follows_removal(facts, after_skips) & ~_follows_consumed(facts, after_skips)
-    goes_back = is_judged & (rank_step < 1)
-    has_hole = is_judged & (rank_step == 1) & (offset_step > 1) & facts.history.meta.abilities.dense_positions
+    skips, goes_back, has_hole = _wrong_steps_in_batches(facts, offset_step)
     for kind, is_wrong, description in (
         ("int-poll-skip", skips, "skips messages that stand between them"),
         ("int-nonmonotonic-poll", goes_back, "goes backwards"),
@@ -124,6 +123,24 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
         for entry in wrong[:KEPT_PER_TYPE].tolist():
             findings.found(_batch_anomaly(facts, kind, description, entry))
         findings.more(kind, Severity.VIOLATION, len(wrong) - KEPT_PER_TYPE)
+
+
+def _wrong_steps_in_batches(facts: Facts, offset_step: Int) -> tuple[Mask, Mask, Mask]:
+    """Return which steps from one message of a batch to the next skip messages, go back, and leave offsets unused.
+
+    Element i describes the step from row i of `history.entries` to row i + 1. A rank is a message's index in its queue.
+    """
+    rank = _entry_ranks(facts)
+    has_rank = rank >= 0
+    is_judged = _must_precede_next(facts) & has_rank[:-1] & has_rank[1:]
+    rank_step = np.diff(rank)
+    skips = is_judged & (rank_step > 1)
+    after_skips = np.flatnonzero(skips) + 1
+    is_excused = _follows_removal(facts, after_skips) | _follows_consumed(facts, after_skips)
+    skips[skips] = ~is_excused
+    goes_back = is_judged & (rank_step < 1)
+    has_hole = is_judged & (rank_step == 1) & (offset_step > 1) & facts.history.meta.abilities.dense_positions
+    return skips, goes_back, has_hole
 
 
 def _must_precede_next(facts: Facts) -> Mask:
@@ -162,6 +179,18 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
     if not len(polls):
         return
     previous, current = _consecutive_polls(facts, polls)
+    rank_step, skips, goes_back = _steps_between_polls(facts, previous, current)
+    for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
+        for severity, pairs in _by_severity(facts, current, _largest_first(is_wrong, rank_step)):
+            for pair in pairs[:KEPT_PER_TYPE].tolist():
+                findings.found(_jump_anomaly(facts, kind, severity, int(previous[pair]), int(current[pair])))
+            findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
+
+
+def _steps_between_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int, Mask, Mask]:
+    """Compare the last message of each `previous` poll with the first of the `current` one. Return how many messages
+    apart they are in the queue (1 is right), which pairs skip messages without a reason, and which go back."""
+    reads = facts.history.reads
     last_entry = reads.stop[previous] - 1
     first_entry = reads.start[current]
     rank = _entry_ranks(facts)
@@ -170,11 +199,7 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
     may_skip = _follows_removal(facts, first_entry) | _has_only_filtered_between(facts, last_entry, first_entry)
     skips = have_ranks & (rank_step > 1) & ~may_skip
     goes_back = have_ranks & (rank_step < 1)
-    for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
-        for severity, pairs in _by_severity(facts, current, _largest_first(is_wrong, rank_step)):
-            for pair in pairs[:KEPT_PER_TYPE].tolist():
-                findings.found(_jump_anomaly(facts, kind, severity, int(previous[pair]), int(current[pair])))
-            findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
+    return rank_step, skips, goes_back
 
 
 def _consecutive_polls(facts: Facts, polls: Int) -> tuple[Int, Int]:
@@ -185,18 +210,20 @@ def _consecutive_polls(facts: Facts, polls: Int) -> tuple[Int, Int]:
     """
     reads = facts.history.reads
     polls = polls[np.lexsort((reads.returned[polls], reads.queue[polls], reads.process[polls]))]
-    indices = np.arange(len(polls))
     has_messages = reads.stop[polls] > reads.start[polls]
     is_same_reader = equals_next(reads.process[polls]) & equals_next(reads.queue[polls])
     is_reset = reads.clear[polls] == 1
     is_reset[0] = True
     is_reset[1:] |= ~is_same_reader
-    last_reset = np.maximum.accumulate(np.where(is_reset, indices, -1))
-    is_success = has_messages & (reads.type[polls] == OK)
-    last_success = np.maximum.accumulate(np.where(is_success, indices, -1))
-    previous = np.concatenate([[-1], last_success[:-1]])
-    is_paired = has_messages & (previous >= last_reset)
-    return polls[previous[is_paired]], polls[is_paired]
+    last_success = _last_marked_index(has_messages & (reads.type[polls] == OK))
+    previous_success = np.concatenate([[-1], last_success[:-1]])
+    is_paired = has_messages & (previous_success >= _last_marked_index(is_reset))
+    return polls[previous_success[is_paired]], polls[is_paired]
+
+
+def _last_marked_index(marked: Mask) -> Int:
+    """Return for each element the index of the last True up to it, or -1: [False, True, False] gives [-1, 1, 1]."""
+    return np.maximum.accumulate(np.where(marked, np.arange(len(marked)), -1))
 
 
 def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous: int, current: int) -> Anomaly:
@@ -239,16 +266,23 @@ def report_requested_offsets(facts: Facts, findings: Findings) -> None:
     first_entry = reads.start[rows]
     first_offset = facts.history.entries.offset[first_entry]
     skipped_row = _first_row_between(facts, reads.queue[rows], reads.requested_offset[rows], first_offset)
-    skips = (skipped_row >= 0) & ~_follows_removal(facts, first_entry)
-    if not facts.history.meta.abilities.dense_positions:
-        # A deposed leader may have given the next message a higher position than its successor gave to others.
-        skips &= _entry_ranks(facts)[first_entry] >= 0
+    skips = (skipped_row >= 0) & ~_may_follow_gap(facts, first_entry)
     goes_back = first_offset < reads.requested_offset[rows]
     for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
         for severity, wrong in _by_severity(facts, rows, np.flatnonzero(is_wrong)):
             for index in wrong[:KEPT_PER_TYPE].tolist():
                 findings.found(_wrong_start_anomaly(facts, kind, severity, int(rows[index]), int(skipped_row[index])))
             findings.more(kind, severity, len(wrong) - KEPT_PER_TYPE)
+
+
+def _may_follow_gap(facts: Facts, first_entries: Int) -> Mask:
+    """Given the first message of several reads, mark those before which the read may rightly have skipped others."""
+    may_follow_gap = _follows_removal(facts, first_entries)
+    if not facts.history.meta.abilities.dense_positions:
+        # A deposed leader may have given the next message a higher position than its successor gave to others.
+        was_discarded = _entry_ranks(facts)[first_entries] < 0
+        may_follow_gap |= was_discarded
+    return may_follow_gap
 
 
 def _reads_from_offset(facts: Facts) -> Int:
@@ -307,20 +341,27 @@ def report_send_order(facts: Facts, findings: Findings) -> None:
         return
     queue, rank = _stored_places(facts)
     earlier, later = _consecutive_sends(facts, queue, rank)
-    rank_step = rank[later] - rank[earlier]
-    is_reversed = rank_step < 1
-    is_one_batch = sends.invoked[earlier] == sends.invoked[later]
-    is_retried = (sends.attempts[earlier] > 1) | (sends.attempts[later] > 1)
-    for kind, severity, is_wrong in (
-        ("nonmonotonic-send", Severity.VIOLATION, is_reversed & ~is_one_batch & ~is_retried),
-        ("int-nonmonotonic-send", Severity.VIOLATION, is_reversed & is_one_batch),
-        ("int-send-skip", Severity.NOTE, (rank_step > 1) & is_one_batch),
-    ):
+    for kind, severity, is_wrong in _misordered_pairs(facts, earlier, later, rank):
         pairs = np.flatnonzero(is_wrong)
         for pair in pairs[:KEPT_PER_TYPE].tolist():
             first = int(earlier[pair])
             findings.found(_send_order_anomaly(facts, kind, severity, int(queue[first]), first, int(later[pair])))
         findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
+
+
+def _misordered_pairs(facts: Facts, earlier: Int, later: Int, rank: Int) -> Iterator[tuple[str, Severity, Mask]]:
+    """Yield each type of finding with a mask of the pairs of consecutive sends (`earlier`, `later`) that have it.
+
+    `rank` has for each send its message's index in the queue. The prefix "int-" means inside one batch.
+    """
+    sends = facts.history.sends
+    rank_step = rank[later] - rank[earlier]
+    is_reversed = rank_step < 1
+    is_one_batch = sends.invoked[earlier] == sends.invoked[later]
+    is_retried = (sends.attempts[earlier] > 1) | (sends.attempts[later] > 1)
+    yield "nonmonotonic-send", Severity.VIOLATION, is_reversed & ~is_one_batch & ~is_retried
+    yield "int-nonmonotonic-send", Severity.VIOLATION, is_reversed & is_one_batch
+    yield "int-send-skip", Severity.NOTE, (rank_step > 1) & is_one_batch
 
 
 def _stored_places(facts: Facts) -> tuple[Int, Int]:
@@ -381,21 +422,27 @@ def _largest_lags(facts: Facts) -> Iterator[tuple[int, int, int]]:
     """Yield each queue that was read, with the largest lag of a read and the time of that read, in nanoseconds."""
     reads = facts.history.reads
     known_since = _known_since(facts)
-    highest = _highest_offsets(facts)
-    rows = np.flatnonzero(((reads.kind == POLL) | (reads.kind == READ)) & (reads.type == OK))
-    rows = rows[np.lexsort((reads.returned[rows], reads.queue[rows]))]
-    queues = reads.queue[rows]
-    for queue in np.unique(queues).tolist():
+    highest_offset_by_read = _highest_offsets(facts)
+    for queue, read_rows in _successful_reads_by_queue(reads):
         log_start, log_stop = facts.logs.span(queue)
         if log_start == log_stop:
             continue
-        reads_start, reads_stop = np.searchsorted(queues, [queue, queue + 1])
-        of_queue = rows[reads_start:reads_stop]
-        read_ns = facts.history.events.time[reads.invoked[of_queue]]
-        positions = _positions(reads, of_queue, highest)
+        read_ns = facts.history.events.time[reads.invoked[read_rows]]
+        positions = _reader_positions(reads, read_rows, highest_offset_by_read)
         lags = _lags(facts.logs.offset[log_start:log_stop], known_since[log_start:log_stop], positions, read_ns)
         worst = int(lags.argmax())
         yield queue, int(lags[worst]), int(read_ns[worst])
+
+
+def _successful_reads_by_queue(reads: Reads) -> Iterator[tuple[int, Int]]:
+    """Yield each queue with the rows of its successful reads and polls, in the order in which they returned."""
+    is_read_or_poll = (reads.kind == POLL) | (reads.kind == READ)
+    rows = np.flatnonzero(is_read_or_poll & (reads.type == OK))
+    rows = rows[np.lexsort((reads.returned[rows], reads.queue[rows]))]
+    sorted_queues = reads.queue[rows]
+    for queue in np.unique(sorted_queues).tolist():
+        start, stop = np.searchsorted(sorted_queues, [queue, queue + 1])
+        yield queue, rows[start:stop]
 
 
 def _lags(offsets: Int, known_since: Int, positions: Int, read_ns: Int) -> Int:
@@ -419,10 +466,13 @@ def _known_since(facts: Facts) -> Int:
     logs = facts.logs
     known_since = np.full(len(logs.queue), NEVER, dtype=np.int64)
     sends = np.flatnonzero(logs.send_row >= 0)
-    np.minimum.at(known_since, logs.send_row[sends], history.events.time[history.sends.returned[sends]])
-    entries = np.flatnonzero(logs.entry_row >= 0)
+    answered_ns = history.events.time[history.sends.returned[sends]]
+    np.minimum.at(known_since, logs.send_row[sends], answered_ns)
+
+    entries = np.flatnonzero(logs.entry_row >= 0)  # the messages that reads returned
     reads = history.entries.read[entries]
-    np.minimum.at(known_since, logs.entry_row[entries], history.events.time[history.reads.returned[reads]])
+    read_ns = history.events.time[history.reads.returned[reads]]
+    np.minimum.at(known_since, logs.entry_row[entries], read_ns)
     known_since[~logs.settled] = NEVER
     return known_since
 
@@ -436,7 +486,7 @@ def _highest_offsets(facts: Facts) -> Int:
     return highest
 
 
-def _positions(reads: Reads, rows: Int, highest: Int) -> Int:
+def _reader_positions(reads: Reads, rows: Int, highest: Int) -> Int:
     """Return for each of these reads the highest offset that its process had got since its last seek, or -1. `highest`
     has the highest offset of every single read."""
     positions = []

@@ -58,7 +58,8 @@ def _report_unseen(facts: Facts, findings: Findings) -> None:
     """Count the acknowledged messages that nobody ever read, and report those as undecided whose loss the final read
     cannot prove. The check acknowledged-survive reports the proven losses."""
     missing = facts.lost.undecided
-    undecided = missing[~facts.logs.seen[facts.history.sends.value[missing]]]
+    was_read = facts.logs.seen[facts.history.sends.value[missing]]
+    undecided = missing[~was_read]
     findings.counts["unseen"] = len(undecided) + len(facts.lost.lost)
     for row in undecided[:KEPT_PER_TYPE].tolist():
         value = value_text(facts.history, int(facts.history.sends.value[row]))
@@ -70,7 +71,8 @@ def _report_unseen(facts: Facts, findings: Findings) -> None:
 
 
 def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, explanation: str) -> None:
-    """Report a violation for the first of the `matching` entries of each value. `explanation` ends its sentence."""
+    """Report messages that reads should not have returned (`matching` rows of `history.entries`), each value only once.
+    `explanation` ends the sentence of each violation."""
     _, first = np.unique(facts.history.entries.value[matching], return_index=True)
     distinct = matching[np.sort(first)]
     for entry in distinct[:KEPT_PER_TYPE].tolist():
@@ -102,9 +104,11 @@ def _report_aborted_reads(facts: Facts, findings: Findings) -> None:
     sends = facts.history.sends
     if not len(sends) or not len(entries):
         return
-    sender = np.where(entries.value >= 0, facts.logs.sender[entries.value], -1)
-    bad = (sender >= 0) & (sends.type[sender] == FAIL) & (reads.type[entries.read] == OK)
-    _report_reads(facts, findings, "G1a", np.flatnonzero(bad), "although its send had certainly failed")
+    send_rows = _send_rows_of_entries(facts)
+    has_send_failed = (send_rows >= 0) & (sends.type[send_rows] == FAIL)
+    has_read_succeeded = reads.type[entries.read] == OK
+    aborted = np.flatnonzero(has_send_failed & has_read_succeeded)
+    _report_reads(facts, findings, "G1a", aborted, "although its send had certainly failed")
 
 
 def _report_future_reads(facts: Facts, findings: Findings) -> None:
@@ -114,10 +118,17 @@ def _report_future_reads(facts: Facts, findings: Findings) -> None:
     sends = facts.history.sends
     if not len(sends) or not len(entries):
         return
-    sender = np.where(entries.value >= 0, facts.logs.sender[entries.value], -1)
+    send_rows = _send_rows_of_entries(facts)
     read_end = facts.history.events.position[reads.returned[entries.read]]
-    is_before_send = (sender >= 0) & (read_end < sends.begin[sender])
+    is_before_send = (send_rows >= 0) & (read_end < sends.begin[send_rows])
     _report_reads(facts, findings, "future-read", np.flatnonzero(is_before_send), "before it was sent")
+
+
+def _send_rows_of_entries(facts: Facts) -> Int:
+    """Return for each message that a read returned the row of its send, or -1 if it is unreadable or was never sent."""
+    values = facts.history.entries.value
+    send_row_by_value = facts.logs.sender
+    return np.where(values >= 0, send_row_by_value[values], -1)
 
 
 def _count_handlings(facts: Facts, findings: Findings) -> None:
@@ -130,12 +141,16 @@ def _count_handlings(facts: Facts, findings: Findings) -> None:
     for group in np.unique(reads.group[handled]).tolist():
         of_group = (handled & (reads.group == group))[entries.read] & (entries.value >= 0)
         count_by_value = np.bincount(entries.value[of_group])
-        counts, messages_with_count = np.unique(count_by_value[count_by_value > 0], return_counts=True)
-        histogram = dict(zip(map(str, counts.tolist()), messages_with_count.tolist(), strict=True))
         name = history.groups[group] if group >= 0 else "?"
-        findings.details.setdefault("handled times", {})[name] = histogram
-        if (counts > 1).any():
+        findings.details.setdefault("handled times", {})[name] = _histogram(count_by_value)
+        if (count_by_value > 1).any():
             findings.found(_repeated_handling_note(facts, name, of_group, count_by_value))
+
+
+def _histogram(counts: Int) -> dict[str, int]:
+    """Return how often each positive count occurs: [1, 0, 1, 3] gives {"1": 2, "3": 1}."""
+    distinct, frequencies = np.unique(counts[counts > 0], return_counts=True)
+    return dict(zip(map(str, distinct.tolist()), frequencies.tolist(), strict=True))
 
 
 def _repeated_handling_note(facts: Facts, group: str, of_group: Mask, count_by_value: Int) -> Anomaly:

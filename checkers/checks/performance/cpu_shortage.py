@@ -38,22 +38,26 @@ class CpuTimes:
     def explains_growth(self, times: ResponseTimes, asked: Int, grown_ms: float) -> bool:
         """Tell whether a shortage of CPUs explains that response times grew: the node and its clients waited longer
         for a CPU in the second half than in the first, and the node did not have more to do for each answer."""
-        begin = int(asked[0])
-        middle = int(asked[len(asked) // 2])
-        end = int(asked[-1])
-        first_half = (begin, middle)
-        second_half = (middle, end)
-        of_node = self._samples_by_node.get(times.node, [])
-        added_wait_ms = _added_wait_ms(of_node, first_half, second_half)
-        added_wait_ms += _added_wait_ms(self._samples_of_askers(times), first_half, second_half)
-        costs_more_cpu = self.cost(times.node, *second_half) >= DEARER * self.cost(times.node, *first_half)
-        added_cpu_ms = _added_cpu_rate(of_node, first_half, second_half) * (end - middle) * 1e3
-        # On average, each answer of the second half is later by half of the growth.
-        is_spent_computing = added_cpu_ms >= COMPUTED * grown_ms / 2 * (len(asked) / 2)
-        has_more_work = costs_more_cpu and is_spent_computing
-        return grown_ms <= TURNS * added_wait_ms and not has_more_work
+        first_half, second_half = _halves(request_times=asked)
+        added_wait_ms = _added_wait_ms(self._samples_by_node.get(times.node, []), first_half, second_half)
+        added_wait_ms += _added_wait_ms(self._samples_of_requesters(times), first_half, second_half)
+        explained_ms = TURNS * added_wait_ms  # one answer may have to wait for a CPU several times
+        has_more_work = self._has_more_work(times.node, asked, grown_ms)
+        return grown_ms <= explained_ms and not has_more_work
 
-    def _samples_of_askers(self, times: ResponseTimes) -> list[NodeSamples]:
+    def _has_more_work(self, node: str, request_times: Int, grown_ms: float) -> bool:
+        """Tell whether a node's answers became slower by `grown_ms` because it computes more: the second half of the
+        requests cost clearly more CPU time each, and that accounts for a fair share of the added delay."""
+        first_half, second_half = _halves(request_times)
+        middle, end = second_half
+        costs_more_cpu = self.cost(node, *second_half) >= DEARER * self.cost(node, *first_half)
+        added_cpu_rate = _added_cpu_rate(self._samples_by_node.get(node, []), first_half, second_half)
+        added_cpu_ms = added_cpu_rate * (end - middle) * 1e3
+        # On average, each answer of the second half is later by half of the growth.
+        least_added_cpu_ms = COMPUTED * grown_ms / 2 * (len(request_times) / 2)
+        return costs_more_cpu and added_cpu_ms >= least_added_cpu_ms
+
+    def _samples_of_requesters(self, times: ResponseTimes) -> list[NodeSamples]:
         """Return the samples of the processes that made these requests."""
         hosts = set(times.host.tolist())
         if LAB in hosts:  # the lab's own process is not sampled; it waits as those of the clients do
@@ -71,7 +75,8 @@ class CpuTimes:
         )
 
     def costs(self, samples: NodeSamples, done: Int) -> tuple[Int, Float]:
-        """Divide the operations into blocks, and return each block's end and a node's CPU milliseconds per operation.
+        """Divide the operations (`done` has their end times) into blocks of equal count, and return each block's end
+        and a node's CPU milliseconds per operation in it.
 
         If the clients' CPU time has grown too, the machine became slower, and the result is corrected by that factor.
         """
@@ -89,6 +94,12 @@ class CpuTimes:
             (samples.rate("cpu_s", begin, end) for samples in self._samples_by_node.get(node, ())), default=0.0
         )
         return cpu_s_per_ns * (end - begin) * 1e3 / max(count, 1)
+
+
+def _halves(request_times: Int) -> tuple[Span, Span]:
+    """Return (begin, end) of the first and of the second half of the requests, given their sorted times."""
+    middle = int(request_times[len(request_times) // 2])
+    return (int(request_times[0]), middle), (middle, int(request_times[-1]))
 
 
 def _cpu_ms_between(edges: Int, processes: Sequence[NodeSamples]) -> Float:

@@ -41,7 +41,7 @@ class _Waits(NamedTuple):
     sent: Int
 
 
-def _asked_since(history: History, polls: Int, available: Int) -> Int:
+def _wait_begin_events(history: History, polls: Int, available: Int) -> Int:
     """Return for each poll the event since which its reader waited for a message that was `available` from an event on.
 
     A reader with assigned queues polls when it likes, so it waits only from its next poll on. Others always wait.
@@ -50,12 +50,20 @@ def _asked_since(history: History, polls: Int, available: Int) -> Int:
     assigned_polls = np.flatnonzero((reads.kind == POLL) & (reads.mode == MODE_ASSIGN))
     if not len(assigned_polls):
         return available
-    poll_keys = np.sort(_sort_keys(history, assigned_polls, reads.invoked[assigned_polls]))
-    next_poll = np.searchsorted(poll_keys, _sort_keys(history, polls, available))
-    next_poll_event = poll_keys[np.minimum(next_poll, len(poll_keys) - 1)] % len(history)  # unpacks the event
-    asked_later = (reads.mode[polls] == MODE_ASSIGN) & (reads.invoked[polls] > available)
-    since: Int = np.where(asked_later, next_poll_event, available)
+    next_poll_event = _next_poll_events(history, assigned_polls, polls, available)
+    polled_later = (reads.mode[polls] == MODE_ASSIGN) & (reads.invoked[polls] > available)
+    since: Int = np.where(polled_later, next_poll_event, available)
     return since
+
+
+def _next_poll_events(history: History, candidates: Int, polls: Int, from_events: Int) -> Int:
+    """Return for each poll the first event, at or after its element of `from_events`, at which its process began one
+    of the `candidates` (also polls) on the same queue. The result has no meaning where there is none."""
+    sorted_keys = np.sort(_sort_keys(history, candidates, history.reads.invoked[candidates]))
+    next_index = np.searchsorted(sorted_keys, _sort_keys(history, polls, from_events))
+    next_keys = sorted_keys[np.minimum(next_index, len(sorted_keys) - 1)]
+    events: Int = next_keys % len(history)  # the event is the last part of a key
+    return events
 
 
 def _sort_keys(history: History, polls: Int, events: Int) -> Int:
@@ -77,15 +85,16 @@ def deliveries(facts: Facts, calm: Mask) -> list[Delivered]:
         return []
     by_group = [_waits_of_group(facts, calm, is_group_poll & (reads.group == group)) for group in groups]
     waits = _Waits(*np.concatenate(by_group, axis=1, dtype=np.int64))
-    result = []
-    for node in np.unique(waits.node).tolist():
-        rows = np.flatnonzero(waits.node == node)
-        rows = rows[np.argsort(waits.since[rows], kind="stable")]
-        name = history.meta.node_at(history.nodes[node]) or history.nodes[node]
-        result.append(
-            Delivered(name, KIND, waits.since[rows], waits.received_at[rows], waits.host[rows], sent=waits.sent[rows])
-        )
-    return result
+    return [_deliveries_of_node(history, waits, node) for node in np.unique(waits.node).tolist()]
+
+
+def _deliveries_of_node(history: History, waits: _Waits, node: int) -> Delivered:
+    """Select the readers' waits for the messages that one node stored, in the order in which they began."""
+    rows = np.flatnonzero(waits.node == node)
+    rows = rows[np.argsort(waits.since[rows], kind="stable")]
+    address = history.nodes[node]
+    name = history.meta.node_at(address) or address
+    return Delivered(name, KIND, waits.since[rows], waits.received_at[rows], waits.host[rows], sent=waits.sent[rows])
 
 
 def _waits_of_group(facts: Facts, is_undisturbed: Mask, is_poll_of_group: Mask) -> _Waits:
@@ -94,18 +103,18 @@ def _waits_of_group(facts: Facts, is_undisturbed: Mask, is_poll_of_group: Mask) 
     history = facts.history
     sends = history.sends
     reads = history.reads
-    rows, polls, previous_polls = _sends_with_polls(history, is_poll_of_group)
-    available = np.maximum(sends.returned[rows], reads.returned[previous_polls])
-    since = history.events.time[_asked_since(history, polls, available)]
+    send_rows, polls, previous_polls = _sends_with_polls(history, is_poll_of_group)
+    available = np.maximum(sends.returned[send_rows], reads.returned[previous_polls])
+    waiting_since = history.events.time[_wait_begin_events(history, polls, available)]
     received_at = history.events.time[reads.returned[polls]]
-    has_waited = (reads.process[polls] == reads.process[previous_polls]) & (received_at > since)
-    is_measured = has_waited & is_undisturbed[sends.invoked[rows]] & (received_at <= facts.span.load_end)
+    has_waited = (reads.process[polls] == reads.process[previous_polls]) & (received_at > waiting_since)
+    is_measured = has_waited & is_undisturbed[sends.invoked[send_rows]] & (received_at <= facts.span.load_end)
     return _Waits(
-        node=sends.node[rows][is_measured],
-        since=since[is_measured],
+        node=sends.node[send_rows][is_measured],
+        since=waiting_since[is_measured],
         received_at=received_at[is_measured],
         host=client_hosts(history, reads.process[polls])[is_measured],
-        sent=sends.invoked[rows][is_measured],
+        sent=sends.invoked[send_rows][is_measured],
     )
 
 
@@ -113,16 +122,25 @@ def _sends_with_polls(history: History, is_poll_of_group: Mask) -> tuple[Int, In
     """Return the rows of successful sends, the group's first poll of each one's message, and its first poll of the
     message at the offset before. Sends are left out if one of these polls or their node is unknown."""
     sends = history.sends
-    stored = np.flatnonzero((sends.type == OK) & (sends.sentinel == 0) & (sends.queue >= 0) & (sends.offset >= 0))
-    stored = stored[np.lexsort((sends.offset[stored], sends.queue[stored]))]
-    previous = stored[:-1]
-    rows = stored[1:]
-    is_adjacent = (sends.queue[previous] == sends.queue[rows]) & (sends.offset[previous] + 1 == sends.offset[rows])
+    previous, rows = _sends_at_adjacent_offsets(history)
     first_poll = _first_polls(history, is_poll_of_group)
     polls = first_poll[sends.value[rows]]
     previous_polls = first_poll[sends.value[previous]]
-    is_known = is_adjacent & (polls >= 0) & (previous_polls >= 0) & (sends.node[rows] >= 0)
+    is_known = (polls >= 0) & (previous_polls >= 0) & (sends.node[rows] >= 0)
     return rows[is_known], polls[is_known], previous_polls[is_known]
+
+
+def _sends_at_adjacent_offsets(history: History) -> tuple[Int, Int]:
+    """Pair the successful sends at the offsets n and n + 1 of a queue, except end markers (sentinels). Returns the
+    rows of the lower and of the higher ones."""
+    sends = history.sends
+    has_place = (sends.queue >= 0) & (sends.offset >= 0)
+    stored = np.flatnonzero((sends.type == OK) & (sends.sentinel == 0) & has_place)
+    in_log_order = stored[np.lexsort((sends.offset[stored], sends.queue[stored]))]
+    lower = in_log_order[:-1]
+    higher = in_log_order[1:]
+    is_adjacent = (sends.queue[lower] == sends.queue[higher]) & (sends.offset[lower] + 1 == sends.offset[higher])
+    return lower[is_adjacent], higher[is_adjacent]
 
 
 def _first_polls(history: History, is_poll_of_group: Mask) -> Int:
@@ -146,9 +164,11 @@ def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[Respo
             continue
         is_late = messages.answered - messages.asked >= HELD_NS
         for row in np.flatnonzero(is_late).tolist():
-            begin = int(messages.asked[row])
-            end = int(messages.answered[row])
-            if served_meanwhile(sends_by_node[messages.node], int(messages.host[row]), begin, end):
+            waiting_since = int(messages.asked[row])
+            received_at = int(messages.answered[row])
+            if served_meanwhile(sends_by_node[messages.node], int(messages.host[row]), waiting_since, received_at):
                 send_event = int(messages.sent[row])
-                held_back.append(UnansweredRequest(messages.node, "a message for its reader", send_event, begin, end))
+                held_back.append(
+                    UnansweredRequest(messages.node, "a message for its reader", send_event, waiting_since, received_at)
+                )
     return sorted(held_back, key=lambda request: (request.asked, request.index))
