@@ -25,11 +25,18 @@ NEGATIONS = _both_ways(
     (ast.Eq, ast.NotEq), (ast.Is, ast.IsNot), (ast.In, ast.NotIn), (ast.Lt, ast.GtE), (ast.Gt, ast.LtE)
 )
 BOUNDARIES = _both_ways((ast.Lt, ast.LtE), (ast.Gt, ast.GtE))
-OPERATORS = _both_ways((ast.And, ast.Or), (ast.BitAnd, ast.BitOr), (ast.Add, ast.Sub), (ast.Mult, ast.Div))
-FUNCTIONS = {"all": "any", "any": "all", "min": "max", "max": "min", "minimum": "maximum", "maximum": "minimum"}
-TIMES = {"begin": "end", "end": "begin"}
-LEVELS = {"VIOLATION": "NOTE", "NOTE": "VIOLATION", "TRUE": "FALSE", "FALSE": "TRUE"}
-PROOF = re.compile(r"prove|_check_(injected|healed)|_run_half")
+OPPOSITE_OPERATORS = _both_ways((ast.And, ast.Or), (ast.BitAnd, ast.BitOr), (ast.Add, ast.Sub), (ast.Mult, ast.Div))
+OPPOSITE_FUNCTIONS = {
+    "all": "any",
+    "any": "all",
+    "min": "max",
+    "max": "min",
+    "minimum": "maximum",
+    "maximum": "minimum",
+}
+OPPOSITE_TIMES = {"begin": "end", "end": "begin"}
+OPPOSITE_LEVELS = {"VIOLATION": "NOTE", "NOTE": "VIOLATION", "TRUE": "FALSE", "FALSE": "TRUE"}
+PROOF_NAME = re.compile(r"prove|_check_(injected|healed)|_run_half")
 """The functions of the nemesis with which the proofs of faults begin."""
 
 
@@ -77,8 +84,8 @@ def _comparison_changes(node: ast.Compare) -> Changes:
 
 def _operation_changes(node: ast.AST) -> Changes:
     """Yield the mutations of an operation with their kinds: another operator, a dropped operand, or a negation."""
-    if isinstance(node, ast.BoolOp | ast.BinOp | ast.AugAssign) and type(node.op) in OPERATORS:
-        yield "operator", _copy_with(node, op=OPERATORS[type(node.op)]())
+    if isinstance(node, ast.BoolOp | ast.BinOp | ast.AugAssign) and type(node.op) in OPPOSITE_OPERATORS:
+        yield "operator", _copy_with(node, op=OPPOSITE_OPERATORS[type(node.op)]())
     match node:
         case ast.Compare():
             yield from _comparison_changes(node)
@@ -100,13 +107,13 @@ def _value_changes(node: ast.AST) -> Changes:
             yield "constant", ast.Constant(not truth)
         case ast.Constant(value=int(number)):
             yield "constant", ast.Constant(number + 1)
-        case ast.Name(id=name, ctx=ast.Load()) if name in FUNCTIONS:
-            yield "opposite", _copy_with(node, id=FUNCTIONS[name])
+        case ast.Name(id=name, ctx=ast.Load()) if name in OPPOSITE_FUNCTIONS:
+            yield "opposite", _copy_with(node, id=OPPOSITE_FUNCTIONS[name])
         case ast.Attribute(attr=name, ctx=ast.Load()):
             prefix, separator, last_word = name.rpartition("_")
-            if last_word in TIMES:
-                yield "opposite", _copy_with(node, attr=prefix + separator + TIMES[last_word])
-            elif opposite := FUNCTIONS.get(name) or LEVELS.get(name):
+            if last_word in OPPOSITE_TIMES:
+                yield "opposite", _copy_with(node, attr=prefix + separator + OPPOSITE_TIMES[last_word])
+            elif opposite := OPPOSITE_FUNCTIONS.get(name) or OPPOSITE_LEVELS.get(name):
                 yield "opposite", _copy_with(node, attr=opposite)
 
 
@@ -124,8 +131,11 @@ def _flow_changes(node: ast.AST, parent: ast.AST | None) -> Changes:
         yield "only the first", ast.Subscript(as_list, ast.Slice(upper=ast.Constant(1)), ast.Load())
 
 
-def _parts(node: ast.AST, parent: ast.AST | None = None) -> Iterator[tuple[ast.expr | ast.stmt, ast.AST | None]]:
-    """Yield a statement and its expressions, each with its parent. Annotations and assertions compute no result."""
+def _mutable_nodes(
+    node: ast.AST, parent: ast.AST | None = None
+) -> Iterator[tuple[ast.expr | ast.stmt, ast.AST | None]]:
+    """Yield a statement and its expressions, each with its parent. Nested statements are left out, and so is what
+    computes no result: annotations, assertions and ``strict=`` arguments."""
     if isinstance(node, ast.Assert) or (isinstance(node, ast.keyword) and node.arg == "strict"):
         return
     if isinstance(node, ast.expr | ast.stmt):
@@ -133,13 +143,13 @@ def _parts(node: ast.AST, parent: ast.AST | None = None) -> Iterator[tuple[ast.e
     annotations = (getattr(node, "annotation", None), getattr(node, "returns", None))
     for child in ast.iter_child_nodes(node):
         if not isinstance(child, ast.stmt) and child not in annotations:
-            yield from _parts(child, node)
+            yield from _mutable_nodes(child, node)
 
 
 def _proof_functions(tree: ast.Module) -> set[str]:
-    """Return the functions of a file that prove a fault, and those of the same file which they use."""
+    """Return the names of a file's functions that verify that a fault took effect, and of all that they use in it."""
     functions = dict(functions_in(tree))
-    proofs = [name for name in functions if PROOF.search(name)]
+    proofs = [name for name in functions if PROOF_NAME.search(name)]
     for proof in proofs:  # the list grows, so indirect callees are visited too
         used = {getattr(node, "id", None) or getattr(node, "attr", None) for node in ast.walk(functions[proof])}
         proofs.extend([name for name, function in functions.items() if function.name in used and name not in proofs])
@@ -147,11 +157,11 @@ def _proof_functions(tree: ast.Module) -> set[str]:
 
 
 def mutants_of(source: Source) -> Iterator[Mutant]:
-    """Yield every mutant of the functions of a file; in the nemesis, only those of the proofs."""
+    """Yield every mutant of a file's functions; in `nemesis/`, only of those that verify that a fault took effect."""
     proofs = _proof_functions(source.tree) if source.path.startswith("nemesis/") else None
     for place, statement in source.statements():
         if proofs is not None and place.function not in proofs:
             continue
-        for node, parent in _parts(statement):
+        for node, parent in _mutable_nodes(statement):
             for kind, after in (*_operation_changes(node), *_value_changes(node), *_flow_changes(node, parent)):
                 yield Mutant(source, place, kind, node, after)

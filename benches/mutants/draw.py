@@ -12,7 +12,7 @@ import click
 import msgspec
 import pytest
 
-from benches.mutants.changes import mutants_of
+from benches.mutants.changes import Mutant, mutants_of
 from benches.mutants.reach import checksum_of, measure
 from benches.mutants.selection import Selection
 from benches.mutants.sources import Source, load_sources
@@ -47,23 +47,28 @@ class Draw:
         if session.testsfailed:
             raise session.Interrupted("some tests could not be collected")
         selection = self._selection(session.items)
-        mutants = [mutant for source in self.sources if self.only in source.path for mutant in mutants_of(source)]
-        random.Random(self.seed).shuffle(mutants)
-        drawn = mutants[: self.count]
-        click.echo(f"Seed {self.seed} draws {len(drawn)} of {len(mutants)} mutants.")
-        file = self._outcomes_file(session.items)
-        known = {outcome.mutant: outcome for outcome in _stored_outcomes(file)}
+        drawn = self._draw_mutants()
+        cache_file = self._outcomes_file(session.items)
+        cached_outcomes = {outcome.mutant: outcome for outcome in _stored_outcomes(cache_file)}
         trials = Trials(self.cpu_s)
         for number, mutant in enumerate(drawn, 1):
-            outcome = known.get(str(mutant))
+            outcome = cached_outcomes.get(str(mutant))
             if outcome is None:
                 outcome = trials.outcome(mutant, selection.tests_for(mutant.place))
                 selection.note_catch(outcome.path, outcome.caught_by)
-                with file.open("ab") as stored:
+                with cache_file.open("ab") as stored:
                     stored.write(msgspec.json.encode(outcome) + b"\n")
             self.outcomes.append(outcome)
             click.echo(f"{number:4} {outcome.path}:{mutant.before.lineno} {outcome.caught_by or 'SURVIVED'}")
         return True
+
+    def _draw_mutants(self) -> list[Mutant]:
+        """Return `count` random mutants of the files whose path contains `only`, and print how many there are."""
+        mutants = [mutant for source in self.sources if self.only in source.path for mutant in mutants_of(source)]
+        random.Random(self.seed).shuffle(mutants)
+        drawn = mutants[: self.count]
+        click.echo(f"Seed {self.seed} draws {len(drawn)} of {len(mutants)} mutants.")
+        return drawn
 
     def _selection(self, items: list[pytest.Item]) -> Selection:
         """Return the selector of tests for mutants. New tests are measured first, and tests that have caught mutants in

@@ -70,19 +70,25 @@ class _Probes(ast.NodeTransformer):
         return [ast.copy_location(ast.Assign([byte], ast.Constant(1)), node), node]
 
 
+def _install_probes(sources: list[Source]) -> list[Place]:
+    """Number all statements, put a coverage probe before each in the loaded code, and return their places in order."""
+    places: list[Place] = []
+    for source in sources:
+        numbers: dict[ast.AST, int] = {}
+        for place, statement in source.statements():
+            numbers[statement] = len(places)
+            places.append(place)
+        _Probes(numbers).visit(source.tree)
+        source.install()
+    return places
+
+
 class _Recorder:
     """Installs the probes, and appends the measurement of each test to a file that begins with the list of places."""
 
     def __init__(self, sources: list[Source], file: Path) -> None:
         """Number all statements, and instrument each so that it sets its byte of `hits`, which forks share."""
-        places: list[Place] = []
-        for source in sources:
-            numbers: dict[ast.AST, int] = {}
-            for place, statement in source.statements():
-                numbers[statement] = len(places)
-                places.append(place)
-            _Probes(numbers).visit(source.tree)
-            source.install()
+        places = _install_probes(sources)
         memory = mmap.mmap(-1, len(places))
         for source in sources:
             setattr(source.module, HITS, memory)

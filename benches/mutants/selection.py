@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import zlib
 from collections import Counter, defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -51,6 +52,15 @@ def _words(name: str) -> set[str]:
     return {word[:5] for word in re.findall(r"[a-z]{4,}", name)}
 
 
+def _stored_coverage(folder: Path) -> Iterator[tuple[Reach, _Masks]]:
+    """Yield each stored measurement of a test, oldest first, with the masks that map statements to its bits."""
+    for file in sorted(folder.glob("reach-*.jsonl")):
+        header, *lines = file.read_bytes().splitlines()
+        masks = _Masks(msgspec.json.decode(header, type=list[Place]))
+        for line in lines:
+            yield msgspec.json.decode(line, type=Reach), masks
+
+
 class Selection:
     """The collected tests that have passed a measurement in `folder`, and have not been edited since."""
 
@@ -61,14 +71,11 @@ class Selection:
         self.tests: dict[str, MeasuredTest] = {}
         self._catches: Counter[tuple[str, str]] = Counter()  # by source file and test
         self._catches_of_file: Counter[str] = Counter()
-        for file in sorted(folder.glob("reach-*.jsonl")):
-            places, *lines = file.read_bytes().splitlines()
-            masks = _Masks(msgspec.json.decode(places, type=list[Place]))
-            for line in lines:
-                reach = msgspec.json.decode(line, type=Reach)
-                if reach.passed and reach.checksum == checksums.get(reach.test):
-                    statements = int.from_bytes(zlib.decompress(reach.statements), "little")
-                    self.tests[reach.test] = MeasuredTest(by_name[reach.test], reach.cpu_s, statements, masks)
+        for coverage, masks in _stored_coverage(folder):
+            name = coverage.test
+            if coverage.passed and coverage.checksum == checksums.get(name):
+                statement_bits = int.from_bytes(zlib.decompress(coverage.statements), "little")
+                self.tests[name] = MeasuredTest(by_name[name], coverage.cpu_s, statement_bits, masks)
         self.unmeasured = [item for item in items if item.nodeid not in self.tests]
 
     def note_catch(self, source_path: str, test: str) -> None:
@@ -93,6 +100,7 @@ class Selection:
         for test in reaching:
             relevance = self._relevance(test.item.nodeid, place.path, file_words)
             costs[test.item.nodeid] = (test.cpu_s + SETUP_S) / relevance
+        # Among tests that cover the same statements of the file, the second costs double, the third triple, and so on.
         tests_by_coverage: Counter[int] = Counter()
         for test in sorted(reaching, key=lambda test: costs[test.item.nodeid]):
             coverage = test.statements & test.masks.of_file[place.path]

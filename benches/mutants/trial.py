@@ -15,9 +15,9 @@ from benches.mutants.changes import Mutant
 from benches.mutants.forks import BROKEN, exit_code_of, passes
 from benches.mutants.selection import MeasuredTest
 
-HANG_S = 30
+WALL_TIME_MARGIN_S = 30
 """A test hangs if it takes this much longer than 50 times its usual CPU time."""
-LOOP_S = 2
+CPU_TIME_MARGIN_S = 2
 """A test loops if it takes this much more than 5 times its usual CPU time."""
 
 
@@ -32,16 +32,17 @@ class Outcome(msgspec.Struct):
     tests_reaching: int
 
 
-def _run(mutant: Mutant | None, tests: list[MeasuredTest], cpu_s: float, passed: ctypes.c_int) -> int:
-    """Return 1 if a test fails, and 0 if none has failed by the end of `cpu_s`. A signal ends one that is stuck."""
+def _run_until_failure(mutant: Mutant | None, tests: list[MeasuredTest], cpu_s: float, passed: ctypes.c_int) -> int:
+    """Install the mutant and run tests for up to `cpu_s` seconds, counting in `passed`. Return the exit code: 1 at the
+    first failure, else 0. Timers kill this process if a test loops or hangs."""
     if mutant is not None:
         mutant.install()
     limit = time.process_time() + cpu_s
     for test, following in itertools.zip_longest(tests, tests[1:]):
         if time.process_time() > limit:
             break
-        signal.setitimer(signal.ITIMER_PROF, LOOP_S + 5 * test.cpu_s)
-        signal.setitimer(signal.ITIMER_REAL, HANG_S + 50 * test.cpu_s)
+        signal.setitimer(signal.ITIMER_PROF, CPU_TIME_MARGIN_S + 5 * test.cpu_s)
+        signal.setitimer(signal.ITIMER_REAL, WALL_TIME_MARGIN_S + 50 * test.cpu_s)
         if not passes(test.item, following.item if following else None):
             return 1
         passed.value += 1
@@ -53,12 +54,12 @@ class Trials:
 
     def __init__(self, cpu_s: float) -> None:
         self.cpu_s = cpu_s
-        self.passes_unchanged: dict[str, bool] = {}
+        self.passes_without_mutant: dict[str, bool] = {}
 
     def _first_failure(self, mutant: Mutant | None, tests: list[MeasuredTest]) -> tuple[int, MeasuredTest | None]:
         """Run the tests in a fork. Return how many passed (counted in shared memory), and the failed one or None."""
         passed = ctypes.c_int.from_buffer(mmap.mmap(-1, ctypes.sizeof(ctypes.c_int)))
-        code = exit_code_of(functools.partial(_run, mutant, tests, self.cpu_s, passed))
+        code = exit_code_of(functools.partial(_run_until_failure, mutant, tests, self.cpu_s, passed))
         if code == BROKEN:
             raise RuntimeError(f"the tests could not be run for {mutant}")
         return passed.value, tests[passed.value] if code else None
@@ -67,10 +68,10 @@ class Trials:
         """Return whether the mutant is the cause of a failure: the test passes without it, and fails with it also
         if no other test has run before."""
         name = test.item.nodeid
-        if name not in self.passes_unchanged:
+        if name not in self.passes_without_mutant:
             _, failure = self._first_failure(mutant=None, tests=[test])
-            self.passes_unchanged[name] = failure is None
-        if not self.passes_unchanged[name]:
+            self.passes_without_mutant[name] = failure is None
+        if not self.passes_without_mutant[name]:
             return False
         if ran_first:
             return True
@@ -80,8 +81,10 @@ class Trials:
     def outcome(self, mutant: Mutant, tests: list[MeasuredTest]) -> Outcome:
         """Run `tests` in their order with the mutant, and return which one caught it, if any. A test that fails for
         another reason is skipped."""
-        outcome = Outcome(str(mutant), mutant.source.path, mutant.kind, "", 0, len(tests))
-        remaining = [test for test in tests if self.passes_unchanged.get(test.item.nodeid, True)]
+        outcome = Outcome(
+            str(mutant), mutant.source.path, mutant.kind, caught_by="", tests_run=0, tests_reaching=len(tests)
+        )
+        remaining = [test for test in tests if self.passes_without_mutant.get(test.item.nodeid, True)]
         while remaining:
             passed, failed = self._first_failure(mutant, remaining)
             outcome.tests_run += passed

@@ -16,14 +16,14 @@ from lab.errors import LabError
 from lab.plans.duration import Duration
 
 
-def _chosen(words: Sequence[str]) -> list[Subject]:
+def _chosen(only: Sequence[str]) -> list[Subject]:
     """Return the servers that the values of --only name, or all without any. Raises UsageError for an unknown one."""
     chosen: list[Subject] = []
-    for word in words:
-        if not (named := subjects_named(word)):
+    for name in only:
+        if not (matching := subjects_named(name)):
             choices = [*(kind.word for kind in Kind), *(subject.name for subject in SUBJECTS)]
-            raise click.UsageError(f"--only {word}: name a system, or one of {', '.join(choices)}")
-        chosen += named
+            raise click.UsageError(f"--only {name}: name a system, or one of {', '.join(choices)}")
+        chosen += matching
     return list(dict.fromkeys(chosen or SUBJECTS))
 
 
@@ -48,8 +48,9 @@ def _run_searches(searches: Sequence[Search]) -> bool:
 
 
 def _run_plans(subject: Subject, out: Path) -> bool:
-    """Run the written plans of a subject; return whether all ended as expected."""
-    expected = []
+    """Run the fixed plans that trigger a server's bug, and print each result. Return whether all ended as expected:
+    with the bug found, or valid on a server without it."""
+    as_expected = []
     for plan in plan_runs_of(subject):
         title = subject.name if plan.bug is subject else f"{subject.name} with the plan of {plan.bug.name}"
         try:
@@ -57,10 +58,10 @@ def _run_plans(subject: Subject, out: Path) -> bool:
         except LabError as error:
             click.echo(f"{title}: {error}")
             return False
-        expected.append(plan.expects(run))
-        shown = ", ".join([run.verdict, *plan.harm_in(run)])
-        click.echo(f"{title}: {'as expected' if expected[-1] else 'NOT as expected'} ({shown}). {run.reason}")
-    return all(expected)
+        as_expected.append(plan.expects(run))
+        evidence = ", ".join([run.verdict, *plan.harm_in(run)])
+        click.echo(f"{title}: {'as expected' if as_expected[-1] else 'NOT as expected'} ({evidence}). {run.reason}")
+    return all(as_expected)
 
 
 @click.command(context_settings={"show_default": True})

@@ -58,10 +58,11 @@ class Insertion(msgspec.Struct, frozen=True):
         """Return Go source with `text` inserted above the line that has `anchor` in the method `function`. Raises
         SetupError unless there is exactly one such place."""
         methods = re.finditer(rf"^func \([^)]*\) {self.function}\(.*?^}}", source, re.MULTILINE | re.DOTALL)
-        anchored = [method for method in methods if self.anchor in method[0]]
-        if len(anchored) != 1 or anchored[0][0].count(self.anchor) != 1:
+        anchored = [method for method in methods if self.anchor in method.group()]
+        if len(anchored) != 1 or anchored[0].group().count(self.anchor) != 1:
             raise SetupError(f"{self.file}: {self.function} must contain {self.anchor!r} exactly once")
-        line_start = source.rindex("\n", 0, source.index(self.anchor, anchored[0].start())) + 1
+        anchor_start = source.index(self.anchor, anchored[0].start())
+        line_start = source.rindex("\n", 0, anchor_start) + 1
         return f"{source[:line_start]}\n{self.text}{source[line_start:]}"
 
 
@@ -74,22 +75,33 @@ class NatsMutants:
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
         """Download NATS, insert all bugs, compile it, and write a copy for each bug's name to ``scratch/server``."""
-        module = f"{MODULE}@v{cluster.release}"
-        tool_output(["go", "mod", "download", module], scratch)
-        original = tool_output(["go", "list", "-m", "-f", "{{.Dir}}", module], scratch).splitlines()[-1]
-        source = scratch / "source"
-        shutil.copytree(original, source, ignore=shutil.ignore_patterns("*_test.go", "test", "testdata"))
-        tool_output(["chmod", "-R", "u+w", str(source)], scratch)
-        shutil.copy(CHANGES / "mutants.go", source / "server")
-        tables = msgspec.toml.decode((CHANGES / "nats.toml").read_bytes(), type=dict[str, list[Insertion]])
-        for insertion in tables["insertion"]:
-            file = source / "server" / insertion.file
-            file.write_text(insertion.applied_to(file.read_text("utf-8")), "utf-8")
+        source = _nats_source(cluster.release, scratch)
+        _insert_nats_bugs(source / "server")
         built = scratch / "built"
         tool_output(["go", "build", "-C", str(source), "-trimpath", "-ldflags=-s -w", "-o", str(built)], scratch)
         (scratch / "server").mkdir()
         for name in self.names:  # the lab tells builds apart by their checksums, so each copy ends in its name
             _write_program(scratch / "server" / name, built.read_bytes() + name.encode())
+
+
+def _nats_source(release: str, scratch: Path) -> Path:
+    """Download the source of a NATS release, and return a writable copy without tests in ``scratch/source``."""
+    module = f"{MODULE}@v{release}"
+    tool_output(["go", "mod", "download", module], scratch)
+    original = tool_output(["go", "list", "-m", "-f", "{{.Dir}}", module], scratch).splitlines()[-1]
+    source = scratch / "source"
+    shutil.copytree(original, source, ignore=shutil.ignore_patterns("*_test.go", "test", "testdata"))
+    tool_output(["chmod", "-R", "u+w", str(source)], scratch)
+    return source
+
+
+def _insert_nats_bugs(package: Path) -> None:
+    """Add mutants.go to the Go package of the NATS server, and make the insertions that nats.toml lists."""
+    shutil.copy(CHANGES / "mutants.go", package)
+    tables = msgspec.toml.decode((CHANGES / "nats.toml").read_bytes(), type=dict[str, list[Insertion]])
+    for insertion in tables["insertion"]:
+        file = package / insertion.file
+        file.write_text(insertion.applied_to(file.read_text("utf-8")), "utf-8")
 
 
 @dataclass(frozen=True, slots=True)
@@ -185,7 +197,8 @@ WEAKENINGS: Final[Mapping[str, Change]] = {
 
 
 def prepared_version(subject: Subject) -> str:
-    """Return what `--version` takes for a subject, after fetching or building what is missing. Raises SetupError."""
+    """Fetch or build the server to test, and return the lab's `--version` for it: the path of a build, or the number of
+    an unchanged release. All NATS bugs share one build, with a program for each. Raises SetupError."""
     cluster = subject.cluster
     if cluster == NATS:
         install_library(NATS_SERVER.module, NATS_SERVER.requirement)

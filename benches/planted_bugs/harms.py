@@ -18,9 +18,11 @@ class Harm:
     defects: tuple[str, ...] = ()
 
     def shown_by(self, run: ExaminedRun, accepted: Collection[str]) -> list[str]:
-        """Return the violations or defects by which a run shows this harm; none if it does not count.
+        """Return the evidence that a run has hit this bug: those of the expected known `defects`, or else of the
+        expected `violations`, that it has.
 
-        A run that matches an accepted defect never counts for a planted bug, since either may have caused its failure.
+        Violations do not count if an `accepted` defect of the release may have caused them, or if the run had no proven
+        fault with the effect that the bug `needs`.
         """
         if run.verdict != "invalid":
             return []
@@ -30,10 +32,10 @@ class Harm:
             return []
         if self.needs is not None and run.proven.keys().isdisjoint(kinds_with(self.needs)):
             return []
-        shown = []
+        violations_of_run = []
         for check, findings in run.violations.items():
-            shown += [f"{check}/{finding}" for finding in findings]
-        return [violation for violation in self.violations if violation in shown]
+            violations_of_run += [f"{check}/{finding}" for finding in findings]
+        return [violation for violation in self.violations if violation in violations_of_run]
 
 
 _MISSING_WRITES: Final = (

@@ -53,21 +53,21 @@ class Score(msgspec.Struct, kw_only=True):
 def score_of(subject: Subject, runs: Sequence[SearchRun]) -> Score:
     """Return the score of a search: count and classify its runs, up to the first one that shows the subject's bug."""
     score = Score(code=code_digest())
-    accepted = subject.accepted
+    accepted_defects = subject.accepted
     for run in runs:
         outcome = run.outcome
         symptom = outcome.symptom
         score.runs += 1
-        if shown := subject.harm.shown_by(outcome, accepted):
-            score.found = _failed(run, shown)
+        if evidence := subject.harm.shown_by(outcome, accepted_defects):
+            score.found = _failed(run, evidence)
             break
         if symptom is None:
             score.unknown += not outcome.passed
-        elif symptom.known_loss in accepted:
+        elif symptom.known_loss in accepted_defects:
             score.known_defects.append(_failed(run, outcome.known_losses))
         else:
-            alike = score.stalls if symptom.category is Category.STALL else score.other_findings
-            alike.append(_failed(run, [f"{symptom.check}/{symptom.anomaly or symptom.category}"]))
+            runs_of_category = score.stalls if symptom.category is Category.STALL else score.other_findings
+            runs_of_category.append(_failed(run, [f"{symptom.check}/{symptom.anomaly or symptom.category}"]))
     return score
 
 
@@ -151,9 +151,10 @@ def searches_by_round(
     `within_s` of a subject's kind. A subject's seeds do not depend on which others are chosen."""
     searches = []
     counts = {subject: count or subject.kind.searches for subject in subjects}
-    for number in range(max(counts.values())):
+    for round_number in range(max(counts.values())):
         for subject in subjects:
-            if number < counts[subject]:
-                seed = first_seed + number * SEEDS_BETWEEN_ROUNDS + SUBJECTS.index(subject) * SEEDS_BETWEEN_SUBJECTS
+            if round_number < counts[subject]:
+                seed_of_round = first_seed + round_number * SEEDS_BETWEEN_ROUNDS
+                seed = seed_of_round + SUBJECTS.index(subject) * SEEDS_BETWEEN_SUBJECTS
                 searches.append(Search(subject, seed, within_s or subject.kind.within_s, out))
     return searches

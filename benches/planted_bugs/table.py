@@ -41,7 +41,12 @@ def render_scores(searches: Sequence[Search]) -> str:
             scores[search] = score
             cells = _cells(search, score)
         lines.append(f"| {search.subject.name} | {search.first_seed} | {' | '.join(cells)} |")
-    lines.append("")
+    return "\n".join([*lines, "", *_summary_lines(scores), "", *_failed_run_lines(scores)]).rstrip()
+
+
+def _summary_lines(scores: Mapping[Search, Score]) -> list[str]:
+    """Return a bullet for each kind of server, and a warning if the scores come from different versions of the lab."""
+    lines = []
     for kind in Kind:
         of_kind = {search: score for search, score in scores.items() if search.subject.kind is kind}
         if of_kind:
@@ -49,15 +54,21 @@ def render_scores(searches: Sequence[Search]) -> str:
             lines.append(f"* {kind.word}: {summary}")
     if len({score.code for score in scores.values()}) > 1:
         lines.append("* The lab's code has changed between these searches.")
-    lines.append("")
+    return lines
+
+
+def _failed_run_lines(scores: Mapping[Search, Score]) -> list[str]:
+    """Return a line for each run that found its bug, and for each that stalled or failed in an unexpected way."""
+    lines = []
     for search, score in scores.items():
         if score.found is not None:
             lines.append(_render_run("counted", search, score.found))
         lines += [_render_run("to examine", search, run) for run in (*score.other_findings, *score.stalls)]
-    return "\n".join(lines).rstrip()
+    return lines
 
 
 def _cells(search: Search, score: Score) -> list[str]:
+    """Return a finished search's table cells: result, runs, unknown, known defects, stalls and other findings."""
     uncounted = [str(len(runs)) for runs in (score.known_defects, score.stalls, score.other_findings)]
     unknown = f"{score.unknown} ({score.unknown / score.runs:.0%})"
     return [render_result(search, score), str(score.runs), unknown, *uncounted]
@@ -71,6 +82,7 @@ def _summary_of_bugs(scores: Mapping[Search, Score]) -> str:
 
 
 def _summary_of_controls(scores: Mapping[Search, Score]) -> str:
+    """Summarize the searches of servers without a planted bug: their findings, stalls and runs without a verdict."""
     findings = sum(len(score.other_findings) for score in scores.values())
     stalls = sum(len(score.stalls) for score in scores.values())
     runs = sum(score.runs for score in scores.values())
