@@ -312,8 +312,8 @@ class _GroupQueue:
             self.lowered_below = min(self.lowered_below, offset)
 
     def _length_at(self, position: int) -> int:
-        """Return the greatest length that the queue can have had at a position in the history. Messages that it lost
-        later do not count."""
+        """Return the greatest length that the queue can have had at a position in the history. Unacknowledged
+        messages that it lost later do not count."""
         assert self.lengths is not None
         send_positions, lengths = self.lengths
         last_send = bisect_left(send_positions, position) - 1
@@ -531,7 +531,9 @@ def _queue_lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[in
     queue_number = numbers.get(queue, -1)
     if queue_number < 0 or not facts.drain.decided[queue_number]:
         return None
-    log_rows = slice(*facts.logs.span(queue_number))
+    log_rows = np.arange(*facts.logs.span(queue_number))
+    if facts.logs.rewound[queue_number]:  # leave out the unacknowledged messages of a tail that was truncated
+        log_rows = log_rows[facts.logs.settled[log_rows]]
     values = facts.logs.value[log_rows]
     send_rows = np.where(values >= 0, facts.logs.sender[np.maximum(values, 0)], -1)
     if bool((send_rows < 0).any()):
