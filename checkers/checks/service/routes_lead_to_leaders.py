@@ -492,14 +492,14 @@ class _Judge:
 
     def _note_flapping(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
         """Note name servers whose answers changed more often than the leader did."""
-        leaders_by_server: dict[str, list[str | None]] = {}
+        leaders_by_server_and_topic: dict[tuple[str, str], list[str | None]] = {}
         incarnations: dict[str, set[str]] = {}
         for route in routes:
             if route.source != SIDE_CHANNEL:
                 continue
-            leaders_by_server.setdefault(route.ns, []).append(_listed_leader(route, group))
+            leaders_by_server_and_topic.setdefault((route.ns, route.topic), []).append(_listed_leader(route, group))
             incarnations.setdefault(route.ns, set()).add(route.incarnation)
-        for ns, leaders in sorted(leaders_by_server.items()):
+        for (ns, _topic), leaders in sorted(leaders_by_server_and_topic.items()):
             changes = sum(a != b for a, b in pairwise(leaders))
             elections = max(0, len(served_terms) - 1)
             restarts = len(incarnations[ns]) - 1
