@@ -121,6 +121,8 @@ class Add:
         """Take the node out again; its process runs on and must not disturb the group."""
         if self.permanent:
             return Done((), "nothing to heal: it is meant to last", world.now_ns())
+        if not self._node:
+            return Done((), "nothing to heal: no node was added", world.now_ns())
         check_removal_allowed(world, self._node)
         what = await _members(world).leave(self._node)
         return Done((self._node,), what, world.now_ns())

@@ -76,6 +76,13 @@ def test_what_cannot_be_meant_is_refused() -> None:
         assert words in str(injected.evidence["reason"])
 
 
+def test_an_addition_that_found_no_spare_node_removes_none():
+    fake = FakeWorld()
+    fake.members.spares = []
+    run(fake, "add:broker-a,back=yes")
+    assert fake.members.left == []
+
+
 def test_groups_that_do_not_elect_have_no_such_levers() -> None:
     """Unsupported, which is refused before a run or makes it unknown."""
     fake = FakeWorld()
