@@ -61,7 +61,7 @@ def not_applicable(history: History) -> dict[str, str]:
 
 def message_checks(history: History) -> set[str]:
     """Return the codes of the checks that do not apply to a run because its workload has no messages."""
-    return set() if history.meta.traits.model is None else NAMES.keys() - _WITHOUT_MESSAGES
+    return set() if history.meta.traits.sends_messages else NAMES.keys() - _WITHOUT_MESSAGES
 
 
 def odd_settings(history: History) -> list[str]:
@@ -125,7 +125,7 @@ def _has_loss(facts: Facts, records: Sequence[Record]) -> bool:
     failed = [record for record in records if record.valid is Validity.INVALID]
     if any(record.checker == CheckCode.OPERATIONS_LINEARIZABLE for record in failed):
         return True
-    are_gone = len(facts.lost.lost) + len(facts.lost.vanished) > 0
+    are_gone = len(facts.lost.never_read_sends) + len(facts.lost.read_then_lost_sends) > 0
     return any(are_gone or record.counts.get(NEVER_HANDLED) for record in failed)
 
 
@@ -237,7 +237,7 @@ def fault_table(facts: Facts, records: Sequence[Record]) -> list[FaultRow]:
     losses = {row["fault"]: row for row in _details_of(records, CheckCode.LOSS_PER_FAULT).get("losses", ())}
     notices = {row["fault"]: row for row in _details_of(records, CheckCode.MONITORING_NOTICES).get("notices", ())}
     meta = facts.history.meta
-    waiting = backlogs(facts) if meta.claims.consuming_removes and meta.traits.model is None else {}
+    waiting = backlogs(facts) if meta.claims.consuming_removes and meta.traits.sends_messages else {}
     met = fault_sends(facts)
     gaps = _risk_gaps(facts, records)
     failovers = failovers_s(facts)

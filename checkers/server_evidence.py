@@ -161,8 +161,8 @@ def _hidden_messages_text(facts: Facts, matches: _Matches) -> str:
     if not of_messages or not all(found and not any(one.loses_messages for one in found) for _, found in of_messages):
         return ""
     hidden = sum(trace.messages for trace, _ in of_messages)
-    promised = int(facts.promised.sum())
-    if hidden != len(facts.lost.lost) + len(facts.lost.vanished):
+    promised = int(facts.is_acknowledged_by_send.sum())
+    if hidden != len(facts.lost.never_read_sends) + len(facts.lost.read_then_lost_sends):
         return ""
     return f"{hidden:,} of {promised:,} acknowledged messages cannot be read; a known defect hides them on the disk."
 

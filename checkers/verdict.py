@@ -317,6 +317,10 @@ class Findings:
         )
         return reduce(Record.with_excuse, self.excuses, record)
 
+    def count_beyond_kept(self, kind: str, severity: Severity, *, total: int) -> None:
+        """Count the rest of `total` anomalies, of which the caller adds the first `KEPT_PER_TYPE` with `found`."""
+        self.more(kind, severity, total - KEPT_PER_TYPE)
+
 
 @dataclass(frozen=True, slots=True)
 class Verdict:

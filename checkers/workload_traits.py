@@ -43,3 +43,8 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     def to_json(self) -> dict[str, Any]:
         """Return the value of the key `traits` in a meta event."""
         return msgspec.json.decode(msgspec.json.encode(self), type=dict[str, Any])
+
+    @property
+    def sends_messages(self) -> bool:
+        """Whether the clients send messages, as opposed to calling the operations of a `model`."""
+        return self.model is None

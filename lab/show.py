@@ -149,7 +149,7 @@ def erase_live_lines() -> None:
         live.close()
 
 
-def show_for(out: TextIO | None = None) -> Show:
+def progress_display(out: TextIO | None = None) -> Show:
     """Return a live display if `out` is a terminal that can replace a line, otherwise a plain one."""
     return Live() if can_redraw(out or sys.stderr) else Plain(out)
 

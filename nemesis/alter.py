@@ -198,7 +198,7 @@ class _Attempt:
 def _parse_alter(request: Request) -> FaultSpec:
     """Return the step for a text such as ``alter:limit``, whose target word names the change."""
     known = [change.value for change in TopicChange]
-    change_name = request.word
+    change_name = request.target_selector
     if change_name not in known:
         raise unknown_word(request.text, "change", change_name, known)
     return request.spec(lambda argument_text: Alter(argument_text, TopicChange(change_name)), names=())

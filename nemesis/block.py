@@ -109,7 +109,7 @@ def _parse_block(request: Request) -> FaultSpec:
     port = request.options.get("port", "")
     if not (port.isascii() and port.isdecimal() and len(port) <= 5 and 0 < int(port) < 2**16):
         raise CatalogueError(f"{request.text}: name a port from 1 to 65535, as in {BLOCK.example}")
-    return request.spec(lambda asked: Block(asked, int(port), word=request.word))
+    return request.spec(lambda asked: Block(asked, int(port), word=request.target_selector))
 
 
 BLOCK: Final = Kind(

@@ -124,7 +124,7 @@ class RemoveGroup(_GroupChange):
 
 def _parse_add_group(request: Request) -> FaultSpec:
     """Return the step for a text such as ``add-group:broker-b``."""
-    return request.spec(lambda _: AddGroup(request.word), shown={}, names=(request.word,))
+    return request.spec(lambda _: AddGroup(request.target_selector), shown={}, names=(request.target_selector,))
 
 
 ADD_GROUP: Final = Kind(
@@ -142,7 +142,7 @@ ADD_GROUP: Final = Kind(
 
 def _parse_remove_group(request: Request) -> FaultSpec:
     """Return the step for a text such as ``remove-group:broker-b``."""
-    return request.spec(lambda _: RemoveGroup(request.word), shown={}, names=(request.word,))
+    return request.spec(lambda _: RemoveGroup(request.target_selector), shown={}, names=(request.target_selector,))
 
 
 REMOVE_GROUP: Final = Kind(

@@ -154,12 +154,12 @@ def _target_at_moment(request: Request) -> str:
         raise CatalogueError(
             f"{text}: {request.kind} waits for a healthy cluster; let a fault during it wait for a moment"
         )
-    if request.kind == "add" and THAT_NODE in request.asked:
+    if request.kind == "add" and THAT_NODE in request.stated_target:
         raise CatalogueError(f"{text}: add takes a broker group")
     if effects.has(Need.WATCHED_FILES):
         _check_can_await_file_operation(text, request.options)
-        return request.asked or THAT_NODE
-    return request.asked
+        return request.stated_target or THAT_NODE
+    return request.stated_target
 
 
 def _fault_on_node(request: Request, written_target: str, node: str) -> Fault:
@@ -238,7 +238,7 @@ def _parse_kind(request: Request) -> FaultSpec:
     declaration = declared_kind(kind)
     targets_nodes = declaration.target and not declaration.effects_by_word  # in deploy:stop, "stop" is no node
     if targets_nodes:  # a mistake in the target is reported before one in the options
-        _check_target(request.text, kind, request.word)
+        _check_target(request.text, kind, request.target_selector)
     parse_request = declaration.parse
     if parse_request is None:
         raise CatalogueError(f"{request.text}: the Kind of {kind} has no function `parse` that builds the fault")

@@ -111,7 +111,7 @@ def _parse_drift(text: str, drift: str) -> float:
 def _parse_clock(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``clock:leader,step=60s``."""
     wrong = _parse_wrong_time(request.text, request.options)
-    return request.spec(lambda asked: Clock(asked, wrong, word=request.word, after_s=request.after_s))
+    return request.spec(lambda asked: Clock(asked, wrong, word=request.target_selector, after_s=request.after_s))
 
 
 CLOCK: Final = Kind(

@@ -133,7 +133,7 @@ def _command_record(command: Command, result: CommandResult) -> dict[str, object
 
 def _parse_command(request: Request) -> FaultSpec:
     """Return the step for a text such as ``command:leader``, with the command that the plan gives it."""
-    target = request.word
+    target = request.target_selector
     if awaits_election(target):
         raise CatalogueError(f"{request.text}: to wait for an election, add when=elected, and name {THAT_NODE}")
     names = names_in(request.text, target) if target else ()

@@ -21,7 +21,7 @@ from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.request import FaultSpec, Request, names_in
 from nemesis.targets import selected_hosts
-from nemesis.waiting import RepeatUntilTimeout, resolve_moments, roles_for
+from nemesis.waiting import RepeatUntilTimeout, await_election_target, roles_for
 from nemesis.world import Links, Pair, RoleReport, World
 
 DELAY: Final = Impairment(delay_s=0.1)
@@ -104,7 +104,9 @@ class DegradedLink:
         """
         link_control = _link_control(world)
         roles = await roles_for("+".join(filter(None, (self._target_selector, self._peer_selector))), world)
-        self._target_selector, election_evidence = await resolve_moments(self._target_selector, world, self._after_s)
+        self._target_selector, election_evidence = await await_election_target(
+            self._target_selector, world, self._after_s
+        )
         targets, self._pairs = self.links_among(list(world.network.hosts()), roles, world.rng)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
@@ -348,7 +350,7 @@ def _parse_rate(text: str) -> float:
 def _parse_degraded_link(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``line:leader,to=follower,way=out,loss=30%``."""
     text = request.text
-    target = request.word
+    target = request.target_selector
     options = request.options
     peers = options.get("to", "")
     way = options.get("way", Direction.BOTH.value)

@@ -238,9 +238,9 @@ def _would_empty_a_group(leaving: Sequence[Member], members: Sequence[Member]) -
 def _parse_deploy(request: Request) -> FaultSpec:
     """Return the step for a text such as ``deploy:roll,filter=paid+packed``."""
     known = [change.value for change in ConsumerChange]
-    if request.word not in known:
-        raise unknown_word(request.text, "change", request.word, known)
-    change = ConsumerChange(request.word)
+    if request.target_selector not in known:
+        raise unknown_word(request.text, "change", request.target_selector, known)
+    change = ConsumerChange(request.target_selector)
     options = request.options
     labels = tuple(dict.fromkeys(options["filter"].split("+"))) if "filter" in options else ()
     if "" in (*labels, options.get("group")):

@@ -50,7 +50,7 @@ class FullRestart(Roll):
         for stage in sorted({stage_of(roles[node]) for node in self._nodes}, reverse=True):
             nodes = [node for node in self._nodes if stage_of(roles[node]) == stage]
             steps = [self._new_step(world, restarts, fault_id, node, successors=None) for node in nodes]
-            run_and_record = self.surroundings.half
+            run_and_record = self.surroundings.run_and_record
             await asyncio.gather(*(run_and_record(step.run, Action.INJECT) for step in steps))
 
     def _is_start_hindered(self) -> bool:

@@ -174,7 +174,7 @@ def _holds(world: World) -> HeldConnections:
 
 def _parse_hold(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``hold:leader,to=followers``."""
-    target = request.word
+    target = request.target_selector
     peers = request.options.get("to")
     if peers is not None and awaits_election(peers):
         raise CatalogueError(

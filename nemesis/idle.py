@@ -59,8 +59,8 @@ async def _confirmation(world: World) -> Proof:
 
 def _parse_idle(request: Request) -> FaultSpec:
     """Return the step for the text ``idle``."""
-    if request.asked:
-        raise CatalogueError(f"{request.text}: idle takes no target; pause:{request.asked} freezes a process")
+    if request.stated_target:
+        raise CatalogueError(f"{request.text}: idle takes no target; pause:{request.stated_target} freezes a process")
     return request.spec(Idle, names=())
 
 

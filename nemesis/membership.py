@@ -376,7 +376,7 @@ TRANSFER: Final = Kind(
 def _parse_add(request: Request) -> FaultSpec:
     """Return the step for a text such as ``add:broker-a,back=yes``."""
     removes_at_healing = request.switch("back")
-    group = request.asked
+    group = request.stated_target
     return request.spec(lambda _: Add(group, back=removes_at_healing), shown={}, names=(group,) if group else ())
 
 
@@ -405,7 +405,7 @@ def _parse_remove(request: Request) -> FaultSpec:
         raise CatalogueError(f"{request.text}: by={by}{render_nearest(by, [Moment.ELECTED.value])}")
     return request.spec(
         lambda description: Remove(
-            description, word=request.word, back=returns_at_healing, stop=stop, by_elected=bool(by)
+            description, word=request.target_selector, back=returns_at_healing, stop=stop, by_elected=bool(by)
         )
     )
 

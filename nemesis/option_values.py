@@ -60,7 +60,7 @@ def parse_yes_no(text: str, key: str, value: str) -> bool:
     return value == "yes"
 
 
-def grave_words() -> tuple[str, ...]:
+def destructive_names() -> tuple[str, ...]:
     """Return the names of destructive faults and of large targets, which "did you mean" offers only for a nearly equal
     word."""
     return (*(kind.word for kind in all_kinds() if kind.grave), "all", "majority", "leader-majority", *PLURALS)
@@ -71,7 +71,7 @@ def unknown_word(text: str, what: str, word: str, known: Sequence[str], where: s
 
     `text` is the whole fault, `what` the sort of the unknown `word`, and `where` an addition such as " of kill".
     """
-    meant = suggestion(word, known, grave=grave_words())
+    meant = suggestion(word, known, grave=destructive_names())
     whole_word = rf"(?<![\w-]){re.escape(word)}(?![\w-])"
     corrected_text = re.sub(whole_word, meant, text, count=1) if meant and word else ""
     return CatalogueError(f"{text}: unknown {what} {word}{where}{render_nearest(word, known)}", corrected_text)
@@ -79,7 +79,7 @@ def unknown_word(text: str, what: str, word: str, known: Sequence[str], where: s
 
 def render_nearest(word: str, known: Sequence[str]) -> str:
     """Return the end of the error message for an unknown word: "; did you mean X?", or else the known words."""
-    if meant := suggestion(word, known, grave=grave_words()):
+    if meant := suggestion(word, known, grave=destructive_names()):
         is_synonym_of_fault = meant in MODULES and word.lower() in SYNONYMS
         explanation = f" {declared_kind(meant).sentence}" if is_synonym_of_fault else ""
         return f"; did you mean {meant}?{explanation}"

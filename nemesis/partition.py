@@ -18,7 +18,7 @@ from nemesis.shape_parsing import parse_shape
 from nemesis.shapes import Shape as Shape
 from nemesis.shapes import Stand as Stand
 from nemesis.targets import BROKER_ROLES, in_each_group, names_clients, resolve
-from nemesis.waiting import RepeatUntilTimeout, resolve_moments, roles_for
+from nemesis.waiting import RepeatUntilTimeout, await_election_target, roles_for
 from nemesis.world import Matrix, Pair, Role, RoleReport, World
 
 MISMATCHES_SHOWN = 20
@@ -79,7 +79,9 @@ class Partition:
         Raises FaultError if there is nothing to cut, and LeverError if the network refuses.
         """
         roles = await roles_for(self._target_selector, world)  # asked before the moment comes, since asking takes time
-        self._target_selector, election_evidence = await resolve_moments(self._target_selector, world, self._after_s)
+        self._target_selector, election_evidence = await await_election_target(
+            self._target_selector, world, self._after_s
+        )
         cut = self.plan(world, roles)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
@@ -409,7 +411,7 @@ def _names_in_shape(text: str, shape: Shape, target: str, components: Sequence[S
 def _parse_partition(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``partition:isolate-leader,clients=split``."""
     text = request.text
-    shape, target, components = parse_shape(text, request.asked)
+    shape, target, components = parse_shape(text, request.stated_target)
     clients, name_servers = _parse_stands(text, request.options, shape)
 
     def make(described: str) -> Fault:

@@ -16,7 +16,7 @@ from nemesis.request import FaultSpec, Request
 from nemesis.restarting import Restarts
 from nemesis.risk_window import RiskWindow, WindowRequest
 from nemesis.targets import TargetError, resolve
-from nemesis.waiting import RepeatUntilTimeout, resolve_moments, roles_for
+from nemesis.waiting import RepeatUntilTimeout, await_election_target, roles_for
 from nemesis.window_options import spec_after_window, window_options
 from nemesis.world import GracefulTermination, LeverError, NodeState, Pair, PortState, Role, RoleReport, World
 
@@ -78,7 +78,7 @@ class ProcessFault(ABC):
         self, world: World, roles: Mapping[str, RoleReport]
     ) -> tuple[tuple[str, ...], dict[str, object]]:
         """Return the target nodes once they are ready for the fault, and the evidence of any election it waited for."""
-        selector, election_evidence = await resolve_moments(self._target_selector, world, self._after_s)
+        selector, election_evidence = await await_election_target(self._target_selector, world, self._after_s)
         selected = resolve(selector, roles, world.rng)
         self._clients_in_zone = _clients_in_named_zones(selector, selected, roles)
         nodes = tuple(node for node in selected if node not in self._clients_in_zone)

@@ -66,7 +66,7 @@ class Request:
 
     text: str
     kind: str
-    asked: str  # what stands behind the colon
+    stated_target: str  # what stands behind the colon
     options: Mapping[str, str]
     after_s: float = 0.0  # how long after its election a target that waits is hit
     after_text: str = ""  # the option that says so
@@ -74,9 +74,9 @@ class Request:
     command: Command | None = None
 
     @property
-    def word(self) -> str:
+    def target_selector(self) -> str:
         """The target, or the kind's default if the spec names none."""
-        return self.asked or declared_kind(self.kind).target
+        return self.stated_target or declared_kind(self.kind).target
 
     def spec(
         self,
@@ -91,7 +91,7 @@ class Request:
         that changes the fault's effects or needs, since these are read back from it. ``names`` are the nodes and groups
         to check against the topology, by default those in the target.
         """
-        target = self.word
+        target = self.target_selector
         recorded_options = self.options if shown is None else shown
         option_texts = [f"{key}={value}" for key, value in recorded_options.items()]
         description = ",".join(filter(None, (target, *option_texts, self.after_text)))
@@ -112,7 +112,7 @@ class Request:
         `shown` has the options that the history records, by default all.
         """
         return self.spec(
-            lambda description: fault(description, word=self.word, after_s=self.after_s, **arguments), shown
+            lambda description: fault(description, word=self.target_selector, after_s=self.after_s, **arguments), shown
         )
 
     def switch(self, key: str, default: str = "no") -> bool:

@@ -33,7 +33,9 @@ async def _unrecorded(step: FaultRun, action: Action) -> Record:
 class Surroundings:
     """What a roll needs of whoever carries out the faults."""
 
-    half: Callable[[FaultRun, Action], Awaitable[Record]] = _unrecorded  # injects or heals one step, and records that
+    run_and_record: Callable[[FaultRun, Action], Awaitable[Record]] = (
+        _unrecorded  # injects or heals one step, and records that
+    )
     has_other_faults: Callable[[], bool] = lambda: False
     is_stopped: Callable[[], bool] = lambda: False  # no further step may begin
 
@@ -167,7 +169,7 @@ class Roll:
         """
         successors = [step.restart.node for step in self._steps] if self._pace.is_patient else None
         step = self._new_step(world, restarts, fault_id, node, successors)
-        run_and_record = self.surroundings.half
+        run_and_record = self.surroundings.run_and_record
         await run_and_record(step.run, Action.INJECT)
         return step
 
@@ -240,7 +242,7 @@ class Roll:
 
     async def _start_node(self, step: FaultRun, restarts: Restarts, node: str) -> Record:
         """Start a stopped node, and return the record of that. A leader that returns empty gets its topic again."""
-        run_and_record = self.surroundings.half
+        run_and_record = self.surroundings.run_and_record
         record = await run_and_record(step, Action.HEAL)
         if record.verified is Verified.TRUE and restarts.leads_when_empty(node):
             await restarts.restore_topic(node)

@@ -74,7 +74,7 @@ def _parse_roll(request: Request) -> FaultSpec:
         change = dataclasses.replace(change, masked=masked)
         options = {**options, "set": "+".join(f"{key}={value}" for key, value in masked.items())}
     spec = request.spec(
-        lambda description: fault_class(description, word=request.word, change=change, pace=pace), options
+        lambda description: fault_class(description, word=request.target_selector, change=change, pace=pace), options
     )
     return dataclasses.replace(spec, change=change)
 

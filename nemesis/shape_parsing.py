@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from nemesis import shapes
-from nemesis.option_values import CatalogueError, grave_words, unknown_word
+from nemesis.option_values import CatalogueError, destructive_names, unknown_word
 from nemesis.shapes import Shape
 from nemesis.suggest import suggestion, synonym
 from nemesis.targets import PLURALS, ROLE_WORDS, THAT_NODE, WORDS, is_data_centre
@@ -69,7 +69,7 @@ def _isolated_target(text: str, target: str) -> str | None:
     if _NUMBERED.search(target):
         message = f"{text}: a name follows a colon: did you mean isolate:{target}?"
         raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate:{target}"))
-    if suggested_target := suggestion(target, WORDS, grave=grave_words()):
+    if suggested_target := suggestion(target, WORDS, grave=destructive_names()):
         message = f"{text}: unknown target {target}; did you mean isolate-{suggested_target}?"
         raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate-{suggested_target}"))
     may_be_role_of_system = target.isalnum()  # `check_names` finds out whether it is

@@ -15,7 +15,7 @@ from nemesis.request import FaultSpec, Request
 from nemesis.resource_fault import ResourceFault
 from nemesis.world import LimitProbe, Limits, Pair, PortState, Share, World
 
-TOLERATED = 0.25
+CPU_EXCESS_SHARE = 0.25
 """The fraction by which the measured CPU time may exceed the limit, since the measurement takes time, too."""
 CPU_MARGIN = 0.02
 """The share of one CPU that is tolerated in addition, which matters for small limits."""
@@ -57,7 +57,7 @@ class Starve(ResourceFault):
         for _attempt in range(LOOKS):  # the first one may count CPU time from before the limit
             measured = await _limits(world).look(target.node)
             evidence = measured.told()
-            is_within_cpu_limit = cpu_limit is None or measured.cpu <= cpu_limit * (1 + TOLERATED) + CPU_MARGIN
+            is_within_cpu_limit = cpu_limit is None or measured.cpu <= cpu_limit * (1 + CPU_EXCESS_SHARE) + CPU_MARGIN
             if is_within_cpu_limit:
                 return _has_intended_limits(world, target, measured), evidence
         return False, evidence
@@ -130,7 +130,7 @@ def _parse_memory(text: str, memory: str | None) -> int | None:
 def _parse_starve(request: Request) -> FaultSpec:
     """Return the spec of a fault such as ``starve:leader,cpu=10%``. Raises CatalogueError."""
     share = _parse_share(request.text, request.options)
-    return request.spec(lambda asked: Starve(asked, share, word=request.word, after_s=request.after_s))
+    return request.spec(lambda asked: Starve(asked, share, word=request.target_selector, after_s=request.after_s))
 
 
 STARVE: Final = Kind(

@@ -10,7 +10,7 @@ from nemesis.kind import Kind
 from nemesis.partition import prove_matrix
 from nemesis.request import FaultSpec, Request
 from nemesis.targets import resolve
-from nemesis.waiting import poll, resolve_moments, roles_for
+from nemesis.waiting import await_election_target, poll, roles_for
 from nemesis.world import NetworkInterfaces, World
 
 
@@ -39,7 +39,9 @@ class Unplug:
         self._fault_id = fault_id
         cables = _cables(world)
         roles = await roles_for(self._target_selector, world)
-        self._target_selector, election_evidence = await resolve_moments(self._target_selector, world, self._after_s)
+        self._target_selector, election_evidence = await await_election_target(
+            self._target_selector, world, self._after_s
+        )
         hosts = dict.fromkeys(roles[node].host for node in resolve(self._target_selector, roles, world.rng))
         for host in hosts:
             if not await self._has_spare(world, host):

@@ -83,7 +83,7 @@ def _with_node_names(targets: Sequence[str], elections: Mapping[_ElectionTarget,
     return resolved
 
 
-async def resolve_moments(word: str, world: World, after_s: float = 0.0) -> tuple[str, dict[str, object]]:
+async def await_election_target(word: str, world: World, after_s: float = 0.0) -> tuple[str, dict[str, object]]:
     """Wait for the election that a target such as ``broker-a/elected+client`` depends on, and `after_s` longer.
 
     Return the target with node names in place of ``elected`` and ``voter``, and the evidence. Raises FaultError if no

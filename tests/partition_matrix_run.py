@@ -25,7 +25,7 @@ from lab.errors import LabError
 from lab.finished_runs.outcome import Outcome
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
-from lab.show import show_for
+from lab.show import progress_display
 from tests.partition_cuts import LEGEND, SUCCESSOR, Cut, cut_of, render_cut, render_effects, with_cut
 from tests.partition_matrix import Case, read_matrix
 
@@ -60,7 +60,7 @@ def run_matrix(cases: Sequence[Case], out: Path, execution: Execution) -> Matrix
             return ("lab", "replay", run.outcome.folder)
         return ("make", "test-partition", f"SHAPES={cell.scenario}")
 
-    show = show_for()
+    show = progress_display()
     examine = partial(with_cut, effects_by_plan={_plan_name(case): case.effects for case in cases})
     batch = Suite(cells=tuple(plans), options=tuple(write_plan(plan) for plan in plans.values()))
     with sigterm_as_interrupt(), TableRuns(out / FILE, batch, out, execution, show, examine) as runs:

@@ -31,7 +31,7 @@ def deciding_moment(verdict: Verdict, facts: Facts, cluster: ClusterHistory) -> 
     if impossible := next((one for one in example if one.is_impossible), None):
         return round((impossible.end_s or impossible.begin_s) * 1e9)
     history = facts.history
-    lost = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    lost = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
     lost_times: list[int] = np.sort(history.events.time[history.sends.returned[lost]]).tolist()
     causes = sorted(verdict.summary.causes, key=lambda cause: -cause.messages)
     if faults := [window for window in facts.windows if causes and window.id in causes[0].faults]:

@@ -10,7 +10,7 @@ from typing import TypeAlias, TypeVar
 
 from checkers.cluster_state.node_changes import Answer, node_changes
 from checkers.cluster_state.state import ClusterState, Condition, Cuts, Links, NodeState, Role
-from checkers.facts.client_absences import spares_load
+from checkers.facts.client_absences import hit_only_user_program
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
@@ -69,7 +69,7 @@ def cluster_history(facts: Facts) -> ClusterHistory:
     names = list(dict.fromkeys([*replicas, *(node for nodes in helpers.values() for node in nodes), *meta.clients]))
     answers = _answers_by_node(facts, statuses)
     exits = _exit_times_by_node(facts)
-    faults = [window for window in facts.windows if not spares_load(facts.history, window)]
+    faults = [window for window in facts.windows if not hit_only_user_program(facts.history, window)]
     nodes = {}
     for node in names:
         is_added_later = node in replicas and meta.group_of_node(node) is None
@@ -122,17 +122,21 @@ def _answers_by_node(facts: Facts, statuses: Sequence[Status]) -> dict[str, list
     for status in statuses:
         has_role = status.answered and _is_replica_status(meta, status) and meta.elects(status.group) != "leaderless"
         role = Role(status.group, status.role, status.term) if has_role else None
-        asked = status.asked or status.time
+        asked = status.asked_at or status.time
         node_answers = answers.setdefault(status.node, [])
-        is_same_poll = bool(node_answers) and node_answers[-1].asked == asked  # one answer, several groups
+        is_same_poll = bool(node_answers) and node_answers[-1].asked_at == asked  # one answer, several groups
         time = node_answers[-1].time if is_same_poll else status.time
-        answer = Answer(asked=asked, time=time, is_answered=status.answered, incarnation=status.incarnation, role=role)
+        answer = Answer(
+            asked_at=asked, time=time, is_answered=status.answered, incarnation=status.incarnation, role=role
+        )
         node_answers.append(answer)
     nodes_with_status = set(answers)
     for route in facts.observed.routes:
-        if route.source == SIDE_CHANNEL and route.ns not in nodes_with_status:
-            asked = route.asked or route.time
-            answers.setdefault(route.ns, []).append(Answer(asked, route.time, route.answered, route.incarnation))
+        if route.source == SIDE_CHANNEL and route.name_server not in nodes_with_status:
+            asked = route.asked_at or route.time
+            answers.setdefault(route.name_server, []).append(
+                Answer(asked, route.time, route.answered, route.incarnation)
+            )
     return answers
 
 
@@ -156,12 +160,12 @@ def _link_changes(windows: Sequence[Window], hosts: Mapping[str, str]) -> Iterat
     for time in sorted(times):
         begun = [fault for fault in faults if fault.inject_end <= time]
         active = [fault for fault in begun if time < (fault.heal_end if fault.heal_seen else NEVER)]
-        proven = [_cut_pairs(fault) for fault in active if fault.injected.holds and fault.cut is not None]
+        proven = [_cut_pairs(fault) for fault in active if fault.is_injection_proven and fault.cut is not None]
         pairs = frozenset[tuple[str, str]]().union(*proven)
         cuts = frozenset(
             (sender, receiver) for sender in hosts for receiver in hosts if (hosts[sender], hosts[receiver]) in pairs
         )
-        has_unproven_healing = any(fault.heal_end <= time and not fault.healed.holds for fault in begun)
+        has_unproven_healing = any(fault.heal_end <= time and not fault.is_healing_proven for fault in begun)
         links = Links(cuts, has_unknown=len(proven) < len(active) or has_unproven_healing)
         if links != previous:
             yield time, links

@@ -28,7 +28,7 @@ _TIME: Final = attrgetter("time")
 class Answer:
     """The outcome of one question of the lab to a node. `role` is None if the node is no replica, or did not answer."""
 
-    asked: int
+    asked_at: int
     time: int
     is_answered: bool
     incarnation: str | None = None
@@ -78,7 +78,7 @@ def node_changes(
 
 def _condition_after(fault: Window) -> Condition | None:
     """Return the condition in which a fault leaves its targets; None if it is unproven, or lets them run."""
-    if not fault.injected.holds:
+    if not fault.is_injection_proven:
         return None
     if not fault.has(Effect.ENDS_PROCESS):
         return Condition.PAUSED if fault.has(Effect.FREEZES_PROCESS) else None
@@ -156,7 +156,7 @@ class _Tracker:
         elif isinstance(event, _Gap):
             self._stops.pop("", None)
             self._observed = Condition.UNKNOWN
-        elif event.asked >= self._stopped_at:
+        elif event.asked_at >= self._stopped_at:
             self._apply_answer(event)
 
     def _apply_answer(self, answer: Answer) -> None:

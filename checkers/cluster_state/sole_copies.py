@@ -53,13 +53,13 @@ def sole_copies(facts: Facts, cluster: ClusterHistory) -> list[SoleCopies]:
         for node in replicas:
             others = [other for other in replicas if other != node]
             for begin, end, are_others_down in _spans_without_copying(states, group, node, others):
-                rows = facts.promised & sends_to(facts, group) & (time[sends.invoked] >= begin)
+                rows = facts.is_acknowledged_by_send & sends_to(facts, group) & (time[sends.invoked] >= begin)
                 rows &= time[sends.returned] < end
                 if not are_others_down:
                     rows &= _sends_answered_by(facts, node)
                 if end == NEVER and states[-1][1].nodes[node].condition is Condition.DESTROYED:
                     # The kernel of a killed node goes on sending, so these have reached another one after a cut.
-                    rows &= ~facts.logs.drained[sends.value]
+                    rows &= ~facts.logs.in_final_read_by_value[sends.value]
                 if rows.any():
                     rows |= _lost_just_before(facts, group, node, begin)
                     found.append(SoleCopies(node, np.sort(time[sends.returned[rows]]).tolist(), end))
@@ -70,7 +70,9 @@ def _lost_just_before(facts: Facts, group: str, node: str, begin: int) -> Mask:
     """Mark the messages that the node acknowledged while the cut at `begin` was being made, and that are lost although
     no other replica lost any data. Their loss shows that they had not been copied yet."""
     history = facts.history
-    is_lost = mask_of(np.concatenate([facts.lost.lost, facts.lost.vanished]), len(history.sends))
+    is_lost = mask_of(
+        np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends]), len(history.sends)
+    )
     others = set(history.meta.groups[group].nodes) - {node}
     if any(window.has(*TAKES_COPIES) and window.touches(others) for window in facts.windows):
         return np.zeros(len(is_lost), dtype=bool)

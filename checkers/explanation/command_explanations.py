@@ -18,7 +18,7 @@ from checkers.explanation.loss_evidence import BEHIND_NS, Loss
 from checkers.explanation.loss_sentences import sent_text
 from checkers.explanation.loss_story import LossExplanation
 from checkers.explanation.loss_times import surviving_sends
-from checkers.facts.commands import ONSET_NS, recorded_command, removing_commands
+from checkers.facts.commands import MAX_EFFECT_DELAY_NS, recorded_command, removing_commands
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import Leadership, leaderships
@@ -51,7 +51,7 @@ def _explain_by_leader_change(facts: Facts, loss: Loss, commands: Sequence[Windo
     leaders = leaderships(facts, loss.group)
     for former, successor in pairwise(leaders):
         before = [command for command in commands if command.inject_begin <= successor.first]
-        suspects = [command for command in before if successor.after <= command.inject_end + ONSET_NS]
+        suspects = [command for command in before if successor.after <= command.inject_end + MAX_EFFECT_DELAY_NS]
         went_to_former = last_sent <= max(former.before, successor.first) + IN_FLIGHT_NS
         if former.node == successor.node or not suspects or not went_to_former:
             continue
@@ -80,7 +80,7 @@ def _explain_by_removal(facts: Facts, loss: Loss, commands: Sequence[Window]) ->
     for command in commands:
         is_earlier = loss.stored <= command.inject_end
         is_reached = command.inject_begin <= loss.gone_by and loss.gap_begin <= command.inject_end + BEHIND_NS
-        was_read_later = loss.last_read > command.inject_end + ONSET_NS
+        was_read_later = loss.last_read > command.inject_end + MAX_EFFECT_DELAY_NS
         if (is_reached or (is_earlier and are_oldest)) and not was_read_later:
             suspects.append(command)
     if not suspects or _has_other_fault(facts, loss.sent, loss.missing_by):
@@ -97,7 +97,7 @@ def _are_oldest(facts: Facts, loss: Loss) -> bool:
     sends = facts.history.sends
     queue = facts.send_queue
     survivors = surviving_sends(facts)
-    survivors = survivors[facts.logs.drained[sends.value[survivors]]]
+    survivors = survivors[facts.logs.in_final_read_by_value[sends.value[survivors]]]
     for number in np.unique(queue[loss.rows]).tolist():
         last_lost = sends.invoked[loss.rows[queue[loss.rows] == number]].max()
         if (sends.returned[survivors[queue[survivors] == number]] < last_lost).any():
@@ -109,7 +109,7 @@ def _has_other_fault(facts: Facts, begin: int, end: int) -> bool:
     """Tell whether a fault of the cluster, other than a command, was active between two times or ended shortly
     before."""
     faults = (fault for fault in facts.cluster_windows if not fault.is_command)
-    return any(fault.inject_begin <= end and begin <= fault.heal_end + ONSET_NS for fault in faults)
+    return any(fault.inject_begin <= end and begin <= fault.heal_end + MAX_EFFECT_DELAY_NS for fault in faults)
 
 
 def _explanation(sent: str, sequel: str, commands: Sequence[Window]) -> LossExplanation:

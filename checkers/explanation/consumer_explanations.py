@@ -29,7 +29,7 @@ from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.deployments import disputed_labels
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TOLERATED, Effect
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import reads_of
 from checkers.facts.message_order import passed_by_consumers, receipts
@@ -116,7 +116,7 @@ def _is_missing_on_leader(facts: Facts, message: Unhandled) -> bool:
     claims = facts.history.meta.claims
     if claims.consuming_removes and (message.cause != NOT_RECEIVED or claims.to_acknowledge_late):
         return False
-    if facts.logs.drained[facts.history.sends.value[message.row]]:
+    if facts.logs.in_final_read_by_value[facts.history.sends.value[message.row]]:
         return False
     return facts.drain.broken_rules(int(facts.send_queue[message.row])) == {DrainRule.READY}
 
@@ -144,10 +144,12 @@ def _positions_of_discarded(facts: Facts, group: str) -> set[tuple[int, int]]:
         return set()
     read = np.flatnonzero(reads_of(history, group)[entries.read] & (entries.value >= 0) & (entries.offset >= 0))
     logs = facts.logs
-    rows = facts.logs.entry_row[read]
+    rows = facts.logs.row_by_entry[read]
     is_rerouted = np.isin(entries.value[read], history.sends.value[rerouted(history)]) & (rows >= 0)
-    is_kept = logs.drained[entries.value[read]]
-    is_kept[is_rerouted] = logs.in_drain[rows[is_rerouted]]  # its copy in another queue keeps no position here
+    is_kept = logs.in_final_read_by_value[entries.value[read]]
+    is_kept[is_rerouted] = logs.in_final_read_by_row[
+        rows[is_rerouted]
+    ]  # its copy in another queue keeps no position here
     gone = read[~is_kept]
     return set(zip(history.reads.queue[entries.read[gone]].tolist(), entries.offset[gone].tolist(), strict=True))
 
@@ -162,7 +164,7 @@ def _catching_faults(facts: Facts, group: str, rows: Int) -> list[Window | None]
     consumer's host, of the network, or of a node that has its queue."""
     meta = facts.history.meta
     first = dict[int, Window]()
-    faults = [fault for fault in facts.windows if _may_reach_consumers(facts, fault) and not fault.has_only(*TOLERATED)]
+    faults = [fault for fault in facts.windows if _may_reach_consumers(facts, fault) and fault.may_disturb_service()]
     masks = under_way(facts.history, faults, facts.send_queue, rows, group)
     for fault, mask in zip(faults, masks, strict=True):
         is_between = fault.loses_packets or fault.touches(meta.clients)
@@ -181,8 +183,8 @@ def _may_follow_reset(facts: Facts, group: str, rows: Int) -> list[bool]:
     queue = facts.send_queue
     passed = passed_by_consumers(history, queue, rows, group)
     received = receipts(history, group)[0]
-    received = received[facts.promised[received]]
-    has_losses = bool(len(facts.lost.lost) + len(facts.lost.vanished))
+    received = received[facts.is_acknowledged_by_send[received]]
+    has_losses = bool(len(facts.lost.never_read_sends) + len(facts.lost.read_then_lost_sends))
     resets = [(-1, -1)] + [
         (fault.inject_begin, fault.heal_end)
         for fault in facts.windows

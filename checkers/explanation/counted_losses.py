@@ -47,7 +47,7 @@ def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sen
 
     `unhandled` is the number of messages that no consumer has handled.
     """
-    acknowledged = int(np.count_nonzero(facts.promised))
+    acknowledged = int(np.count_nonzero(facts.is_acknowledged_by_send))
     known_missing = proven_lost_count(facts, records) + unhandled
     other_check = _largest_count(records, LOST_MESSAGES)
     lost_writes = _largest_count(records, _LOST_WRITES).violations
@@ -75,7 +75,11 @@ def _possible_loss(facts: Facts, records: Sequence[Record], acknowledged: int) -
 
 def proven_lost_count(facts: Facts, records: Sequence[Record]) -> int:
     """Return how many messages of the load and of users' programs the final reads have proven lost."""
-    return len(facts.lost.lost) + len(facts.lost.vanished) + sum(record.counts.get(LOST_KEYS, 0) for record in records)
+    return (
+        len(facts.lost.never_read_sends)
+        + len(facts.lost.read_then_lost_sends)
+        + sum(record.counts.get(LOST_KEYS, 0) for record in records)
+    )
 
 
 def _largest_count(records: Sequence[Record], findings: Mapping[str, tuple[str, ...]]) -> _Count:
@@ -89,8 +93,8 @@ def _largest_count(records: Sequence[Record], findings: Mapping[str, tuple[str, 
 
 def _unread_count(facts: Facts) -> int:
     """Return how many acknowledged messages an incomplete final read lacks, even if some replica has them."""
-    is_acknowledged = facts.promised  # all masks are indexed by send
-    is_in_final_read = facts.logs.drained[facts.history.sends.value]
+    is_acknowledged = facts.is_acknowledged_by_send  # all masks are indexed by send
+    is_in_final_read = facts.logs.in_final_read_by_value[facts.history.sends.value]
     incompletely_read_queues = list(facts.drain.doubts)
     is_in_incomplete_queue = np.isin(facts.send_queue, incompletely_read_queues)
     return int(np.count_nonzero(is_acknowledged & ~is_in_final_read & is_in_incomplete_queue))

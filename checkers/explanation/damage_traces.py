@@ -54,7 +54,7 @@ def damaged_sends(facts: Facts) -> list[int]:
     """Return the rows of the sends whose message was delivered with another body."""
     history = facts.history
     # A damaged message is recorded as a value that nobody sent: the original name with the suffix DAMAGED.
-    never_sent = np.flatnonzero(facts.logs.seen & ~facts.logs.attempted)
+    never_sent = np.flatnonzero(facts.logs.was_read_by_value & ~facts.logs.attempted)
     original_names = [history.values[int(value)].removesuffix(event.DAMAGED) for value in never_sent]
     original_values = [history.value_numbers.get(name, -1) for name in original_names]
     return [int(row) for row in np.flatnonzero(np.isin(history.sends.value, original_values))]
@@ -94,12 +94,12 @@ def _is_torn_by(facts: Facts, row: int, fault: Window) -> bool:
     if not _met_unsynced_bytes(fault) or not _lies_between_send_and_damage(facts, row, fault):
         return False
     was_answered = sends.type[row] in (OK, FAIL)
-    was_read_intact = facts.logs.seen[sends.value[row]]
+    was_read_intact = facts.logs.was_read_by_value[sends.value[row]]
     if was_answered or was_read_intact:
         return False
     is_same_queue = facts.send_queue == facts.send_queue[row]
     is_later = sends.invoked > sends.returned[row]
-    later_ack_times = time[sends.returned[facts.promised & is_same_queue & is_later]]
+    later_ack_times = time[sends.returned[facts.is_acknowledged_by_send & is_same_queue & is_later]]
     return not (later_ack_times <= fault.inject_begin).any()
 
 

@@ -95,4 +95,4 @@ def unsynchronised_successor(facts: Facts, loss: Loss, group: GroupMeta) -> Loss
 def _rejoined(facts: Facts, group: str, node: str, restart: Window) -> int:
     """Return when a node first named a leader after a restart, which may be long after its process was started."""
     answers = (status for status in facts.observed.of_group(group) if status.node == node and status.leader)
-    return next((status.time for status in answers if status.asked >= restart.heal_begin), int(NEVER))
+    return next((status.time for status in answers if status.asked_at >= restart.heal_begin), int(NEVER))

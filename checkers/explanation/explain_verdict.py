@@ -283,7 +283,7 @@ def _idle_power_cut_text(facts: Facts, valid: Validity) -> str:
     is_synced = all(group.is_synced for group in history.meta.groups.values())
     if valid is not Validity.VALID or is_synced or not cuts:
         return ""
-    acknowledged = history.events.time[history.sends.returned[facts.promised]]
+    acknowledged = history.events.time[history.sends.returned[facts.is_acknowledged_by_send]]
     if any(((cut.inject_begin - FRESH_NS < acknowledged) & (acknowledged < cut.inject_end)).any() for cut in cuts):
         return ""
     return "Nothing was acknowledged in the second before the power cut, so unsynced messages were not tested."
@@ -390,8 +390,8 @@ def _valid_text(facts: Facts, promised: int) -> str:
 
 def _result_text(facts: Facts, records: Sequence[Record], valid: Validity, unhandled: int) -> str:
     """Return the first sentence of the explanation: what became of the acknowledged messages."""
-    promised = int(np.count_nonzero(facts.promised))
-    lost = len(facts.lost.lost) + len(facts.lost.vanished)
+    promised = int(np.count_nonzero(facts.is_acknowledged_by_send))
+    lost = len(facts.lost.never_read_sends) + len(facts.lost.read_then_lost_sends)
     undecided = len(facts.lost.undecided)
     promised += sum(record.counts.get(ACKNOWLEDGED_KEYS, 0) for record in records)
     lost += sum(record.counts.get(LOST_KEYS, 0) for record in records)

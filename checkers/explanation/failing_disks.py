@@ -63,7 +63,7 @@ def _disk_fault(facts: Facts, stop: Window, node: str) -> Window | None:
     if destroys_disk(stop):
         return None
     for fault in facts.windows:
-        is_disk_fault = fault.has(Effect.FAILS_DISK) and fault.injected.holds and node in fault.targets
+        is_disk_fault = fault.has(Effect.FAILS_DISK) and fault.is_injection_proven and node in fault.targets
         instants = (stop.inject_end, stop.heal_begin)
         if is_disk_fault and any(fault.inject_end <= instant <= fault.heal_begin for instant in instants):
             return fault

@@ -21,7 +21,9 @@ def idle_texts(facts: Facts, valid: Validity) -> Iterator[str]:
         return
     idle = facts.idle
     riskless = {fault for fault, risk in fault_risks(facts).items() if risk.gap}
-    effective = (fault for fault in facts.windows if fault.injected.holds and fault.targets and not fault.no_effect)
+    effective = (
+        fault for fault in facts.windows if fault.is_injection_proven and fault.targets and not fault.no_effect
+    )
     faults = [fault for fault in effective if fault.id not in riskless]
     before_load = [fault for fault in faults if fault.inject_end < idle.first_load]
     while_idle = [fault for fault in faults if fault not in before_load and idle.contains(fault)]
@@ -41,8 +43,8 @@ def _sends_show_recovery(facts: Facts) -> bool:
     `recovered_send_ok`."""
     history = facts.history
     sends = facts.history.sends
-    is_later = (history.events.time[sends.invoked] > (last_change(facts) or 0)) & (sends.sentinel == 0)
-    return int((facts.promised & is_later).sum()) >= max(1, history.meta.gate_values().recovered_send_ok)
+    is_later = (history.events.time[sends.invoked] > (last_change(facts) or 0)) & sends.is_from_workload
+    return int((facts.is_acknowledged_by_send & is_later).sum()) >= max(1, history.meta.gate_values().recovered_send_ok)
 
 
 def _faults_subject(faults: Sequence[Window]) -> str:

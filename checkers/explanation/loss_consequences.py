@@ -76,7 +76,7 @@ class LostMessages:
     def __init__(self, facts: Facts) -> None:
         lost = facts.lost
         sends = facts.history.sends
-        rows = np.concatenate([lost.lost, lost.vanished, lost.weak])
+        rows = np.concatenate([lost.never_read_sends, lost.read_then_lost_sends, lost.weak])
         self._values = {facts.history.values[value] for value in sends.value[rows].tolist()}
         self._ops = {int(index) for column in (sends.invoked, sends.returned) for index in column[rows]}
         self._places = {(facts.queue_name(int(facts.send_queue[row])), int(sends.offset[row])) for row in rows.tolist()}

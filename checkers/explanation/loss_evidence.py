@@ -96,7 +96,7 @@ def may_have_taken(fault: Window, loss: Loss) -> bool:
     stored, and before the log went on without any of them. No reader got one of them after its healing."""
     is_read_later = fault.heal_seen and fault.heal_end < loss.last_read
     is_in_time = loss.stored <= fault.inject_end and fault.inject_begin <= loss.gone_by
-    return fault.injected.holds and is_in_time and not is_read_later
+    return fault.is_injection_proven and is_in_time and not is_read_later
 
 
 def faults_in_reach(facts: Facts, loss: Loss, effects: Collection[Effect], nodes: Collection[str]) -> list[Window]:
@@ -249,8 +249,8 @@ def first_leader_after(facts: Facts, group: str, fault: Window) -> str:
 def _survivors(facts: Facts, group: str) -> Int:
     """Return the rows of the acknowledged sends of a group whose messages are not proven to be lost."""
     queues = [queue for queue in range(len(facts.history.queues)) if facts.group_of(queue) == group]
-    survived = facts.promised & np.isin(facts.send_queue, queues) & ~kept_only_elsewhere(facts)
-    survived[facts.lost.lost] = survived[facts.lost.vanished] = False
+    survived = facts.is_acknowledged_by_send & np.isin(facts.send_queue, queues) & ~kept_only_elsewhere(facts)
+    survived[facts.lost.never_read_sends] = survived[facts.lost.read_then_lost_sends] = False
     return np.flatnonzero(survived)
 
 
@@ -261,7 +261,7 @@ def _successor_from(facts: Facts, node: str, first_answer: int) -> Successor:
         for window in facts.windows
         if window.has(Effect.PROMOTES)
         and node in window.targets
-        and window.injected.holds
+        and window.is_injection_proven
         and window.inject_begin <= first_answer
     ]
     since = max((window.inject_end for window in promoted), default=first_answer)
@@ -349,7 +349,7 @@ def proven_faults(facts: Facts, effects: Collection[Effect], nodes: Collection[s
     return [
         window
         for window in facts.windows
-        if window.has(*effects) and window.injected.holds and window.inject_end >= since and window.touches(nodes)
+        if window.has(*effects) and window.is_injection_proven and window.inject_end >= since and window.touches(nodes)
     ]
 
 
@@ -364,7 +364,7 @@ def _has_survivors(facts: Facts, group: str, fault: Window) -> bool:
         return bool(len(rows))
     sent, read = receipts(history)
     is_later = (history.reads.kind[read] == POLL) & (time[history.reads.returned[read]] > fault.heal_begin)
-    return bool((np.isin(rows, sent[is_later]) | facts.logs.drained[history.sends.value[rows]]).any())
+    return bool((np.isin(rows, sent[is_later]) | facts.logs.in_final_read_by_value[history.sends.value[rows]]).any())
 
 
 def emptying_restart(facts: Facts, loss: Loss, nodes: Sequence[str]) -> tuple[Window, str] | None:

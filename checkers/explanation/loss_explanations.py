@@ -347,7 +347,7 @@ def allowed_by_setting(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplan
     meta = facts.history.meta
     if not meta.traits.from_programs and not meta.invisible_ns:
         return None
-    proven = (window for window in facts.windows if window.injected.holds and window.inject_begin <= loss.gone_by)
+    proven = (window for window in facts.windows if window.is_injection_proven and window.inject_begin <= loss.gone_by)
     replicas = [node for one in meta.groups.values() for node in one.nodes]
     later = [window for window in proven if window.inject_end >= loss.first_ack and window.touches(replicas)]
     change = Remedy()

@@ -22,7 +22,7 @@ Leaders = Sequence[tuple[Leadership, Leadership | None]]
 def loss_parts(facts: Facts) -> list[Loss]:
     """Return the acknowledged messages that are lost. Those of one part were acknowledged by the same node, lie in the
     same logs in the end, and were within the reach of the same faults and of the same change of the leader."""
-    rows = np.sort(np.concatenate([facts.lost.lost, facts.lost.vanished]))
+    rows = np.sort(np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends]))
     if not len(rows):
         return []
     times = loss_times(facts, rows)
@@ -97,8 +97,8 @@ def _part(
 def _logs_with(facts: Facts, group: str, rows: Int) -> dict[str, Mask]:
     """Mark for each node the sends whose messages its final log holds in their own topic. A copy in an internal topic,
     where a transaction or a timer waits, is none that a reader could get."""
-    topics = {split_queue(facts.queue_name(queue))[0] for queue in np.unique(facts.send_queue[rows]).tolist()}
-    own = [number for number, name in enumerate(facts.replicas.queue_names) if split_queue(name)[0] in topics]
+    topics = {split_queue(facts.queue_name(queue)).topic for queue in np.unique(facts.send_queue[rows]).tolist()}
+    own = [number for number, name in enumerate(facts.replicas.queue_names) if split_queue(name).topic in topics]
     return {
         dump.node: np.isin(facts.history.sends.value[rows], dump.value[np.isin(dump.queue, own) | (dump.queue < 0)])
         for dump in facts.replicas.final.get(group, ())
@@ -171,7 +171,9 @@ def _kept_by_successors(facts: Facts, leaders: Leaders) -> Int:
     for leader, later in leaders:
         if later is not None and later.first <= leader.last:
             is_proof &= (asked < later.after) | (asked > leader.before)
-    kept: Int = survivors[np.isin(survivors, sent[is_proof]) | facts.logs.drained[history.sends.value[survivors]]]
+    kept: Int = survivors[
+        np.isin(survivors, sent[is_proof]) | facts.logs.in_final_read_by_value[history.sends.value[survivors]]
+    ]
     return kept
 
 

@@ -38,8 +38,10 @@ class LossTimes:
 
 def surviving_sends(facts: Facts) -> Int:
     """Return the rows of the acknowledged sends whose messages are neither lost nor missing in their queue."""
-    survived = facts.promised & ~kept_only_elsewhere(facts) & ~_missing_on_leader(facts)
-    survived[facts.lost.lost] = survived[facts.lost.vanished] = survived[facts.lost.undecided] = False
+    survived = facts.is_acknowledged_by_send & ~kept_only_elsewhere(facts) & ~_missing_on_leader(facts)
+    survived[facts.lost.never_read_sends] = survived[facts.lost.read_then_lost_sends] = survived[
+        facts.lost.undecided
+    ] = False
     return np.flatnonzero(survived)
 
 
@@ -50,7 +52,7 @@ def _missing_on_leader(facts: Facts) -> Mask:
     if history.meta.claims.consuming_removes:
         return np.zeros(len(history.sends), dtype=bool)
     diverged = [queue for queue in facts.drain.doubts if facts.drain.broken_rules(queue) == {DrainRule.READY}]
-    is_missing: Mask = np.isin(facts.send_queue, diverged) & ~facts.logs.drained[history.sends.value]
+    is_missing: Mask = np.isin(facts.send_queue, diverged) & ~facts.logs.in_final_read_by_value[history.sends.value]
     is_missing[facts.lost.removed] = False
     return is_missing
 
@@ -93,7 +95,7 @@ def loss_times(facts: Facts, rows: Int) -> LossTimes:
     skipped = never.copy()
     skipped[skipping >= 0] = time[history.reads.returned[skipping[skipping >= 0]]]
     passed = np.minimum(passed_by_consumers(history, queue, rows) + OVERTAKING_NS, NEVER)
-    missing_by = np.where(facts.logs.seen[sends.value[rows]], NEVER, np.minimum(skipped, passed))
+    missing_by = np.where(facts.logs.was_read_by_value[sends.value[rows]], NEVER, np.minimum(skipped, passed))
     followed = first_of_later(history, queue, rows, survivors, time[sends.returned[survivors]])
     reassigned = _reassigned(facts, rows)
     return LossTimes(

@@ -93,7 +93,9 @@ def trace_of_crash(facts: Facts, outcome: CrashOutcome, report: CrashReport, log
         last_ack=outcome.time,
         claims=facts.history.meta.claims,
         faults=tuple(
-            traced_fault(fault) for fault in facts.cluster_windows if fault.injected.holds and fault.touches([node])
+            traced_fault(fault)
+            for fault in facts.cluster_windows
+            if fault.is_injection_proven and fault.touches([node])
         ),
         crashes=_crashes(facts, [node]),
         logs={node: log},
@@ -144,7 +146,7 @@ def members_and_faults(facts: Facts, group: str) -> tuple[list[str], list[Window
     known = facts.history.meta.groups
     groups = [known[group]] if group in known else known.values()
     members = list(dict.fromkeys(node for each in groups for node in each.nodes))
-    return members, [fault for fault in facts.cluster_windows if fault.injected.holds and fault.touches(members)]
+    return members, [fault for fault in facts.cluster_windows if fault.is_injection_proven and fault.touches(members)]
 
 
 def traced_fault(fault: Window) -> TracedFault:
@@ -177,7 +179,9 @@ def _unhandled(facts: Facts) -> Iterator[_Messages]:
 def _not_indexed(facts: Facts) -> Iterator[_Messages]:
     for group, dumps in facts.replicas.final.items():
         values = [dump.value[(dump.indexed == 0) & (dump.queue >= 0)] for dump in dumps]
-        is_missed = facts.promised & np.isin(facts.history.sends.value, np.concatenate(values) if values else [])
+        is_missed = facts.is_acknowledged_by_send & np.isin(
+            facts.history.sends.value, np.concatenate(values) if values else []
+        )
         if is_missed.any():
             yield _Messages(NOT_INDEXED, INDEX_MISMATCH, group, np.flatnonzero(is_missed))
 
@@ -224,7 +228,7 @@ def _bounds(facts: Facts, group: str) -> Mapping[str, list[LogBounds]]:
     bounds: dict[str, list[LogBounds]] = {}
     for status in facts.observed.of_group(group):
         if status.log_bounds is not None:
-            bounds.setdefault(status.node, []).append(LogBounds(status.asked, *status.log_bounds, status.leads))
+            bounds.setdefault(status.node, []).append(LogBounds(status.asked_at, *status.log_bounds, status.leads))
     return bounds
 
 
@@ -243,7 +247,7 @@ def _topics_of_records(facts: Facts, loss: _Messages) -> frozenset[str]:
     queues: set[int] = set()
     for dump in facts.replicas.final.get(loss.group, ()):
         queues.update(dump.queue[np.isin(dump.value, facts.history.sends.value[loss.rows])].tolist())
-    return frozenset(split_queue(facts.queue_name(queue))[0] for queue in queues if queue >= 0)
+    return frozenset(split_queue(facts.queue_name(queue)).topic for queue in queues if queue >= 0)
 
 
 def _copies(facts: Facts, loss: _Messages) -> Mapping[str, list[StoredCopy]]:

@@ -71,7 +71,7 @@ def _earliest_turn_ns(facts: Facts, loss: Loss) -> int:
     history = facts.history
     time = facts.history.events.time
     sent, read = receipts(history)
-    is_older = facts.promised[sent] & (time[history.sends.returned[sent]] < loss.sent)
+    is_older = facts.is_acknowledged_by_send[sent] & (time[history.sends.returned[sent]] < loss.sent)
     is_older &= np.isin(facts.send_queue[sent], facts.send_queue[loss.rows]) & (history.reads.kind[read] == POLL)
     return int(time[history.reads.invoked[read[is_older]]].max(initial=loss.sent))
 

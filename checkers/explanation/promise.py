@@ -16,7 +16,7 @@ from checkers.text.formatting import joined
 def weakest_promise_text(facts: Facts) -> str:
     """Return the weakest promise that was in force. If a step weakened it, the text says since when, how to avoid
     that, and what held before."""
-    if facts.history.meta.traits.model is not None:
+    if not facts.history.meta.traits.sends_messages:
         return promise_text(facts.history)
     promise = _promise_with_fewest_copies(facts)
     change = next((change for change in changed_settings(facts.history) if change.dropped), None)

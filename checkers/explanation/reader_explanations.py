@@ -22,12 +22,19 @@ def late_messages_texts(facts: Facts, records: Sequence[Record]) -> tuple[str, .
     if not any(skip.type.endswith("poll-skip") and skip.severity is Severity.VIOLATION for skip in skips):
         return ()
     lost = facts.lost
-    rows = np.union1d(np.flatnonzero(facts.promised & facts.logs.drained[history.sends.value]), lost.removed)
+    rows = np.union1d(
+        np.flatnonzero(facts.is_acknowledged_by_send & facts.logs.in_final_read_by_value[history.sends.value]),
+        lost.removed,
+    )
     reads = skipping_reads(history, facts.send_queue, rows)
     count = int((history.sends.returned[rows[reads >= 0]] > history.reads.invoked[reads[reads >= 0]]).sum())
     if not count or not history.meta.claims.by:
         return ()
-    beginning = "The" if len(lost.lost) + len(lost.vanished) + len(lost.undecided) else "Nothing is lost, but the"
+    beginning = (
+        "The"
+        if len(lost.never_read_sends) + len(lost.read_then_lost_sends) + len(lost.undecided)
+        else "Nothing is lost, but the"
+    )
     skipped = f"skipped {many(count, 'message')} that appeared below its {words.position}"
     return (
         f"{beginning} lab's reader, which follows the end under load, {skipped}.",

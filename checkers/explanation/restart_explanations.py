@@ -88,7 +88,7 @@ def repair_sentences(facts: Facts) -> Iterator[Sentence]:
 
 def messages_text(facts: Facts) -> str:
     """Return what is known of the acknowledged messages of a run without a loss in which a node did not come back."""
-    promised = int(np.count_nonzero(facts.promised))
+    promised = int(np.count_nonzero(facts.is_acknowledged_by_send))
     unread = len(facts.lost.undecided)
     if unread:
         return f"No message is known to be lost; without that node, {unread:,} of {promised:,} could not be read back."
@@ -110,7 +110,7 @@ def roll_texts(facts: Facts, failures: Sequence[FailedStart]) -> Iterator[str]:
 
 def _impatience_texts(facts: Facts, roll: Roll) -> Iterator[str]:
     """Yield how soon a step followed the one before it, if a loss is blamed on one of the two."""
-    rows = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    rows = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
     blamed = {fault for blame in blames(facts, rows) if blame.is_proven for fault in blame.faults}
     steps = [window for window in facts.windows if window.id in roll.steps and window.targets]
     pairs = [(earlier, later) for earlier, later in pairwise(steps) if later.id in blamed]

@@ -38,20 +38,20 @@ def explain_by_follower_ahead(facts: Facts, loss: Loss, group: GroupMeta) -> Los
     later = (
         status
         for status in statuses
-        if status.leads and status.node != loss.holder and status.asked > fault.inject_begin
+        if status.leads and status.node != loss.holder and status.asked_at > fault.inject_begin
     )
     if (successor := next(later, None)) is None or _may_have_lost_data(
         facts, successor.node, loss.sent, successor.time
     ):
         return None
     since = _last_start_or_promotion(facts, [loss.holder, successor.node], loss.last_ack)
-    reports = [status for status in statuses if since <= status.asked and status.time <= fault.inject_begin]
+    reports = [status for status in statuses if since <= status.asked_at and status.time <= fault.inject_begin]
     follower_reports = [status for status in reports if status.node == successor.node and not status.leads]
     leader_reports = [status for status in reports if status.node == loss.holder and status.leads]
     if since > loss.first_ack or not follower_reports:
         return None
     first = follower_reports[0]
-    shorter = next((status for status in leader_reports if status.asked >= first.time), None)
+    shorter = next((status for status in leader_reports if status.asked_at >= first.time), None)
     if shorter is None or _log_end(shorter) >= _log_end(first):
         return None
     if any(_log_end(status) < _log_end(first) for status in (*follower_reports, successor)):
@@ -93,7 +93,7 @@ def explain_by_uncopied_beginning(facts: Facts, loss: Loss, group: GroupMeta) ->
         f"{leader.node} took over without {pronoun(loss)} by {at(took_over.time)}.",
     )
     others = [node for node in group.nodes if node != leader.node]
-    proven = (fault for fault in facts.windows if fault.injected.holds)
+    proven = (fault for fault in facts.windows if fault.is_injection_proven)
     stops = (fault for fault in proven if fault.has(*STOPS_WORK) and fault.touches(others))
     in_time = [fault for fault in stops if copying.time <= fault.inject_end and fault.inject_begin <= took_over.time]
     return LossExplanation(BEGINNING_NOT_COPIED, story, faults=tuple(in_time[-1:]))

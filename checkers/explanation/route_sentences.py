@@ -31,7 +31,7 @@ def routes_sentence(facts: Facts) -> str:
 
 def _lost_counts_by_topic(facts: Facts) -> Counter[str]:
     """Count the acknowledged messages that each topic has lost, including those that vanished after being read."""
-    lost_sends = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    lost_sends = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
     queue_names = [facts.queue_name(queue) for queue in facts.send_queue[lost_sends].tolist()]
     return Counter(topic for topic, _, _ in map(split_queue, queue_names))
 
@@ -42,8 +42,8 @@ def unclaimed_count(facts: Facts) -> int:
     history = facts.history
     if history.meta.traits.routes is None:
         return 0
-    is_acknowledged = facts.promised  # all masks are indexed by send
-    is_still_stored = facts.logs.drained[history.sends.value]
+    is_acknowledged = facts.is_acknowledged_by_send  # all masks are indexed by send
+    is_still_stored = facts.logs.in_final_read_by_value[history.sends.value]
     is_unclaimed = is_acknowledged & is_still_stored
     received_sends, _ = receipts(history)
     is_unclaimed[received_sends] = False

@@ -48,7 +48,7 @@ def stall_traces(facts: Facts, verdict: Verdict, read_logs: _LogReader) -> Itera
             faults=tuple(map(traced_fault, faults)),
             logs={node: read_logs(node) for node in (*members, *facts.history.meta.name_servers)},
             routes=[
-                TracedRoute(route.time, route.ns, route.topic, route.groups[group].brokers)
+                TracedRoute(route.time, route.name_server, route.topic, route.groups[group].brokers)
                 for route in facts.observed.routes
                 if group in route.groups
             ],
@@ -105,7 +105,7 @@ def _rollbacks(facts: Facts, consumer_group: str, group: str) -> Iterator[Offset
     commits: dict[str, Operation] = {}
     for operation in sorted(operations, key=lambda operation: operation.begin):
         queue = operation.field("queue")
-        if not isinstance(queue, str) or split_queue(queue)[1] != group:
+        if not isinstance(queue, str) or split_queue(queue).group != group:
             continue
         if operation.f == "commit":
             commits[queue] = operation

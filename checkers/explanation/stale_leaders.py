@@ -65,7 +65,7 @@ def _explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | 
 def _kept_away(facts: Facts, loss: Loss, leader: Successor, fault: Window, stop: Window | None) -> bool:
     """Tell whether `fault` kept the next `leader` down or paused, so that it could not copy the lost messages before it
     took over. `stop` is the fault that stopped the old leader, which held them."""
-    stopped_next_leader = fault.injected.holds and fault.has(*SILENCES) and leader.node in fault.targets
+    stopped_next_leader = fault.is_injection_proven and fault.has(*SILENCES) and leader.node in fault.targets
     if not stopped_next_leader or fault.inject_begin > loss.first_ack or fault.heal_begin > leader.since:
         return False
     statuses_until_takeover = facts.answers.statuses(leader.node, fault.inject_end, leader.since + 1)

@@ -79,7 +79,7 @@ def _injection_doubt(facts: Facts, window: Window) -> tuple[str, str]:
     """Return the texts before and after the name of a fault that is not proven to have had an effect."""
     evidence = window.evidence.get("inject")
     is_simulated = facts.history.meta.simulated
-    if window.injected.holds:
+    if window.is_injection_proven:
         return "", " hit nothing. Choose a target that exists at that time."
     if window.injected is not Proof.FALSE:
         if not window.targets and isinstance(evidence, Mapping) and (reason := evidence.get("reason")):
@@ -98,13 +98,13 @@ def _faults(facts: Facts, records: Sequence[Record]) -> Iterator[str]:
     """Yield faults that are not proven to have had an effect: the cluster cannot be said to have survived them."""
     doubts: dict[tuple[tuple[str, str], str], list[str]] = {}
     for window in (*facts.windows, *facts.idle.steps):
-        if not window.injected.holds or not window.has_hit:
+        if not window.is_injection_proven or not window.has_hit:
             doubts.setdefault((_injection_doubt(facts, window), window.title), []).append(at(window.inject_begin))
         elif window.no_effect and not facts.history.meta.skip_missed:
             doubt = ("", f" tested nothing: {window.no_effect}.")
             doubts.setdefault((doubt, window.title), []).append(at(window.inject_begin))
     for window in unhealed((*facts.windows, *facts.idle.steps), facts.drain.excluded):
-        if window.injected.holds:
+        if window.is_injection_proven:
             doubts.setdefault((_NO_END, window.title), []).append(at(window.inject_begin))
     for ((before, after), title), times in doubts.items():
         yield f"{before}{title} ({joined(times)}){after}"
@@ -135,7 +135,7 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
     trimmed = []
     short = []
     for queue, doubts in facts.drain.doubts.items():
-        group = split_queue(facts.queue_name(queue))[1]
+        group = split_queue(facts.queue_name(queue)).group
         rules = facts.drain.broken_rules(queue)
         if DrainRule.READY in rules:
             groups.setdefault(group, next(doubt.detail for doubt in doubts if doubt.rule == DrainRule.READY))
@@ -155,7 +155,7 @@ def _drain(facts: Facts, records: Sequence[Record]) -> Iterator[Sentence | str]:
         elif not meta.consumer_groups:
             yield "No consumer shows that the messages were kept until then. Add consumers, or remove the limit."
     elif trimmed:
-        why = possible_cleanup(facts.history, facts.windows, facts.observed.of_group(split_queue(trimmed[0])[1]))
+        why = possible_cleanup(facts.history, facts.windows, facts.observed.of_group(split_queue(trimmed[0]).group))
         yield f"Retention may have deleted what is missing from {joined(trimmed, 3)}{why and f', since {why}'}."
     if short:
         name, last_read, acknowledged = short[0]
@@ -183,7 +183,7 @@ def _unread_text(facts: Facts, unread: Sequence[tuple[str, str]]) -> str:
     """Return the sentence about queues that were not read back, from the name and the first doubt of each."""
     if facts.history.meta.traits.from_programs:
         queue, doubt = unread[0]
-        return f"The read of {split_queue(queue)[0]} proves no loss: {doubt}."
+        return f"The read of {split_queue(queue).topic} proves no loss: {doubt}."
     reported = {rule for rule, _ in facts.drain.steps}
     is_given_up = DrainRule.READ_BACK in reported and DrainRule.END_MARKER not in reported
     if is_given_up and facts.history.meta.claims.consuming_removes:
@@ -200,7 +200,7 @@ def _short_drain(facts: Facts, queue: int) -> tuple[int, int] | None:
     reads = history.reads
     sends = history.sends
     rows = np.flatnonzero((reads.kind == DRAIN) & (reads.queue == queue))
-    sentinels = sends.offset[facts.promised & (sends.sentinel == 1) & (sends.queue == queue)]
+    sentinels = sends.offset[facts.is_acknowledged_by_send & (sends.sentinel == 1) & (sends.queue == queue)]
     if len(rows) < 2 or not len(sentinels):
         return None
     ends = {int(history.entries.offset[reads.start[row] : reads.stop[row]].max(initial=-1)) for row in rows}

@@ -179,11 +179,11 @@ def _groups_that_differ_only_there(facts: Facts, recognized: Sequence[LossTrace]
 
     A finding about replicas names only their first difference, so it does not show this.
     """
-    is_affected = np.zeros_like(facts.promised)
+    is_affected = np.zeros_like(facts.is_acknowledged_by_send)
     for trace in recognized:
         if trace.outcome != traces.DAMAGED:
             is_affected[list(trace.rows)] = True
-    unaffected_values = facts.history.sends.value[facts.promised & ~is_affected]
+    unaffected_values = facts.history.sends.value[facts.is_acknowledged_by_send & ~is_affected]
     affected_groups = {facts.group_of(queue) for queue in np.unique(facts.send_queue[is_affected]).tolist()}
     return {group for group in affected_groups if _replicas_agree_on(facts, group, unaffected_values)}
 

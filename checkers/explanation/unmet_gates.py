@@ -59,7 +59,7 @@ def unmet_gate_reasons(facts: Facts, records: Sequence[Record]) -> Iterator[str]
         if name == "recovered_send_ok" and scope in without_leader:
             continue  # a longer run would not help, and another sentence says why
         reported.add(name)
-        if facts.history.meta.traits.model is not None and name in CALL_GATES:
+        if not facts.history.meta.traits.sends_messages and name in CALL_GATES:
             yield _call_gate_text(facts, gate)
         elif name == "deliveries" and not gate["actual"] and not (facts.history.reads.kind != DRAIN).any():
             readers = "consumers" if facts.history.meta.abilities.consumers_read_in_order else "readers"
@@ -107,7 +107,7 @@ def _advice(facts: Facts, gate: str, scope: str, required: float) -> tuple[str, 
         return outcome, "Remove the cause of that outcome, and repeat the run."
     if is_warm_up and end < span.load_end:
         return "", "Let the first fault begin later."
-    acknowledged = int(np.count_nonzero(facts.promised & (facts.history.sends.sentinel == 0)))
+    acknowledged = int(np.count_nonzero(facts.is_acknowledged_by_send & facts.history.sends.is_from_workload))
     if gate == "deliveries" and acknowledged >= required:
         return f"{acknowledged:,} were acknowledged.", "Check why the consumers did not receive them."
     if not shortfall_text(facts):
@@ -132,13 +132,13 @@ def _usual_outcome(facts: Facts, group: str, span: Span, required: float) -> str
     history = facts.history
     sends = history.sends
     begun = history.events.time[sends.invoked]
-    tried = (sends.sentinel == 0) & (begun >= span[0]) & (begun <= span[1])
+    tried = sends.is_from_workload & (begun >= span[0]) & (begun <= span[1])
     if group in history.meta.groups:
         tried &= send_groups(facts) == sorted(history.meta.groups).index(group)
     elif group:
         tried &= np.isin(facts.send_queue, queues_of_topic(history, group))
     total = int(np.count_nonzero(tried))
-    rows = np.flatnonzero(tried & ~facts.promised)
+    rows = np.flatnonzero(tried & ~facts.is_acknowledged_by_send)
     if total < required or len(rows) <= MOST * total:
         return ""
     names = (

@@ -72,7 +72,7 @@ def _failover_after_release(facts: Facts, loss: Loss) -> Window | None:
     Return None unless it is the only such fault and led to the only change of leader, since the cause is then unclear.
     """
     lost_values = facts.history.sends.value[loss.rows]
-    if not facts.logs.seen[lost_values].all():
+    if not facts.logs.was_read_by_value[lost_values].all():
         return None
     leaders = [leader for leader in leaderships(facts, loss.group) if leader.last > loss.sent]
     successors = [leader for leader in leaders if leader.node != loss.holder]

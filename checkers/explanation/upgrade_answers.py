@@ -73,7 +73,7 @@ def way_texts(facts: Facts, ways: Sequence[Way]) -> list[str]:
 def limit_texts(facts: Facts, ways: Sequence[Way]) -> Iterator[str]:
     """Yield the step that rules out a rollback, and what a valid answer does not show."""
     final_step = next((roll.final_step for roll in rolls(facts.history) if roll.final_step), "")
-    finalized = [w for w in facts.windows if w.has(Effect.FINALIZES_UPGRADE) and w.injected.holds]
+    finalized = [w for w in facts.windows if w.has(Effect.FINALIZES_UPGRADE) and w.is_injection_proven]
     for window in finalized:
         yield f"The upgrade was finalized at {at(window.inject_end)}: the lab {window.done}."
     if final_step and not finalized:
@@ -107,7 +107,7 @@ def _problems(facts: Facts, records: Sequence[Record]) -> Iterator[tuple[Span, b
 def _losses(facts: Facts) -> Iterator[tuple[Span, bool]]:
     """A lost message was lost by the faults that are proven to have cost it, or else at any time after its send."""
     history = facts.history
-    rows = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    rows = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
     windows = {window.id: window for window in facts.windows}
     spans = set()
     for row, blame in zip(rows.tolist(), blames(facts, rows), strict=True):

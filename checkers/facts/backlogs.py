@@ -24,7 +24,7 @@ def backlogs(facts: Facts) -> dict[str, int]:
 def backlogs_at(facts: Facts, instants: Sequence[int]) -> Int:
     """Return for each instant how many acknowledged messages no consumer had received."""
     history = facts.history
-    is_acknowledged = facts.promised
+    is_acknowledged = facts.is_acknowledged_by_send
     acknowledged_at = history.events.time[history.sends.returned[is_acknowledged]]
     entered_backlog_at = acknowledged_at + UNDER_WAY_NS  # until then it may be on its way to a consumer
     left_backlog_at = np.maximum(entered_backlog_at, _first_receipt_times(history)[is_acknowledged])

@@ -27,7 +27,7 @@ def stops_clients(window: Window) -> bool:
     return window.has_only(*SILENCES)
 
 
-def spares_load(history: History, window: Window) -> bool:
+def hit_only_user_program(history: History, window: Window) -> bool:
     """Tell whether a fault hit only a user's own program, while the lab's clients, which generate the load, ran on."""
     injection = window.evidence.get("inject")
     hit_user_program = isinstance(injection, Mapping) and "programs" in injection
@@ -37,7 +37,7 @@ def spares_load(history: History, window: Window) -> bool:
 
 def absent_hosts(history: History, window: Window) -> list[str]:
     """Return the client hosts that a fault kills, pauses, or cuts off as producers or consumers."""
-    if spares_load(history, window):
+    if hit_only_user_program(history, window):
         return []
     requested_targets = window.asked
     cuts_off_clients = window.has(Effect.CUTS_NETWORK) and _PRODUCER_OR_CONSUMER.fullmatch(requested_targets)
@@ -50,7 +50,7 @@ def hits_only_clients(history: History, window: Window) -> bool:
     """Tell whether a fault takes clients away and leaves the cluster alone."""
     if window.has_only(Effect.CHANGES_CONSUMERS):
         return True
-    return spares_load(history, window) or 0 < len(absent_hosts(history, window)) == len(window.targets)
+    return hit_only_user_program(history, window) or 0 < len(absent_hosts(history, window)) == len(window.targets)
 
 
 def cluster_faults(history: History, windows: Sequence[Window]) -> tuple[Window, ...]:

@@ -34,7 +34,7 @@ class ClientWaits:
         history = facts.history
         sends = history.sends
         time = history.events.time
-        is_load = sends.sentinel == 0  # not an end marker of the final read
+        is_load = sends.is_from_workload
         self._facts = facts
         # A client that has not given up after all its attempts hangs, and no longer tries to reach a broker.
         self._longest_ns = history.meta.operation_timeout_ns * int(sends.attempts.max(initial=1))
@@ -62,7 +62,7 @@ class ClientWaits:
         until = min([self.load_end, *(window.inject_begin for window in facts.windows)])
         if until <= facts.idle.first_load:  # the first fault came before the first send
             until = self.load_end
-        duration_ns = facts.idle.loaded_ns(facts.span.load_begin, until)
+        duration_ns = facts.idle.non_idle_ns(facts.span.load_begin, until)
         achieved = np.count_nonzero(self._begun < until) * SECOND / max(duration_ns, SECOND)
         return float(min(achieved, facts.history.meta.rate or achieved))
 
@@ -99,7 +99,7 @@ class ClientWaits:
         all_operations = self._facts.history.functions
         waits = self._waits(all_operations)
         waited_ns = sum(self._mean_wait_ns(waits, part) for part in idle.loaded_spans(*span))
-        return waited_ns / max(idle.loaded_ns(*span), 1)
+        return waited_ns / max(idle.non_idle_ns(*span), 1)
 
     @cached_property
     def _pauses(self) -> tuple[Span, ...]:

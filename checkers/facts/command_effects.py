@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from itertools import pairwise
 
-from checkers.facts.commands import ONSET_NS
+from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.extents import extents_by_queue, without_overlaps
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TOLERATED, Effect
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.rivals import faults_in_reach
 
@@ -47,7 +47,7 @@ def command_effects(facts: Facts) -> list[CommandEffect]:
         if _may_be_caused_by_fault(facts, change):
             continue
         for command in commands:
-            if command.inject_begin <= change.time <= command.inject_end + ONSET_NS:
+            if command.inject_begin <= change.time <= command.inject_end + MAX_EFFECT_DELAY_NS:
                 narrowed = _narrowed(command, change.time, grace_ns)
                 effects.append(CommandEffect(narrowed, change.index, change.is_deletion))
     return effects
@@ -63,14 +63,16 @@ def _narrowed(command: Window, until: int, longest_ns: int) -> Window:
 def disturbing_steps(facts: Facts) -> list[Window]:
     """Return the faults that disturb a node of the cluster, and the operators' commands that visibly changed it."""
     steps = [window for window in facts.cluster_windows if not window.is_command]
-    faults = [step for step in steps if not step.has_only(Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS, *TOLERATED)]
+    faults = [
+        step for step in steps if step.may_disturb_service(ignoring=[Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS])
+    ]
     return [*faults, *(effect.command for effect in command_effects(facts))]
 
 
 def _may_be_caused_by_fault(facts: Facts, change: _Change) -> bool:
     """Tell whether a fault can have caused a change."""
     faults = faults_in_reach(facts.cluster_windows, change.time, change.time)
-    disturbing = [fault for fault in faults if not fault.has_only(*TOLERATED)]
+    disturbing = [fault for fault in faults if fault.may_disturb_service()]
     return any(not change.node or fault.touches([change.node]) for fault in disturbing)
 
 

@@ -14,7 +14,7 @@ from checkers.text.escaping import clipped, visible_line
 CONSUMED: Final = "consumed"
 ALL: Final = "all"
 """The values of may_remove that excuse something; `nemesis.command.Removal` defines them."""
-ONSET_NS: Final = 10_000_000_000
+MAX_EFFECT_DELAY_NS: Final = 10_000_000_000
 """A change of the leader or a loss that begins up to so long after a command may be its result."""
 AFTERMATH_NS: Final = 30_000_000_000
 """The same for an outage, which may begin only when the clients learn of that change."""

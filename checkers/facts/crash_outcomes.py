@@ -165,7 +165,7 @@ def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: Failed
 
 def _ready_times(facts: Facts, node: str, before: int) -> list[int]:
     """Return the times of all status requests before an instant to which a node answered that it was ready."""
-    return [status.asked for status in facts.answers.statuses(node, after=-1, before=before) if status.ready]
+    return [status.asked_at for status in facts.answers.statuses(node, after=-1, before=before) if status.ready]
 
 
 def _has_restart_failed(facts: Facts, crash: Crash) -> bool:

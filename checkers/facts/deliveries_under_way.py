@@ -9,9 +9,9 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from checkers.facts.client_absences import EVENT as CLIENT_THREADS_EVENT
-from checkers.facts.client_absences import runs_on, spares_load
+from checkers.facts.client_absences import hit_only_user_program, runs_on
 from checkers.facts.deployments import member_changes
-from checkers.facts.fault_effects import TOLERATED, Effect
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.message_order import first_of_later, passed_by_consumers, receipts
 from checkers.history.columns import History, Int, Mask
@@ -22,7 +22,9 @@ UNDER_WAY_NS: Final = 1_000_000_000
 
 def hit_processes(history: History, fault: Window, processes: Int) -> Mask:
     """Mark the processes on the client hosts that a fault hit; all if the history does not say where they run."""
-    hosts = [host for host in fault.targets if host in history.meta.clients and not spares_load(history, fault)]
+    hosts = [
+        host for host in fault.targets if host in history.meta.clients and not hit_only_user_program(history, fault)
+    ]
     if not history.lab(CLIENT_THREADS_EVENT):
         return np.full(len(processes), bool(hosts))
     return runs_on(history, processes, hosts)
@@ -58,7 +60,7 @@ def under_way(
         for member_receipts in _receipts_of_hit_members(history, fault, received):
             is_pending |= _may_wait_at_member(history, queue, rows, overtaken_at, member_receipts, fault.inject_begin)
         was_sent = sent_at <= _catches_until(history, fault)
-        masks.append(is_pending & was_sent & fault.injected.holds)
+        masks.append(is_pending & was_sent & fault.is_injection_proven)
     return masks
 
 
@@ -131,7 +133,7 @@ def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queu
     for fault, is_under_way in zip(faults, under_way(history, faults, queue, rows), strict=True):
         hits_cluster = not fault.targets or not clients.issuperset(fault.targets)
         if hits_cluster:
-            breaks_connections = not fault.has_only(Effect.RUNS_COMMAND, Effect.ADDS_PARTITIONS, *TOLERATED)
+            breaks_connections = fault.may_disturb_service(ignoring=[Effect.RUNS_COMMAND, Effect.ADDS_PARTITIONS])
             may_be_in_queue = overtaken_at >= fault.inject_begin
             by_cluster_fault |= is_under_way & (breaks_connections | may_be_in_queue)
         elif hits_consumer(history, fault):

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
@@ -32,10 +32,18 @@ _WHOLE_RUN: Final = ("*", "")
 """The two spellings of the scope of a step that concerns all queues."""
 
 
-def split_queue(name: str) -> tuple[str, str, str]:
+class QueueName(NamedTuple):
+    """The parts of a queue's name. `group` is the replica group that stores the queue."""
+
+    topic: str
+    group: str
+    number: str
+
+
+def split_queue(name: str) -> QueueName:
     """Split `topic/group/number`; a name without that shape is all topic."""
     parts = name.rsplit("/", 2)
-    return (parts[0], parts[1], parts[2]) if len(parts) == 3 else (name, "", "")
+    return QueueName(*parts) if len(parts) == 3 else QueueName(name, "", "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +126,21 @@ class Drain:
         """Return why a rule was not kept, as the lab reported it."""
         return _failures_text(_reported(self.steps, rule, scopes))
 
+    @property
+    def is_conclusive_by_queue(self) -> Mask:
+        """For each queue number, whether a message that the final read lacks is proven lost."""
+        return self.decided
+
+    @property
+    def is_final_by_read(self) -> Mask:
+        """For each row of `Reads`, whether it belongs to the final drain."""
+        return self.final
+
+    @property
+    def end_marker_event_by_queue(self) -> Int:
+        """For each queue number, the index of the event that sent its sentinel, or -1."""
+        return self.asked
+
 
 def _reported(steps: Mapping[tuple[str, str], Step], rule: str, scopes: Sequence[str]) -> list[Step]:
     """Return the lab's reports on a rule in these scopes."""
@@ -165,7 +188,7 @@ def excluded_nodes(history: History) -> frozenset[str]:
 
 def unhealed(windows: Sequence[Window], excluded: frozenset[str]) -> list[Window]:
     """Return the faults whose healing is not proven, except those that acted only on nodes that are gone."""
-    return [window for window in windows if not window.healed.holds and not window.gone_with(excluded)]
+    return [window for window in windows if not window.is_healing_proven and not window.gone_with(excluded)]
 
 
 def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, gone_from: Int | None = None) -> Drain:

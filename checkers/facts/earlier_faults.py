@@ -74,7 +74,7 @@ RELEASED_SETS: Final[Mapping[str, object]] = {
     "MACHINE_FAULTS": _families(*fault_effects.HARMS_MACHINE),
     "POWER_LOSS": _families(Effect.LOSES_UNSYNCED),
     "ROLE_CHANGES": _families(Effect.PROMOTES),
-    "TOLERATED_FAULTS": _families(*fault_effects.TOLERATED),
+    "TOLERATED_FAULTS": _families(*fault_effects.HARMLESS_EFFECTS),
     "NETWORK_FAULTS": _families(Effect.CUTS_NETWORK),
     "NEVER_PERMANENT": _families(*fault_effects.NEEDS_HEALING),
 }

@@ -45,7 +45,7 @@ def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -
         is_healed_and_untrimmed = drain.broken_rules(queue).isdisjoint(required_rules)
         if not is_healed_and_untrimmed or drain.step(DrainRule.REPLICAS_READ, scopes) is not True:
             continue
-        group = split_queue(name)[1]
+        group = split_queue(name).group
         if group not in held_by_group:
             held_by_group[group] = values_on_replicas(history, replicas, drain.excluded, group)
         held = held_by_group[group]
@@ -67,7 +67,7 @@ def _handed_over(history: History, faults: Sequence[Window], queue_of_send: Int,
         return np.zeros(len(sends), dtype=bool)
     is_read_by_consumer = history.reads.group[entries.read] >= 0  # for each message that a read returned
     is_consumed: Mask = np.isin(sends.value, entries.value[is_read_by_consumer])
-    unreceived = np.flatnonzero(answered & ~is_consumed & (sends.sentinel == 0))
+    unreceived = np.flatnonzero(answered & ~is_consumed & sends.is_from_workload)
     delivery_acknowledges = bool(claims.to_acknowledge_late)
     if delivery_acknowledges and len(unreceived):
         is_consumed[unreceived] = caught_by_fault_of_consumer(history, faults, queue_of_send, unreceived)
@@ -110,8 +110,10 @@ def _overwritten(history: History, drain: Drain, queue_of_send: Int) -> Mask:
 def _decided_by_drain(history: History, drain: Drain, queue_of_send: Int) -> Mask:
     """Mark the sends whose messages are proven to be gone if the final read (drain) has not found them."""
     has_queue = queue_of_send >= 0
-    is_queue_conclusive = np.full(len(history.sends), drain.decided.all())  # a send without a queue may be in any
-    is_queue_conclusive[has_queue] = drain.decided[queue_of_send[has_queue]]
+    is_queue_conclusive = np.full(
+        len(history.sends), drain.is_conclusive_by_queue.all()
+    )  # a send without a queue may be in any
+    is_queue_conclusive[has_queue] = drain.is_conclusive_by_queue[queue_of_send[has_queue]]
     is_too_new_for_retention = _beyond_cleanup(history, drain, queue_of_send)
     is_overwritten = _overwritten(history, drain, queue_of_send)
     is_provable: Mask = is_queue_conclusive | is_too_new_for_retention | is_overwritten
@@ -121,11 +123,11 @@ def _decided_by_drain(history: History, drain: Drain, queue_of_send: Int) -> Mas
 def _answered_after_end_marker(sends: Sends, drain: Drain, queue_of_send: Int) -> Mask:
     """Mark the sends that were answered after their queue's end marker (sentinel) was sent. They may lie behind it,
     where the final read stops."""
-    marker_event_by_queue = drain.asked
+    marker_event_by_queue = drain.end_marker_event_by_queue
     has_queue = queue_of_send >= 0
     marker_event = np.full(len(sends), -1)  # for each send; -1 without a marker
     marker_event[has_queue] = marker_event_by_queue[queue_of_send[has_queue]]
-    is_late: Mask = (sends.sentinel == 0) & (marker_event >= 0) & (sends.returned > marker_event)
+    is_late: Mask = sends.is_from_workload & (marker_event >= 0) & (sends.returned > marker_event)
     return is_late
 
 
@@ -136,13 +138,13 @@ def _decided_by_dumps(history: History, drain: Drain, replicas: Replicas, queue_
     decided = np.zeros(len(sends), dtype=bool)
     absent = np.zeros(len(sends), dtype=bool)
     for queue_number, held_values in _decidable_by_replicas(history, drain, replicas).items():
-        group = split_queue(history.queues[queue_number])[1]
+        group = split_queue(history.queues[queue_number]).group
         first_dump = min(dump.index for dump in replicas.final[group])
-        is_after_dump = (sends.sentinel == 0) & (sends.returned > first_dump)
+        is_after_dump = sends.is_from_workload & (sends.returned > first_dump)
         is_covered = (queue_of_send == queue_number) & ~is_after_dump
         decided |= is_covered
         absent |= is_covered & ~held_values[sends.value]
-    if history.meta.brokers_store_copies:  # a record in an internal topic may never be released, so it decides nothing
+    if history.meta.brokers_enqueue_later:  # a record in an internal topic may never be released, so it decides nothing
         decided = absent
     return decided, absent
 
@@ -163,13 +165,13 @@ def _losses(
     The arrays are indexed by send. `promised` marks the acknowledgements that promise durability, and the others are
     `weak`. `handed_over` marks the messages that consuming may have removed.
     """
-    if history.meta.traits.model is not None:  # this workload sends no messages
+    if not history.meta.traits.sends_messages:  # this workload sends no messages
         none = np.zeros(0, dtype=np.int64)
         return Lost(lost=none, vanished=none, undecided=none, weak=none, weak_undecided=none, removed=none)
     values = history.sends.value
     weak = (history.sends.type == OK) & ~promised
-    ever_read = logs.seen[values]
-    in_final_read = logs.drained[values]
+    ever_read = logs.was_read_by_value[values]
+    in_final_read = logs.in_final_read_by_value[values]
     missing = ~in_final_read & ~handed_over
 
     decided_by_drain = _decided_by_drain(history, drain, queue)
@@ -196,7 +198,7 @@ def _with_explained_trimming(drain: Drain, queue_of_send: Int, removed: Mask, un
 
     `removed` marks the sends that such a limit has deleted, and `unexplained` those that are missing otherwise.
     """
-    decided = drain.decided.copy()
+    decided = drain.is_conclusive_by_queue.copy()
     doubts = dict(drain.doubts)
     trimmed_queues = [queue for queue in drain.doubts if drain.broken_rules(queue) == {DrainRule.RETAINED}]
     has_limit_acted = removed.any()
@@ -210,7 +212,7 @@ def _with_explained_trimming(drain: Drain, queue_of_send: Int, removed: Mask, un
 def _without_impossible_cleanup(history: History, faults: Sequence[Window], drain: Drain, observed: Observed) -> Drain:
     """Return the result of the final read, without the objection "retention may have deleted messages" for groups whose
     brokers cannot have deleted any. A queue with no other objection (`doubts`) becomes conclusive."""
-    decided = drain.decided.copy()
+    decided = drain.is_conclusive_by_queue.copy()
     doubts = dict(drain.doubts)
     for queue in _queues_wrongly_reported_trimmed(history, faults, drain, observed):
         doubts[queue] = tuple(doubt for doubt in doubts[queue] if doubt.rule != DrainRule.RETAINED)
@@ -241,7 +243,7 @@ def _with_doubts_of_limits(
 ) -> Drain:
     """Return the result of the final read, with a queue made inconclusive if a retention limit may explain its missing
     messages, or has removed messages in a run without a consumer group."""
-    decided = drain.decided.copy()
+    decided = drain.is_conclusive_by_queue.copy()
     doubts = dict(drain.doubts)
     sends = _sends_hidden_by_retention(history, retention, lost)
     for queue_number in np.unique(queue_of_send[sends]).tolist():
@@ -274,7 +276,7 @@ def _send_terms(history: History, replicas: Replicas) -> Int:
         return term
     lowest_term = 0 if abilities.commits_by_majority else 1  # 0 marks records before the table's first epoch
     lacks_term = (sends.type == OK) & (term < 0)
-    if history.meta.brokers_store_copies:
+    if history.meta.brokers_enqueue_later:
         # A delayed or transactional message is acknowledged without an offset, so it is looked up by its value.
         lacks_offset = lacks_term & (sends.offset < 0) & (sends.node >= 0) & (sends.attempts <= 1)
         term_by_value = _terms_of_first_records(history, replicas, lowest_term)
@@ -372,7 +374,7 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     if drain.unstable and history.meta.claims.limits:  # messages may have expired between the two reads
         drain = judge_drain(history, faults, load_end, retention.perhaps_gone)
     removed = retention.removed[sends.value]
-    missing_otherwise = is_acknowledged & ~logs.drained[sends.value] & ~removed
+    missing_otherwise = is_acknowledged & ~logs.in_final_read_by_value[sends.value] & ~removed
     drain = _with_explained_trimming(drain, queue_of_send, removed, missing_otherwise)
     observed = observe(history)
     drain = _without_impossible_cleanup(history, faults, drain, observed)

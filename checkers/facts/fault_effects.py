@@ -61,7 +61,12 @@ HARMS_MACHINE: Final = (*HARMS_STORE, Effect.LIMITS_RESOURCES)
 DEGRADES: Final = (*HARMS_MACHINE, Effect.DEGRADES_NETWORK)
 """Only the target works badly: packets from and to its host arrive late, if at all."""
 
-TOLERATED: Final = (Effect.CUTS_REDUNDANT_LINK, Effect.SHIFTS_CLOCK, Effect.FINALIZES_UPGRADE, Effect.ALTERS_TOPIC)
+HARMLESS_EFFECTS: Final = (
+    Effect.CUTS_REDUNDANT_LINK,
+    Effect.SHIFTS_CLOCK,
+    Effect.FINALIZES_UPGRADE,
+    Effect.ALTERS_TOPIC,
+)
 """No node is disturbed in anything that its group may depend on. That excuses no failure of the service."""
 
 CHANGES_ROLES: Final = (Effect.PROMOTES, Effect.TRANSFERS_LEADERSHIP, Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)

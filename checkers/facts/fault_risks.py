@@ -12,11 +12,11 @@ from checkers.facts.backlogs import backlogs_at
 from checkers.facts.client_absences import hits_only_clients
 from checkers.facts.deliveries_under_way import hits_consumer
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TAKES_STORE, TOLERATED, Effect
+from checkers.facts.fault_effects import HARMLESS_EFFECTS, TAKES_STORE, Effect
 from checkers.facts.fault_sends import fault_sends, untested_windows
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import occurrences
-from checkers.facts.outages import WAIT_NS
+from checkers.facts.outages import MIN_OUTAGE_NS
 from checkers.facts.subscriptions import unsubscribed_values
 from checkers.history.columns import HANDLE, NEVER, Int
 from checkers.risk import FaultRisk, Hit, RiskGap
@@ -30,19 +30,24 @@ def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
     The result is empty if messages are missing, since any fault may have taken one that was under way. It is also empty
     for a user's programs, whose history does not say what their consumers did, and for workloads without messages.
     """
-    if facts.history.meta.traits.model is not None:  # a gate counts its writes during each fault instead
+    if not facts.history.meta.traits.sends_messages:  # a gate counts its writes during each fault instead
         return {}
     lost = facts.lost
-    if facts.history.meta.traits.from_programs or not facts.windows or len(lost.lost) or len(lost.vanished):
+    if (
+        facts.history.meta.traits.from_programs
+        or not facts.windows
+        or len(lost.never_read_sends)
+        or len(lost.read_then_lost_sends)
+    ):
         return {}
     run = _Run(facts)
-    effective = (window for window in facts.windows if window.injected.holds and window.has_hit)
+    effective = (window for window in facts.windows if window.is_injection_proven and window.has_hit)
     return {window.id: run.risk_of(window) for window in effective if not window.no_effect}
 
 
 def _disturbs_nodes(step: Window) -> bool:
     """Tell whether a step on the cluster is known to disturb a node, which a command or a wrong clock is not."""
-    return not step.is_command and not step.has(*TOLERATED)
+    return not step.is_command and not step.has(*HARMLESS_EFFECTS)
 
 
 def _refused_writes(window: Window) -> int | None:
@@ -121,7 +126,7 @@ class _Run:
         sends = self._history.sends
         is_deleted_by_value = self._facts.retention.by_commands.unverified
         until = self._facts.span.load_end if window.is_command else window.heal_end
-        is_acknowledged = self._facts.promised & (sends.sentinel == 0)
+        is_acknowledged = self._facts.is_acknowledged_by_send & sends.is_from_workload
         sent_at = self._history.events.time[sends.invoked]
         values_at_risk = sends.value[is_acknowledged & (sent_at <= until)]
         return len(values_at_risk) > 0 and bool(is_deleted_by_value[values_at_risk].all())
@@ -133,7 +138,9 @@ class _Run:
         if not len(facts.lost.removed):
             return False
         sends = self._history.sends
-        at_stake = np.flatnonzero(facts.promised & (self._history.events.time[sends.invoked] <= window.heal_begin))
+        at_stake = np.flatnonzero(
+            facts.is_acknowledged_by_send & (self._history.events.time[sends.invoked] <= window.heal_begin)
+        )
         if not len(at_stake) or not np.isin(at_stake, facts.lost.removed).all():
             return False
         return facts.retention.last_sighting(sends.value[at_stake]) < window.inject_end
@@ -152,11 +159,12 @@ class _Run:
 
     @cached_property
     def _disturbed_sends(self) -> Int:
-        """The row numbers of the sends that were not acknowledged, were retried, or took longer than `WAIT_NS`."""
+        """The row numbers of the sends that were not acknowledged, were retried, or took longer than
+        `MIN_OUTAGE_NS`."""
         sends = self._history.sends
         time = self._history.events.time
-        is_late = time[sends.returned] - time[sends.invoked] > WAIT_NS  # one that never returned is not promised
-        return np.flatnonzero(~self._facts.promised | (sends.attempts > 1) | is_late)
+        is_late = time[sends.returned] - time[sends.invoked] > MIN_OUTAGE_NS  # one that never returned is not promised
+        return np.flatnonzero(~self._facts.is_acknowledged_by_send | (sends.attempts > 1) | is_late)
 
     def _misses_replicas(self, window: Window) -> bool:
         """Tell whether a fault hit only brokers that hold no replica of the topic.
@@ -184,7 +192,7 @@ class _Run:
 
     def _has_unhandled(self) -> bool:
         """Tell whether the consumers lack a message, which a fault may have taken on its way."""
-        values = self._history.sends.value[self._facts.promised]
+        values = self._history.sends.value[self._facts.is_acknowledged_by_send]
         return bool(self._meta.consumer_groups) and bool((self._last_handled_ns[values] == NEVER).any())
 
     def _kills_idle_consumer(self, window: Window) -> bool:
@@ -192,7 +200,7 @@ class _Run:
         history = self._history
         if not (window.only_kills and self._meta.consumer_groups and hits_consumer(history, window)):
             return False
-        is_acknowledged = self._facts.promised
+        is_acknowledged = self._facts.is_acknowledged_by_send
         sent_at = history.events.time[history.sends.invoked]
         earlier_values = history.sends.value[is_acknowledged & (sent_at < window.inject_end)]
         return bool((self._last_handled_ns[earlier_values] < window.inject_begin).all())

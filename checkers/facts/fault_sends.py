@@ -10,7 +10,7 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
-from checkers.facts.outages import WAIT_NS
+from checkers.facts.outages import MIN_OUTAGE_NS
 from checkers.facts.risk_windows import RiskWindow, Stopped
 from checkers.history.columns import INFO, NEVER, Mask
 
@@ -68,7 +68,7 @@ def _proven_risk_window(facts: Facts, fault: Window) -> RiskWindow | None:
 
     Return None if there was none, if the fault is not proven, or if the history does not show when sends began.
     """
-    return fault.risk_window if _knows_beginnings(facts) and fault.injected.holds else None
+    return fault.risk_window if _knows_beginnings(facts) and fault.is_injection_proven else None
 
 
 def _knows_beginnings(facts: Facts) -> bool:
@@ -84,12 +84,12 @@ class _Counter:
         came."""
         sends = facts.history.sends
         time = facts.history.events.time
-        rows = np.flatnonzero(sends.sentinel == 0)
+        rows = np.flatnonzero(sends.is_from_workload)
         self._facts = facts
         self._rows = rows = rows[np.argsort(time[sends.invoked[rows]], kind="stable")]
         self._begin = time[sends.invoked[rows]]
         self._end = np.where(sends.returned[rows] >= 0, time[sends.returned[rows]], NEVER)
-        self._acknowledged_at = np.where(facts.promised[rows], self._end, NEVER)
+        self._acknowledged_at = np.where(facts.is_acknowledged_by_send[rows], self._end, NEVER)
         self._sorted_acknowledgements = np.sort(self._acknowledged_at)
 
     def of(self, fault: Window) -> FaultSends:
@@ -173,7 +173,7 @@ class _Counter:
         outcome = self._facts.history.sends.type[self._rows]
         waited_ns = np.minimum(self._end, fault.heal_begin) - np.maximum(self._begin, fault.inject_begin)
         is_given_up = (outcome == INFO) & (waited_ns > 0) & (self._end <= fault.heal_begin)
-        return _count(is_given_up | (waited_ns >= WAIT_NS))
+        return _count(is_given_up | (waited_ns >= MIN_OUTAGE_NS))
 
 
 def _count(mask: Mask) -> int:

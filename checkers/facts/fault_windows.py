@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from checkers.facts.earlier_faults import PERMANENT_KINDS, RELEASED_SETS, effects_by_name, family
-from checkers.facts.fault_effects import NEEDS_HEALING, Effect
+from checkers.facts.fault_effects import HARMLESS_EFFECTS, NEEDS_HEALING, Effect
 from checkers.facts.risk_windows import RiskWindow, risk_window_in
 from checkers.fault_row import Proof as Proof
 from checkers.history.columns import History
@@ -160,6 +160,20 @@ class Window:
     def covers(self, time: int) -> bool:
         """Tell whether an instant lies between the request for the fault and the end of its healing."""
         return self.inject_begin <= time <= self.heal_end
+
+    @property
+    def is_injection_proven(self) -> bool:
+        """Whether probes confirmed the injection, or it needs no proof."""
+        return self.injected.holds
+
+    @property
+    def is_healing_proven(self) -> bool:
+        """Whether probes confirmed the healing, or it needs no proof."""
+        return self.healed.holds
+
+    def may_disturb_service(self, ignoring: Sequence[Effect] = ()) -> bool:
+        """Tell whether the effects of the fault are unknown, or one of them is neither harmless nor in `ignoring`."""
+        return not self.has_only(*ignoring, *HARMLESS_EFFECTS)
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,14 +16,14 @@ def added_at(facts: Facts, group: str) -> int:
     """Return from when on a group had the topic: 0 if it began with it, and NEVER if it did not get it."""
     if not any(isinstance(event.value, list) and group in event.value for event in facts.history.lab(LATE_GROUPS)):
         return 0
-    additions = (window for window in facts.windows if window.has(Effect.ADDS_GROUP) and window.injected.holds)
+    additions = (window for window in facts.windows if window.has(Effect.ADDS_GROUP) and window.is_injection_proven)
     nodes = facts.history.meta.groups[group].nodes
     return min((window.inject_end for window in additions if window.touches(nodes)), default=int(NEVER))
 
 
 def removed_at(facts: Facts, group: str) -> int:
     """Return when the proven removal of a group began; NEVER if the group stayed in service."""
-    removals = (window for window in facts.windows if window.has(Effect.REMOVES_GROUP) and window.injected.holds)
+    removals = (window for window in facts.windows if window.has(Effect.REMOVES_GROUP) and window.is_injection_proven)
     nodes = facts.history.meta.groups[group].nodes
     return min((window.inject_begin for window in removals if window.touches(nodes)), default=int(NEVER))
 

@@ -97,7 +97,7 @@ def undelivered_loss_count(facts: Facts) -> int | None:
     """Return how many of the lost acknowledged messages no consumer ever got; None without a loss or without
     consumers. The lab's readers belong to no group, and do not count."""
     history = facts.history
-    lost = history.sends.value[np.concatenate([facts.lost.lost, facts.lost.vanished])]
+    lost = history.sends.value[np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])]
     groups = list(history.meta.consumer_groups)
     if history.lab("receive"):
         groups.append(RECEIVERS)

@@ -12,7 +12,7 @@ import msgspec
 import numpy as np
 
 from checkers.facts.fault_windows import Window
-from checkers.facts.outages import FaultPeriod, Scope
+from checkers.facts.outages import FaultPeriod, ScopeOperations
 from checkers.facts.serving_conditions import Span
 
 SHORTEST_NS: Final = 3_000_000_000
@@ -44,8 +44,8 @@ def avoided_group_outages(rto: Mapping[str, Any]) -> list[GroupOutage]:
 
 
 def group_outages(
-    all_sends: Scope,
-    by_group: Mapping[str, Scope],
+    all_sends: ScopeOperations,
+    by_group: Mapping[str, ScopeOperations],
     in_service: Mapping[str, Span],
     fault: Window,
     period: FaultPeriod,
@@ -63,32 +63,32 @@ def group_outages(
         search_from = max(period.begin, added_at)
         search_until = min(period.end, removed_at)
         begin, end = sends.longest_gap(search_from, search_until, min(last_send, removed_at))
-        is_long = idle.loaded_ns(begin, end) >= SHORTEST_NS
+        is_long = idle.non_idle_ns(begin, end) >= SHORTEST_NS
         were_others_busy = _acknowledged_between(all_sends, begin, end) >= SENDS_PER_GROUP * other_group_count
         if is_long and were_others_busy and _has_cluster_served(all_sends, begin, end, period, last_send):
             found.append(_outage(all_sends, group, fault, begin, end))
     return found
 
 
-def _acknowledged_between(sends: Scope, begin: int, end: int) -> int:
+def _acknowledged_between(sends: ScopeOperations, begin: int, end: int) -> int:
     """Count the sends that were acknowledged after `begin` and before `end`."""
     sorted_times = sends.done
     return int(np.searchsorted(sorted_times, end) - np.searchsorted(sorted_times, begin, side="right"))
 
 
-def _outage(all_sends: Scope, group: str, fault: Window, begin: int, end: int) -> GroupOutage:
+def _outage(all_sends: ScopeOperations, group: str, fault: Window, begin: int, end: int) -> GroupOutage:
     """Return the record of a group that acknowledged nothing from `begin` to `end`. Idle time does not count."""
     idle = all_sends.idle
     return GroupOutage(
         group=group,
-        seconds=round(idle.loaded_ns(begin, end) / 1e9, 3),
+        seconds=round(idle.non_idle_ns(begin, end) / 1e9, 3),
         acknowledged_by_others=_acknowledged_between(all_sends, begin, end),
         until_healed=fault.heal_seen and begin < fault.heal_begin < end and not idle.covers(fault.heal_begin),
         since_s=round(begin / 1e9, 3),
     )
 
 
-def _has_cluster_served(all_sends: Scope, begin: int, end: int, period: FaultPeriod, last_send: int) -> bool:
+def _has_cluster_served(all_sends: ScopeOperations, begin: int, end: int, period: FaultPeriod, last_send: int) -> bool:
     """Tell whether the cluster went on acknowledging sends while one group was silent from `begin` to `end`.
 
     It did if its own longest silence is below `CLUSTER_SHARE` of that time. Only the part up to the end of the fault's
@@ -97,4 +97,4 @@ def _has_cluster_served(all_sends: Scope, begin: int, end: int, period: FaultPer
     idle = all_sends.idle
     compared_until = min(end, max(period.end, idle.after_load(begin, SHORTEST_NS)))
     silent_from, silent_until = all_sends.longest_gap(begin, compared_until, last_send, is_cut=True)
-    return idle.loaded_ns(silent_from, silent_until) < CLUSTER_SHARE * idle.loaded_ns(begin, compared_until)
+    return idle.non_idle_ns(silent_from, silent_until) < CLUSTER_SHARE * idle.non_idle_ns(begin, compared_until)

@@ -79,8 +79,8 @@ def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> 
 
 def _decides_less(after: Facts, before: Facts) -> bool:
     """Tell whether `after` leaves more queues or sends undecided than `before`, or lacks one of its losses."""
-    queues_decided_before = np.flatnonzero(before.drain.decided)
-    if not after.drain.decided[queues_decided_before].all():
+    queues_decided_before = np.flatnonzero(before.drain.is_conclusive_by_queue)
+    if not after.drain.is_conclusive_by_queue[queues_decided_before].all():
         return True
     if len(after.lost.undecided) > len(before.lost.undecided):
         return True
@@ -94,8 +94,8 @@ def _with_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
     doubtful = missing[is_doubtful[missing]]
     return replace(
         lost,
-        lost=lost.lost[~is_doubtful[lost.lost]],
-        vanished=lost.vanished[~is_doubtful[lost.vanished]],
+        lost=lost.never_read_sends[~is_doubtful[lost.never_read_sends]],
+        vanished=lost.read_then_lost_sends[~is_doubtful[lost.read_then_lost_sends]],
         undecided=np.union1d(lost.undecided, doubtful),
         weak=lost.weak[~is_doubtful[lost.weak]],
         weak_undecided=np.union1d(lost.weak_undecided, lost.weak[is_doubtful[lost.weak]]),
@@ -104,13 +104,13 @@ def _with_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
 
 def _lost_rows(facts: Facts) -> Int:
     """Return the row numbers of the sends that are proven lost, whether or not they were read before."""
-    return np.concatenate([facts.lost.lost, facts.lost.vanished])
+    return np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
 
 
 def _serves(facts: Facts, group: str) -> bool:
     """Tell whether a replica group worked at the end of the run: it became ready, and each of its queues acknowledged
     the last message that the lab sends before the final read (the end marker)."""
-    queues = [name for name in facts.history.queues if split_queue(name)[1] == group]
+    queues = [name for name in facts.history.queues if split_queue(name).group == group]
     return bool(facts.drain.step(DrainRule.READY, (group,)) and facts.drain.step(DrainRule.END_MARKER, queues))
 
 
@@ -120,7 +120,7 @@ def _unaffected_by_restart(before: Facts, after: Facts, index: int) -> Mask:
     Either they were proven lost `before` it, or the last read before it missed them although the restart did not
     truncate their part of the log.
     """
-    was_read_before = before.logs.drained[after.history.sends.value]
+    was_read_before = before.logs.in_final_read_by_value[after.history.sends.value]
     is_unaffected: Mask = _not_truncated_by_restart(after, index) & ~was_read_before
     is_unaffected[_lost_rows(before)] = True
     is_unaffected[before.lost.weak] = True
@@ -132,8 +132,8 @@ def _not_truncated_by_restart(facts: Facts, index: int) -> Mask:
     message of their queue has survived it, or every replica still holds them."""
     sends = facts.history.sends
     is_kept = np.zeros(len(sends), dtype=bool)
-    is_acknowledged = facts.promised
-    is_in_final_read = facts.logs.drained[sends.value]
+    is_acknowledged = facts.is_acknowledged_by_send
+    is_in_final_read = facts.logs.in_final_read_by_value[sends.value]
     survives = is_acknowledged & (sends.invoked < index) & is_in_final_read
     for queue in np.unique(facts.send_queue[survives]).tolist():
         in_queue = facts.send_queue == queue

@@ -93,7 +93,7 @@ class IdleTime:
         """Return the time at which the load has run for `loaded_ns` since an instant, not counting idle time."""
         return max(instant, int(self.history_times(self.load_times(np.array([instant])) + loaded_ns)[0]))
 
-    def seconds(self, span: Span) -> float:
+    def non_idle_seconds(self, span: Span) -> float:
         """Return the length of a span without its idle time; infinite if it ends at NEVER."""
         return float("inf") if span[1] == NEVER else (span[1] - span[0] - self.idle_ns(*span)) / 1e9
 
@@ -118,7 +118,7 @@ class IdleTime:
         """Return how much of a span was idle."""
         return sum(max(0, min(end, until) - max(begin, since)) for since, until in self.spans)
 
-    def loaded_ns(self, begin: int, end: int) -> int:
+    def non_idle_ns(self, begin: int, end: int) -> int:
         """Return how much of a span was not idle."""
         return max(0, end - begin) - self.idle_ns(begin, end)
 
@@ -134,11 +134,15 @@ class IdleTime:
         `BRIEF_LOAD_NS`, and for less time than they were idle."""
         if end <= begin:
             return self.covers(begin)
-        return self.loaded_ns(begin, end) < min(BRIEF_LOAD_NS, self.idle_ns(begin, end))
+        return self.non_idle_ns(begin, end) < min(BRIEF_LOAD_NS, self.idle_ns(begin, end))
 
     def contains(self, fault: Window) -> bool:
         """Tell whether a fault was in effect only during idle time, so that no send can have met it."""
         return self.fills(fault.inject_end, fault.heal_begin)
+
+    # The names of earlier releases.
+    seconds = non_idle_seconds
+    loaded_ns = non_idle_ns
 
 
 def idle_time(history: History, span: Phases) -> IdleTime:
@@ -148,7 +152,7 @@ def idle_time(history: History, span: Phases) -> IdleTime:
     A step counts only if the history proves that it took effect. `span` has the beginning and the end of the load.
     """
     steps = idle_steps(history, span)
-    step_spans = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.injected.holds]
+    step_spans = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.is_injection_proven]
     first_step_begin = min((begin for begin, _ in step_spans), default=0)
     # If nothing was sent before the first idle step, the time up to that step is idle as well.
     begins_idle = first_step_begin <= _load_send_times(history).min(initial=NEVER)
@@ -160,7 +164,7 @@ def idle_time(history: History, span: Phases) -> IdleTime:
 def _load_send_times(history: History) -> Int:
     """Return when each send of the load began, without the end markers of the drain."""
     sends = history.sends
-    times: Int = history.events.time[sends.invoked[sends.sentinel == 0]]
+    times: Int = history.events.time[sends.invoked[sends.is_from_workload]]
     return times
 
 
@@ -186,5 +190,5 @@ def sends_during_idle_step(history: History, step: Window) -> Int:
     confirmed_at = min((time for time in step_event_times if time >= step.inject_end), default=step.inject_end)
     is_due_later = history.intended_times() > confirmed_at + UNDER_WAY_NS
     is_inside = is_due_later & (history.events.time[sends.invoked] < step.heal_begin)
-    invoked: Int = sends.invoked[is_inside & (sends.sentinel == 0)]
+    invoked: Int = sends.invoked[is_inside & sends.is_from_workload]
     return invoked

@@ -46,7 +46,7 @@ def leaderships(facts: Facts, group: str) -> list[Leadership]:
             open_periods[node] = len(periods)
             previous_poll = last_polled_at.get(node, 0)
             periods.append(Leadership(node, status.term or 0, first=status.time, last=status.time, after=previous_poll))
-        last_polled_at[node] = status.asked
+        last_polled_at[node] = status.asked_at
     return periods
 
 

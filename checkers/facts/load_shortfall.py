@@ -23,9 +23,9 @@ MIN_CALM_S: Final = 3
 SILENT_SHARE: Final = 0.02
 """So many sends that wait for their timeout can hold the clients back."""
 
-QUICK: Final = 0.1
+QUICK_TIMEOUT_SHARE: Final = 0.1
 FEW_ANSWERS: Final = 10
-"""Answers are slow if there are at least FEW_ANSWERS, and their median is above the share QUICK of the timeout."""
+"""Answers are slow if there are at least FEW_ANSWERS, and their median is above QUICK_TIMEOUT_SHARE of the timeout."""
 
 SECOND: Final = 1_000_000_000
 
@@ -88,7 +88,7 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     managed = _rate_in_whole_seconds(start_times, load_begin, measured_until)
     if managed is None or managed >= MIN_SHARE * requested or _were_clients_blocked_by_timeouts(facts, measured_until):
         return None
-    has_calls = history.meta.traits.model is not None
+    has_calls = not history.meta.traits.sends_messages
     if has_calls and _are_calls_on_time(history, requested, measured_until):
         return None
     bottleneck = _bottleneck(facts, load_begin + SECOND, measured_until - SECOND)
@@ -123,10 +123,10 @@ def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
 
 def _start_times(history: History) -> Int:
     """Return when each operation of the schedule began: the sends, the rollbacks, and the reads of the senders."""
-    if history.meta.traits.model is not None:
+    if not history.meta.traits.sends_messages:
         return _call_start_times(history)
     events = history.events
-    send_events = history.sends.invoked[history.sends.sentinel == 0]
+    send_events = history.sends.invoked[history.sends.is_from_workload]
     if history.meta.traits.senders_read:
         thread_of_event = events.process % history.meta.threads if history.meta.threads else events.process
         is_of_sender = (events.process >= 0) & np.isin(thread_of_event, thread_of_event[send_events])
@@ -151,7 +151,7 @@ def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
     if not cpu.client_demands:
         return None
     if max(cpu.client_demands) < BUSY:  # the clients mostly waited for answers
-        return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.model is None else Bottleneck.CALL_LATENCY
+        return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.sends_messages else Bottleneck.CALL_LATENCY
     if max(cpu.clients, cpu.servers) < BUSY:  # the clients wanted CPU time, and other programs got it
         return Bottleneck.MACHINE
     are_clients_saturated = cpu.clients >= BUSY * len(cpu.client_demands)
@@ -193,6 +193,8 @@ def _were_clients_blocked_by_timeouts(facts: Facts, until: int) -> bool:
     answered = history.events.time[sends.returned]
     is_early = (begun < until) & (sends.returned >= 0)
     latencies = (answered - begun)[is_early & (sends.type == OK) & (answered < until)]
-    is_quick = len(latencies) < FEW_ANSWERS or np.median(latencies) < QUICK * history.meta.operation_timeout_ns
+    is_quick = (
+        len(latencies) < FEW_ANSWERS or np.median(latencies) < QUICK_TIMEOUT_SHARE * history.meta.operation_timeout_ns
+    )
     unanswered_count = np.count_nonzero(is_early & (sends.type == INFO))
     return bool(is_quick and unanswered_count > SILENT_SHARE * np.count_nonzero(is_early))

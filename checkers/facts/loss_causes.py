@@ -137,8 +137,8 @@ def _term_starts(facts: Facts) -> dict[str, list[_TermStart]]:
 
 def _term_start(term: Term) -> _TermStart:
     """Return the interval in which a term began. Its lower end is -1 if that is not known."""
-    certainly_led_at = [instant for instant in (term.served, term.first) if instant is not None]
-    earliest = -1 if term.begun is None else term.begun
+    certainly_led_at = [instant for instant in (term.first_served_at, term.first_led_at) if instant is not None]
+    earliest = -1 if term.may_have_led_from is None else term.may_have_led_from
     return _TermStart(term.group, term.number, earliest, min(certainly_led_at, default=earliest))
 
 
@@ -146,7 +146,7 @@ def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
     """Return for each group its terms, each with the time of its first acknowledgement."""
     sends = facts.history.sends
     time = facts.history.events.time
-    is_acknowledged = facts.promised | facts.weak
+    is_acknowledged = facts.is_acknowledged_by_send | facts.weak
     rows = np.flatnonzero(is_acknowledged & (facts.send_term >= 0) & (facts.send_queue >= 0))
     acknowledged_at = time[sends.returned[rows]]
     starts: dict[str, dict[int, int]] = {}

@@ -31,20 +31,20 @@ class PollSchedule:
     """The polls of one node: when each was sent, when it was over, and the usual pause until the next one, in
     nanoseconds."""
 
-    asked: Int
+    asked_at: Int
     over: Int
     pause: int
 
     def missed(self, span: Span) -> bool:
         """Tell whether a poll was due in this span and was sent only after it."""
         begin, end = span
-        next_poll = int(np.searchsorted(self.asked, begin, side="right"))
-        if not 0 < next_poll < len(self.asked):
+        next_poll = int(np.searchsorted(self.asked_at, begin, side="right"))
+        if not 0 < next_poll < len(self.asked_at):
             return False
         due = int(self.over[next_poll - 1]) + self.pause
         tolerance = MIN_PAUSE_NS // 2  # processes do not all stop at the same instant
         was_due = begin - tolerance <= due <= end - tolerance
-        return was_due and bool(self.asked[next_poll] >= end)
+        return was_due and bool(self.asked_at[next_poll] >= end)
 
 
 def machine_pauses(facts: Facts) -> tuple[Span, ...]:
@@ -54,14 +54,14 @@ def machine_pauses(facts: Facts) -> tuple[Span, ...]:
         return ()
     observed = facts.observed
     name_server_polls = _poll_schedules(
-        (f"{answer.ns} {answer.source}", answer.asked, answer.time) for answer in observed.routes
+        (f"{answer.name_server} {answer.source}", answer.asked_at, answer.time) for answer in observed.routes
     )
     broker_polls = _poll_schedules(
-        (answer.node, answer.asked, answer.time) for answer in (*observed.statuses, *observed.appointed)
+        (answer.node, answer.asked_at, answer.time) for answer in (*observed.statuses, *observed.appointed)
     )
     if not name_server_polls and not broker_polls:
         return ()
-    poll_times = [polls.asked for polls in (*name_server_polls, *broker_polls)]
+    poll_times = [polls.asked_at for polls in (*name_server_polls, *broker_polls)]
     silences = _silences([facts.history.events.time, *poll_times])
     return tuple(span for span in silences if _lab_was_late(name_server_polls, broker_polls, span))
 

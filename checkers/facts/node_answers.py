@@ -12,7 +12,7 @@ import numpy as np
 from checkers.facts.observations import Observed, Status
 from checkers.history.columns import HANDLE, MODE_SUBSCRIBE, OK, History, Int
 
-_REQUEST_TIME: Final = attrgetter("asked")
+_REQUEST_TIME: Final = attrgetter("asked_at")
 
 
 class NodeAnswers:

@@ -62,6 +62,11 @@ class Status:
         """Tell whether the node reported itself as the leader of a term."""
         return self.answered and self.role == "leader" and self.term is not None
 
+    @property
+    def asked_at(self) -> int:
+        """When the question was sent."""
+        return self.asked
+
 
 @dataclass(frozen=True, slots=True)
 class ElectionEvent:
@@ -120,6 +125,16 @@ class Route:
     answered: bool
     topic: str
     groups: Mapping[str, Listing]
+
+    @property
+    def name_server(self) -> str:
+        """The name server that was asked."""
+        return self.ns
+
+    @property
+    def asked_at(self) -> int:
+        """When the question was sent."""
+        return self.asked
 
 
 @dataclass(frozen=True, slots=True)

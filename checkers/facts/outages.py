@@ -52,15 +52,15 @@ from checkers.facts.send_answers import PROMISED, WEAKER
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import NEVER, Int, Mask
 
-HOLD_NS: Final = 5_000_000_000
+STABLE_SERVICE_NS: Final = 5_000_000_000
 """The service is back once no operation fails for this long."""
 
-WAIT_NS: Final = 500_000_000
+MIN_OUTAGE_NS: Final = 500_000_000
 """A send that waits this long while nothing is acknowledged shows an outage, even if it succeeds in the end."""
 
 
 @dataclass(frozen=True, eq=False)
-class Scope:
+class ScopeOperations:
     """The operations of one scope, such as the sends to a queue, in any order. `answer` has the kind of each answer
     (`send_answers.py`). `may_wait` is set for reads, which wait for messages without an outage. `is_complete` is set if
     the operations show all need for the service, so that there is no outage while none is under way. `due` has
@@ -135,22 +135,32 @@ class Scope:
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """A time in which the service was down: during `certain` at least, and during `possible` at most, which ends at
-    NEVER if nothing succeeded afterwards. `noticed` is when the first operation showed it."""
+    """A time in which the service was down: during `certain_span` at least, and during `possible_span` at most, which
+    ends at NEVER if nothing succeeded afterwards. `noticed` is when the first operation showed it."""
 
-    certain: Span
-    possible: Span
+    certain_span: Span
+    possible_span: Span
     noticed: int
 
     @property
     def certain_begin(self) -> int:
         """From when on the service was certainly down."""
-        return self.certain[0]
+        return self.certain_span[0]
 
     @property
     def certain_end(self) -> int:
         """Until when the service was certainly down."""
-        return self.certain[1]
+        return self.certain_span[1]
+
+    @property
+    def possible_begin(self) -> int:
+        """From when on the service may have been down."""
+        return self.possible_span[0]
+
+    @property
+    def possible_end(self) -> int:
+        """Until when the service may have been down."""
+        return self.possible_span[1]
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,7 +179,7 @@ def disruptions(windows: Sequence[Window]) -> list[Window]:
 
 def _fault_end(window: Window) -> int:
     """Return until when a fault lasts. One that nothing heals lasts until it can have been noticed."""
-    return window.inject_end + WAIT_NS if window.permanent and not window.heal_seen else window.heal_end
+    return window.inject_end + MIN_OUTAGE_NS if window.permanent and not window.heal_seen else window.heal_end
 
 
 def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]:
@@ -189,7 +199,7 @@ def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]
     return periods
 
 
-def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]:
+def outages(scope: ScopeOperations, windows: Sequence[Window], load: Span) -> list[Outage]:
     """Return the outages that some operations (`scope`) show, in the order of time.
 
     If a fault came between the last success and the first unserved operation, the outage counts from that fault. `load`
@@ -203,15 +213,15 @@ def outages(scope: Scope, windows: Sequence[Window], load: Span) -> list[Outage]
 
 
 def _backdated_to_faults(
-    observed: Iterator[Outage], scope: Scope, faults: Sequence[Window], injection_times: Int
+    observed: Iterator[Outage], scope: ScopeOperations, faults: Sequence[Window], injection_times: Int
 ) -> list[Outage]:
     """Return the outages, each counted from the faults that were injected between the last success before it and its
     first failed or waiting operation. An outage without such a fault is unchanged."""
     end_of_faults_before = list(accumulate(map(_fault_end, faults), max, initial=-1))  # by the index of a fault
     backdated = []
     for outage in observed:
-        last_success, _ = outage.possible
-        first_failure, _ = outage.certain
+        last_success, _ = outage.possible_span
+        first_failure, _ = outage.certain_span
         first, stop = np.searchsorted(injection_times, [last_success, first_failure + 1]).tolist()
         causes = [fault for fault in faults[first:stop] if fault.id not in scope.harmless]
         if causes:
@@ -233,12 +243,12 @@ class _Unserved:
     gap_end: Int
 
 
-def _unserved_operations(scope: Scope, faults: Sequence[Window], injections: Int, load: Span) -> _Unserved:
-    """Return the operations that show an outage: they failed, or waited for `WAIT_NS` while nothing succeeded."""
+def _unserved_operations(scope: ScopeOperations, faults: Sequence[Window], injections: Int, load: Span) -> _Unserved:
+    """Return the operations that show an outage: they failed, or waited for `MIN_OUTAGE_NS` while nothing succeeded."""
     load_begin, load_end = load
     previous_success, next_success = _surrounding_successes(scope, load_begin)
     wait_end = np.minimum(np.minimum(scope.end, next_success), load_end)
-    waited = (wait_end - scope.begin >= WAIT_NS) & (not scope.may_wait)
+    waited = (wait_end - scope.begin >= MIN_OUTAGE_NS) & (not scope.may_wait)
 
     # A fault or the end of the load may fail an operation that began while the service was there.
     is_interrupted = (scope.end > load_end) | _any_within(injections, scope.begin, scope.end)
@@ -256,7 +266,7 @@ def _unserved_operations(scope: Scope, faults: Sequence[Window], injections: Int
     )
 
 
-def _surrounding_successes(scope: Scope, load_begin: int) -> tuple[Int, Int]:
+def _surrounding_successes(scope: ScopeOperations, load_begin: int) -> tuple[Int, Int]:
     """Return for each operation the time of the last success before it began, and that of the next success. Without
     one, these are the beginning of the load and NEVER."""
     first_instant = min(load_begin, int(scope.begin.min(initial=NEVER)))
@@ -271,7 +281,7 @@ def _observed_outages(unserved: _Unserved, injections: Int) -> Iterator[Outage]:
     if not len(unserved.begin):
         return
     start_rows = _outage_start_rows(unserved.begin, unserved.gap, unserved.failed, unserved.gap_end, injections)
-    evident_at = np.where(unserved.failed, unserved.begin, unserved.begin + WAIT_NS)
+    evident_at = np.where(unserved.failed, unserved.begin, unserved.begin + MIN_OUTAGE_NS)
     # Each `reduceat` gives one value for each outage, from the rows of its operations.
     certain_ends = np.maximum.reduceat(unserved.until, start_rows).tolist()
     possible_ends = np.maximum.reduceat(unserved.gap_end, start_rows).tolist()
@@ -282,11 +292,13 @@ def _observed_outages(unserved: _Unserved, injections: Int) -> Iterator[Outage]:
         yield Outage(certain, possible, noticed[number])
 
 
-def _counted_from_faults(outage: Outage, scope: Scope, causes: Sequence[Window], *, are_only_causes: bool) -> Outage:
+def _counted_from_faults(
+    outage: Outage, scope: ScopeOperations, causes: Sequence[Window], *, are_only_causes: bool
+) -> Outage:
     """Move the beginning of an outage to its `causes`: the faults between the last success and the first unserved
     operation. With `are_only_causes` no earlier fault was active, so the outage cannot have begun before them."""
-    certain_begin, certain_end = outage.certain
-    possible_begin, possible_end = outage.possible
+    certain_begin, certain_end = outage.certain_span
+    possible_begin, possible_end = outage.possible_span
     if not scope.is_complete:  # the operations only sample the service, which was down before one of them showed it
         first_load_after_faults = scope.idle.next_load(causes[-1].inject_end)
         certain_begin = min(certain_begin, first_load_after_faults)
@@ -295,7 +307,7 @@ def _counted_from_faults(outage: Outage, scope: Scope, causes: Sequence[Window],
     return Outage((certain_begin, certain_end), (possible_begin, possible_end), outage.noticed)
 
 
-def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
+def _without_risk_windows(scope: ScopeOperations, faults: Sequence[Window]) -> ScopeOperations:
     """Return the operations without the delays that the lab caused by blocking replication or fsync before a fault.
 
     A delayed operation begins at the end of the blocking, and is dropped if it failed before. One that had already
@@ -307,7 +319,7 @@ def _without_risk_windows(scope: Scope, faults: Sequence[Window]) -> Scope:
     begin = scope.begin.copy()
     is_kept = np.ones(len(scope), dtype=bool)
     for blocked_from, blocked_until in spans:
-        is_delayed = (begin > blocked_from - WAIT_NS) & (begin < blocked_until) & (scope.end > blocked_from)
+        is_delayed = (begin > blocked_from - MIN_OUTAGE_NS) & (begin < blocked_until) & (scope.end > blocked_from)
         begin[is_delayed] = np.minimum(scope.end[is_delayed], blocked_until)
         failed_while_blocked = is_delayed & ~scope.good & (scope.end <= blocked_until)
         is_kept &= ~failed_while_blocked
@@ -326,7 +338,7 @@ def _blocked_spans(faults: Sequence[Window]) -> list[Span]:
     return spans
 
 
-def _is_lone_final_failure(scope: Scope, faults: Sequence[Window]) -> Mask:
+def _is_lone_final_failure(scope: ScopeOperations, faults: Sequence[Window]) -> Mask:
     """Mark the last operation if it is the only one after the last success, and all faults were over by that success.
 
     Its failure is no outage, since no other operation shows whether the service was down.
@@ -341,7 +353,7 @@ def _is_lone_final_failure(scope: Scope, faults: Sequence[Window]) -> Mask:
     return is_after_last_success if _is_one_operation(scope, is_after_last_success) else nothing
 
 
-def _is_one_operation(scope: Scope, marked: Mask) -> bool:
+def _is_one_operation(scope: ScopeOperations, marked: Mask) -> bool:
     """Tell whether the marked rows are one operation. The sends of a transaction or batch count as one, and are
     recognised by their common scheduled time (`due`, which is -1 if unknown)."""
     if np.count_nonzero(marked) == 1:
@@ -361,14 +373,15 @@ def _any_within(instants: Int, after: Int, until: Int) -> Mask:
 def _outage_start_rows(begin: Int, gap: Int, failed: Mask, gap_end: Int, injections: Int) -> Int:
     """Return the index of the first operation of each outage, given the failed or waiting operations in time order.
 
-    Each `gap` between two successes is a new outage, unless failures resume within `HOLD_NS` and without a new fault.
+    Each `gap` between two successes is a new outage, unless failures resume within `STABLE_SERVICE_NS` and without a
+    new fault.
     """
     failed_rows = np.flatnonzero(failed)
     failure = failed_rows[:-1]
     next_failure = failed_rows[1:]
     recovered_at = gap_end[failure]
     has_new_fault = _any_within(injections, recovered_at - 1, begin[next_failure])
-    is_relapse = (begin[next_failure] - recovered_at < HOLD_NS) & ~has_new_fault
+    is_relapse = (begin[next_failure] - recovered_at < STABLE_SERVICE_NS) & ~has_new_fault
     continues_outage = _mask_of_ranges(failure[is_relapse] + 1, next_failure[is_relapse] + 1, len(begin))
     begins_gap = np.diff(gap, prepend=-1) > 0
     return np.flatnonzero(begins_gap & ~continues_outage)

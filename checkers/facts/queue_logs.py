@@ -69,6 +69,61 @@ class QueueLogs:
         low, high = np.searchsorted(self.queue, [queue, queue + 1])
         return int(low), int(high)
 
+    @property
+    def row_by_entry(self) -> Int:
+        """For each row of `Entries`, its row in these logs, or -1."""
+        return self.entry_row
+
+    @property
+    def row_by_send(self) -> Int:
+        """For each row of `Sends`, its row in these logs, or -1."""
+        return self.send_row
+
+    @property
+    def send_by_value(self) -> npt.NDArray[np.int32]:
+        """For each value number, its row in `Sends`."""
+        return self.sender
+
+    @property
+    def in_final_read_by_value(self) -> Mask:
+        """For each value number, whether the final read returned it."""
+        return self.drained
+
+    @property
+    def in_final_read_by_row(self) -> Mask:
+        """For each row, whether the final read returned it."""
+        return self.in_drain
+
+    @property
+    def was_read_by_value(self) -> Mask:
+        """For each value number, whether any read returned it."""
+        return self.seen
+
+    @property
+    def is_acknowledged_by_value(self) -> Mask:
+        """For each value number, whether the answer to its send promises that it is kept, as SEND_OK does."""
+        return self.promised
+
+    @property
+    def is_acknowledged_by_row(self) -> Mask:
+        """For each row, whether an acknowledgement promised this offset to this value."""
+        return self.holds_promise
+
+    @property
+    def keeps_offset_by_row(self) -> Mask:
+        """For each row, whether it proves an order: no truncation or abort may rightly have taken its offset."""
+        return self.settled
+
+    @property
+    def holds_duplicates_by_queue(self) -> Mask:
+        """For each queue number, whether its topic holds duplicates of other messages."""
+        return self.alias
+
+    @property
+    def may_be_truncated_by_queue(self) -> Mask:
+        """For each queue number, whether its end may rightly have moved back."""
+        return self.rewound
+
 
 def _differs_from_previous(*columns: Int) -> Mask:
     """Mark the first row, and each row that differs from the row before it in one of the columns."""
@@ -105,7 +160,7 @@ def _rewound(history: History, faults: tuple[Window, ...], is_acknowledged: Mask
     The evidence for that depends on the system. `is_acknowledged` is a mask of the sends.
     """
     meta = history.meta
-    queue_groups = [split_queue(name)[1] for name in history.queues]
+    queue_groups = [split_queue(name).group for name in history.queues]
     if meta.abilities.reads_committed:
         # What is read or acknowledged is committed there; only the loss of too many disks can take it back.
         rewound_groups = {name for name in meta.groups if _quorum_lost(history, faults, name)}
@@ -153,7 +208,7 @@ def _reported_leaders(history: History, group: str) -> set[str]:
 def _masters(history: History, name: str) -> set[str]:
     """Return the nodes that have acknowledged sends to a group; an empty set if one of them is not known."""
     sends = history.sends
-    is_queue_of_group = [split_queue(queue)[1] == name for queue in history.queues]
+    is_queue_of_group = [split_queue(queue).group == name for queue in history.queues]
     is_to_group = np.array([*is_queue_of_group, False])[sends.queue]  # the last element is for the queue -1
     node_numbers = np.unique(sends.node[(sends.type == OK) & is_to_group])
     masters = set()
@@ -203,7 +258,7 @@ def _last_disk_losses(history: History, faults: tuple[Window, ...]) -> Int:
     """Return for each queue when a fault last destroyed records on a node of its group; -1 if none did."""
     last_loss_by_queue = np.full(len(history.queues), -1, dtype=np.int64)
     for number, name in enumerate(history.queues):
-        group_name = split_queue(name)[1]
+        group_name = split_queue(name).group
         group = history.meta.groups.get(group_name)
         if group is not None:
             members = {*group.nodes, *group.electors}
@@ -299,7 +354,7 @@ def _promised_rows(history: History, rows: _Rows, in_drain: Mask, promised: Mask
     """
     is_acknowledged = (rows.value >= 0) & promised[rows.value]
     must_stay: Mask = is_acknowledged & ~_left_by_other_attempts(history, rows)
-    if history.meta.brokers_store_copies:
+    if history.meta.brokers_enqueue_later:
         # If the answer names no offset, a new leader may release the message at another one.
         sends = history.sends
         was_given_offset = _mask_at(sends.value[sends.offset >= 0], len(history.values))
@@ -344,7 +399,7 @@ def queue_logs(
     entry_queue = history.reads.queue[entries.read].astype(np.int64)
     rows = _reported_rows(history, entry_queue, is_copy_queue)
 
-    is_final_entry = drain.final[entries.read]
+    is_final_entry = drain.is_final_by_read[entries.read]
     is_drained_value = _drained_values(history, is_final_entry, entry_queue, is_copy_queue)
     is_drained_row = _mask_at(rows.of_entry[is_final_entry], len(rows))
 

@@ -23,7 +23,7 @@ def registered_at(facts: Facts, node: str, started: int, ready: int) -> int:
     if not facts.answers.statuses(node, started, ready + 1):
         return ready
     timer_deadline = ready + round(meta.routing.up_s * 1e9)
-    listing_times = (route.time for route in routes if route.asked > started and _lists_node(route, node))
+    listing_times = (route.time for route in routes if route.asked_at > started and _lists_node(route, node))
     first_listed = next(listing_times, timer_deadline)
     return max(ready, min(first_listed, timer_deadline))
 

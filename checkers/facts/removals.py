@@ -9,7 +9,7 @@ from typing import Final
 import numpy as np
 
 from checkers.facts.client_absences import hits_only_clients
-from checkers.facts.commands import ALL, ONSET_NS, recorded_command, removing_commands
+from checkers.facts.commands import ALL, MAX_EFFECT_DELAY_NS, recorded_command, removing_commands
 from checkers.facts.deliveries_under_way import hits_consumer
 from checkers.facts.fault_windows import Window
 from checkers.facts.rivals import end_of
@@ -17,7 +17,7 @@ from checkers.facts.sightings import Sightings
 from checkers.facts.stored_messages import StoredMessages
 from checkers.history.columns import NEVER, Int, Mask
 
-LAUNCH_NS: Final = 10_000
+MIN_PROGRAM_START_NS: Final = 10_000
 """No program acts sooner after its start. With a coarse clock, the extents before a command are recorded that late."""
 OVERTAKING_NS: Final = 1_000_000_000
 """For so long before a command, a reader may get a message while an older one is still on its way to another."""
@@ -72,7 +72,7 @@ class QueueRemovals:
             is_newly_removable = is_removable & (self.allowed_from == NEVER)
             self.allowed_from[is_newly_removable] = command.inject_begin
             survived_earlier_commands = self._was_present_after_command()
-            began_before_gone = command.inject_begin + LAUNCH_NS <= sightings.gone_by
+            began_before_gone = command.inject_begin + MIN_PROGRAM_START_NS <= sightings.gone_by
             is_suspect = is_removable & survived_earlier_commands & began_before_gone
             self._suspect_number[is_suspect] = number
             self._suspect_end[is_suspect] = command.inject_end
@@ -81,7 +81,7 @@ class QueueRemovals:
         """Mark the missing messages that an operator's command may have deleted: no client skipped them before it, and
         nothing points to another cause. `expired` marks those that a retention limit explains."""
         queue = self._queue
-        is_missing = ~queue.logs.drained[queue.values]
+        is_missing = ~queue.logs.in_final_read_by_value[queue.values]
         skipped_at = queue.missed_by_readers()
         if queue.history.meta.claims.consuming_removes:  # such a queue delivers the oldest message first
             skipped_at = np.minimum(skipped_at, queue.skipped_by_consumers())
@@ -106,9 +106,9 @@ class QueueRemovals:
     def uncounted_before(self) -> Mask:
         """Mark the messages that may have been lost before the first deleting command began, since the queue's message
         count was already too low."""
-        count_too_low_at = self._sightings.uncounted_by
+        count_too_low_at = self._sightings.count_fell_at
         first_command_begin = min(command.inject_begin for command in self._commands)
-        return count_too_low_at < first_command_begin + LAUNCH_NS
+        return count_too_low_at < first_command_begin + MIN_PROGRAM_START_NS
 
     def rivals(self) -> Iterator[tuple[Window, Mask]]:
         """Yield each fault or command with a mask of the messages that it may have lost, so that their absence cannot
@@ -116,11 +116,11 @@ class QueueRemovals:
         queue = self._queue
         for step in queue.windows:
             began_before_gone = step.inject_begin <= self._sightings.gone_by
-            was_exposed = began_before_gone & (queue.sent <= end_of(step) + ONSET_NS)
+            was_exposed = began_before_gone & (queue.sent <= end_of(step) + MAX_EFFECT_DELAY_NS)
             if hits_only_clients(queue.history, step):
                 yield step, was_exposed & self._may_have_been_dropped(step)
             elif queue.is_hit_by(step):
-                survived_step = self._sightings.intact_until >= end_of(step)
+                survived_step = self._sightings.known_present_until >= end_of(step)
                 is_ruled_out = survived_step | self._left_during_command(step)
                 is_allowed = removable_by(queue, step) | self._is_interrupted_by(step)
                 yield step, was_exposed & ~is_ruled_out & ~is_allowed
@@ -140,7 +140,7 @@ class QueueRemovals:
 
     def _was_present_after_command(self) -> Mask:
         """Mark the messages that were still there after the command suspected of deleting them, or have no suspect."""
-        return self._sightings.intact_until >= self._suspect_end
+        return self._sightings.known_present_until >= self._suspect_end
 
     def _is_counted_behind_survivor(self) -> Mask:
         """Mark the messages that are newer than one which the final read found. Nothing is marked unless a snapshot of
@@ -162,9 +162,9 @@ class QueueRemovals:
         They must have vanished between two close snapshots of the queue. Meanwhile `step` was a fault that neither
         began nor ended, or another command that was asleep.
         """
-        last_seen = self._sightings.intact_until
+        last_seen = self._sightings.known_present_until
         gone_by = self._sightings.gone_by
-        vanished_at_command = ~self._was_present_after_command() & (gone_by <= last_seen + ONSET_NS)
+        vanished_at_command = ~self._was_present_after_command() & (gone_by <= last_seen + MAX_EFFECT_DELAY_NS)
         if step.is_command:
             return vanished_at_command & self._sightings.left_during_sleep_of(step)
         was_fault_unchanged = (step.inject_end <= last_seen) & (gone_by <= step.heal_begin)
@@ -190,7 +190,7 @@ def rivals_of_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> I
             continue
         if not _was_inspected_after(queue, sightings, step):
             was_in_queue = (queue.sent <= step.inject_end) & (step.inject_begin < due)
-            was_seen_afterwards = sightings.intact_until >= end_of(step)
+            was_seen_afterwards = sightings.known_present_until >= end_of(step)
             yield step, was_in_queue & ~was_seen_afterwards & ~removable_by(queue, step)
 
 
@@ -202,11 +202,11 @@ def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Wind
     oldest.
     """
     predates_step = queue.answered <= step.inject_begin
-    old_message_last_seen = int(sightings.intact_until[predates_step].max(initial=-1))
+    old_message_last_seen = int(sightings.known_present_until[predates_step].max(initial=-1))
     step_end = end_of(step)
-    snapshot_deadline = max(step_end + ONSET_NS, old_message_last_seen)
+    snapshot_deadline = max(step_end + MAX_EFFECT_DELAY_NS, old_message_last_seen)
     if any(step_end <= snapshot.t_asked <= snapshot_deadline for snapshot in sightings.extents):
         return True
-    is_in_final_read = queue.logs.drained[queue.values[predates_step]]
+    is_in_final_read = queue.logs.in_final_read_by_value[queue.values[predates_step]]
     was_old_message_read = old_message_last_seen >= step.inject_end or bool(is_in_final_read.any())
     return was_old_message_read and not step.is_command

@@ -77,7 +77,7 @@ class Retention:
         last_seen_by_queue = []
         for queue_values, sightings in self.sightings:
             is_wanted = np.isin(queue_values, wanted)
-            last_seen_by_queue.append(sightings.intact_until[is_wanted].max(initial=-1))
+            last_seen_by_queue.append(sightings.known_present_until[is_wanted].max(initial=-1))
         return int(max(last_seen_by_queue, default=-1))
 
     def beyond_limits(self, values: Int) -> Mask:
@@ -142,7 +142,10 @@ def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, 
     may_delete = history.meta.claims.limits or removing_commands(windows)
     if not may_delete or history.meta.traits.from_programs:  # a test's topic is read whole or not at all
         return []
-    queues = [_Queue(history, windows, drain, logs, number) for number in np.flatnonzero(~logs.alias).tolist()]
+    queues = [
+        _Queue(history, windows, drain, logs, number)
+        for number in np.flatnonzero(~logs.holds_duplicates_by_queue).tolist()
+    ]
     return [queue for queue in queues if len(queue.values)]
 
 
@@ -201,8 +204,8 @@ def _times_at(times: Int, indices: Int) -> Int:
 class _Expiry:
     """From when on some limit certainly allows the removal of each message of a queue, and from when on one may."""
 
-    certain: Int
-    possible: Int
+    certainly_at: Int
+    possibly_at: Int
     possible_by_limit: Int  # with a row for each limit
 
 
@@ -213,14 +216,14 @@ class _Queue(StoredMessages):
         """Record in `result` when retention limits may delete each message of this queue, and which ones they did."""
         expiry = self._record_expiry(result)
         run_end = self.history.events.time[-1]
-        if expiry.possible.min() > run_end:
+        if expiry.possibly_at.min() > run_end:
             return
         final_reads = self._complete_final_reads()
         if len(final_reads):
             self._judge_missing(result, sightings, final_reads, expiry)
         else:  # the replicas may still show what is missing
-            is_missing = ~self.logs.drained[self.values]
-            result.doubtful[self.values] = is_missing & (expiry.possible <= run_end)
+            is_missing = ~self.logs.in_final_read_by_value[self.values]
+            result.doubtful[self.values] = is_missing & (expiry.possibly_at <= run_end)
 
     def _record_expiry(self, result: Retention) -> _Expiry:
         """Return when each message certainly and possibly expires under the first retention limit that it reaches.
@@ -239,7 +242,7 @@ class _Queue(StoredMessages):
         """Return the rows of the successful reads of this whole queue at the end of the run."""
         reads = self.history.reads
         is_complete = (reads.complete == 1) & (reads.type == OK)
-        return np.flatnonzero(self.drain.final & (reads.queue == self.number) & is_complete)
+        return np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.number) & is_complete)
 
     def _judge_missing(self, result: Retention, sightings: Sightings, final_reads: Int, expiry: _Expiry) -> None:
         """Record which messages that the last read lacks were deleted by a retention limit, and which may have been.
@@ -270,8 +273,9 @@ class _Queue(StoredMessages):
         """Return for each message by when it was gone, provided that the last of the final reads lacks it: the end of
         that read if an earlier one still found the message, and otherwise the end of the first."""
         read_ends = self.history.events.time[self.history.reads.returned[final_reads]]
-        was_found = self.logs.drained[self.values]
-        return np.where(was_found, read_ends.max(), read_ends.min())
+        was_found = self.logs.in_final_read_by_value[self.values]
+        gone_by: Int = np.where(was_found, read_ends.max(), read_ends.min())
+        return gone_by
 
     def _expired_before_gone(self, sightings: Sightings, expiry: _Expiry, gone_ns: Int) -> tuple[Mask, Mask]:
         """Mark the messages that had certainly expired by the time they were gone, and those that possibly had.
@@ -283,8 +287,8 @@ class _Queue(StoredMessages):
         gone_ns = np.minimum(gone_ns, self.missed_by_readers())
         gone_ns = np.where(sightings.gone_by < earliest_expiry, sightings.gone_by, gone_ns)
         first_command = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
-        count_fell_early = sightings.uncounted_by < np.minimum(earliest_expiry, first_command)
-        return (expiry.certain <= gone_ns) & ~count_fell_early, expiry.possible <= gone_ns
+        count_fell_early = sightings.count_fell_at < np.minimum(earliest_expiry, first_command)
+        return (expiry.certainly_at <= gone_ns) & ~count_fell_early, expiry.possibly_at <= gone_ns
 
     def _is_in_last_read(self, read_rows: Int) -> Mask:
         """Mark the messages that were returned by the one of these reads that ended last."""
@@ -302,12 +306,12 @@ class _Queue(StoredMessages):
         """
         is_received = self.received < NEVER
         is_removed_unread = removed & ~is_received
-        too_late = is_removed_unread & (expiry.certain <= overtaken_ns)
+        too_late = is_removed_unread & (expiry.certainly_at <= overtaken_ns)
         is_unclear = is_removed_unread & ~too_late
-        result.perhaps_too_late[self.values] = is_unclear & (expiry.possible <= overtaken_ns)
+        result.perhaps_too_late[self.values] = is_unclear & (expiry.possibly_at <= overtaken_ns)
         redelivers_after_faults = not self.history.meta.claims.to_acknowledge_late
         if redelivers_after_faults:
-            expired_before_redelivery = expiry.possible <= np.maximum(overtaken_ns, self._redelivered_by())
+            expired_before_redelivery = expiry.possibly_at <= np.maximum(overtaken_ns, self._redelivered_by())
             too_late |= is_received & ((removed & expired_before_redelivery) | requeued)
             result.perhaps_too_late[self.values[is_unclear]] |= self._in_delivery_during_fault(self.rows[is_unclear])
         result.too_late[self.values] = too_late
@@ -359,7 +363,7 @@ class _Queue(StoredMessages):
         filled_at = self._fill_times(rank, len(positions))
         certain = _times_at(filled_at, rank + max_messages)
         rank_if_unknown_stored = rank + max(0, max_messages - self.unknown_sends)
-        if self.logs.rewound[self.number]:  # positions may be of two logs, so times count too
+        if self.logs.may_be_truncated_by_queue[self.number]:  # positions may be of two logs, so times count too
             _, possible_by_time = self._displaced_by_time(max_messages)
             return certain, np.minimum(_times_at(filled_at, rank_if_unknown_stored), possible_by_time)
         needed_position = self.place + max_messages  # each unknown message needs a free position
@@ -383,7 +387,7 @@ class _Queue(StoredMessages):
         if not self.has_positions:
             return np.zeros(len(self.values), dtype=bool)
         _, offset_rank = np.unique(logs.offset[rows], return_inverse=True)
-        is_promised = logs.holds_promise[rows]
+        is_promised = logs.is_acknowledged_by_row[rows]
         messages_at_offset = np.bincount(offset_rank)[offset_rank]
         other_promises_at_offset = np.bincount(offset_rank, weights=is_promised)[offset_rank] - is_promised
         is_shared_and_unread = (messages_at_offset > 1) & ~logs.observed[rows]

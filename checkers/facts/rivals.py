@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from checkers.facts.commands import ONSET_NS
+from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.fault_windows import Window
 
 
@@ -23,4 +23,4 @@ def faults_during(steps: Iterable[Window], begin: int, end: int) -> list[Window]
 
 def faults_in_reach(steps: Iterable[Window], begin: int, end: int) -> list[Window]:
     """Return the steps other than commands that can have caused something from `begin` to `end`."""
-    return faults_during(steps, begin - ONSET_NS, end)
+    return faults_during(steps, begin - MAX_EFFECT_DELAY_NS, end)

@@ -53,6 +53,16 @@ class Lost:
     weak_undecided: Int
     removed: Int
 
+    @property
+    def never_read_sends(self) -> Int:
+        """The rows of the acknowledged sends that are proven lost, and that no reader ever got."""
+        return self.lost
+
+    @property
+    def read_then_lost_sends(self) -> Int:
+        """The rows of the acknowledged sends that a reader got, and that are proven gone at the end."""
+        return self.vanished
+
 
 @dataclass(frozen=True, slots=True, weakref_slot=True, eq=False)
 class Facts:
@@ -104,7 +114,7 @@ class Facts:
 
     def group_of(self, queue: int) -> str:
         """Return the broker group of a queue."""
-        return split_queue(self.queue_name(queue))[1] if queue >= 0 else ""
+        return split_queue(self.queue_name(queue)).group if queue >= 0 else ""
 
     def step(self, rule: str, queue: int) -> bool | None:
         """Tell whether the lab met one condition of a complete final read (a `DrainRule`) for a queue; None if it
@@ -117,7 +127,9 @@ class Facts:
         # A read records a corrupt message as a value of its own: the sent one with the suffix DAMAGED.
         damaged_values = (history.values[value] + DAMAGED for value in history.sends.value[rows])
         numbers = (history.value_numbers.get(value) for value in damaged_values)
-        return np.array([number is not None and self.logs.drained[number] for number in numbers], dtype=bool)
+        return np.array(
+            [number is not None and self.logs.in_final_read_by_value[number] for number in numbers], dtype=bool
+        )
 
     def begins(self) -> Int:
         """Return for each queue the first offset that must still be there: what retention has deleted is no loss.
@@ -128,7 +140,12 @@ class Facts:
         first_offsets = np.zeros(len(self.history.queues), dtype=np.int64)
         for queue in range(len(first_offsets)):
             may_be_trimmed = self.step(DrainRule.RETAINED, queue) is False
-            if may_be_trimmed and not self.drain.decided[queue]:
+            if may_be_trimmed and not self.drain.is_conclusive_by_queue[queue]:
                 final_read_offsets = self.history.entries.offset[self.drain.entries[queue]]
                 first_offsets[queue] = final_read_offsets.min(initial=NEVER)
         return first_offsets
+
+    @property
+    def is_acknowledged_by_send(self) -> Mask:
+        """For each row of `Sends`, whether its answer promises that the message is kept, as SEND_OK does."""
+        return self.promised

@@ -43,8 +43,8 @@ def groups_without_promises(facts: Facts) -> list[str]:
     lets them promise nothing."""
     if not facts.weak.any():
         return []
-    is_end_marker = facts.history.sends.sentinel != 0
-    got_send_ok = facts.promised & ~is_end_marker
+    is_end_marker = facts.history.sends.is_end_marker
+    got_send_ok = facts.is_acknowledged_by_send & ~is_end_marker
     candidates = _groups_with_early_weak_answers(facts)
     return [group for group in candidates if not (got_send_ok & sends_to(facts, group)).any()]
 

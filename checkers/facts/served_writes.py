@@ -35,13 +35,13 @@ def served_writes(facts: Facts) -> Mask:
     An isolated node may reject from its old state. So a rejection does not count if, rejections aside, the node's
     previous and next write have both failed.
     """
-    served = facts.promised.copy()
+    served = facts.is_acknowledged_by_send.copy()
     is_rejected = rejected_writes(facts.history)
     nodes = facts.history.sends.node
     for node in np.unique(nodes[is_rejected]):
         rejections = np.flatnonzero(is_rejected & (nodes == node))
         others = np.flatnonzero(~is_rejected & (nodes == node))
-        served[rejections] = _has_successful_neighbour(rejections, others, facts.promised)
+        served[rejections] = _has_successful_neighbour(rejections, others, facts.is_acknowledged_by_send)
     return served
 
 
@@ -74,8 +74,8 @@ class FaultSuccesses:
     def __init__(self, facts: Facts) -> None:
         history = facts.history
         ended = history.events.time[history.sends.returned]
-        self._succeeded_at = np.sort(ended[facts.promised])
-        self._answered_at = np.sort(ended[facts.promised | rejected_writes(history)])
+        self._succeeded_at = np.sort(ended[facts.is_acknowledged_by_send])
+        self._answered_at = np.sort(ended[facts.is_acknowledged_by_send | rejected_writes(history)])
 
     def during(self, fault: Window) -> int:
         """Return how many writes succeeded during a fault. If nodes answered for at most `ANSWERING_NS` of it, because

@@ -17,7 +17,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import DEGRADES, SILENCES, STOPS_WORK, TOLERATED, Effect
+from checkers.facts.fault_effects import DEGRADES, SILENCES, STOPS_WORK, Effect
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.group_changes import added_at
 from checkers.facts.observations import SIDE_CHANNEL, Route, Status, parse_integer
@@ -28,7 +28,7 @@ MAX_VOTERS: Final = 13
 
 Span = tuple[int, int]
 
-_REQUEST_TIME: Final = attrgetter("asked")
+_REQUEST_TIME: Final = attrgetter("asked_at")
 
 
 def merge_spans(spans: Iterable[Span]) -> list[Span]:
@@ -67,12 +67,12 @@ def surely_down(facts: Facts, node: str) -> list[Span]:
     spans = []
     for fault in node_faults:
         restarts_at_once = fault.has(Effect.RESTARTS_PROCESS) and not fault.roll
-        if not fault.injected.holds or restarts_at_once:
+        if not fault.is_injection_proven or restarts_at_once:
             continue
         later_healings = [healing for healing in healings if healing >= fault.inject_end]
         first_healing = min([fault.heal_begin, *later_healings])
         answers = facts.answers.statuses(node, fault.inject_end, first_healing) if facts.observed.statuses else []
-        spans.append((fault.inject_end, answers[0].asked if answers else first_healing))
+        spans.append((fault.inject_end, answers[0].asked_at if answers else first_healing))
     return merge_spans(spans)
 
 
@@ -131,7 +131,7 @@ def _healed_at(facts: Facts, fault: Window, node: str) -> int:
 class _Sighting(NamedTuple):
     """The incarnation that a node reported in one status answer, with the times of the question and the answer."""
 
-    asked: int
+    asked_at: int
     answered: int
     incarnation: int | None
 
@@ -140,7 +140,7 @@ def _sightings(facts: Facts, node: str) -> list[_Sighting]:
     """Return which incarnation of a node gave each of its status answers, in the order of the answers."""
     statuses = (*facts.observed.statuses, *facts.observed.appointed)
     answers = [status for status in statuses if status.node == node and status.answered]
-    return [_Sighting(answer.asked, answer.time, parse_integer(answer.incarnation)) for answer in answers]
+    return [_Sighting(answer.asked_at, answer.time, parse_integer(answer.incarnation)) for answer in answers]
 
 
 def _started_once(facts: Facts, fault: Window, node: str, until: int) -> bool:
@@ -148,8 +148,8 @@ def _started_once(facts: Facts, fault: Window, node: str, until: int) -> bool:
     answer has an incarnation number, which grows with each start."""
     answers = _sightings(facts, node)
     before = [answer for answer in answers if answer.answered <= fault.inject_begin]
-    during = [answer for answer in answers if answer.asked > fault.inject_end and answer.answered < until]
-    after = [answer for answer in answers if answer.asked >= until]
+    during = [answer for answer in answers if answer.asked_at > fault.inject_end and answer.answered < until]
+    after = [answer for answer in answers if answer.asked_at >= until]
     hit_incarnation = before[-1].incarnation if before else None
     if hit_incarnation is None:
         return False
@@ -157,7 +157,7 @@ def _started_once(facts: Facts, fault: Window, node: str, until: int) -> bool:
         return False
     if not after:
         return True
-    next_incarnation = min(after, key=lambda answer: (answer.asked, answer.answered)).incarnation
+    next_incarnation = min(after, key=lambda answer: (answer.asked_at, answer.answered)).incarnation
     starts_by_healing = 1 if fault.has(Effect.ENDS_PROCESS) else 0
     return next_incarnation is not None and next_incarnation <= hit_incarnation + starts_by_healing
 
@@ -172,9 +172,9 @@ def answers_across_cut(facts: Facts, window: Window) -> list[Route]:
         for route in facts.observed.routes
         if route.answered
         and route.source != SIDE_CHANNEL
-        and window.inject_end < route.asked
+        and window.inject_end < route.asked_at
         and route.time < window.heal_begin
-        and not window.cut.isdisjoint(_both_directions(route.source, facts.history.meta.host_of(route.ns)))
+        and not window.cut.isdisjoint(_both_directions(route.source, facts.history.meta.host_of(route.name_server)))
     ]
 
 
@@ -190,7 +190,7 @@ def surely_disconnected(facts: Facts, node: str, peer: str) -> list[Span]:
     return merge_spans(
         (window.inject_end, window.heal_begin)
         for window in facts.windows
-        if window.injected.holds and window.cut and ((a, b) in window.cut or (b, a) in window.cut)
+        if window.is_injection_proven and window.cut and ((a, b) in window.cut or (b, a) in window.cut)
     )
 
 
@@ -243,7 +243,7 @@ def _ready_after_exit(facts: Facts, node: str, exited_at: int) -> int:
     """Return when a node was ready again after an exit; NEVER if it never answered again. One that answers and does not
     get ready hangs, which excuses nothing, so it counts as ready after the time allowed for a start."""
     polls = (status for status in facts.observed.statuses if status.node == node)
-    answers = [poll for poll in polls if poll.answered and poll.asked > exited_at]
+    answers = [poll for poll in polls if poll.answered and poll.asked_at > exited_at]
     if not answers:
         return int(NEVER)
     deadline = min(answer.time for answer in answers) + round(facts.history.meta.start_s * 1e9)
@@ -348,7 +348,7 @@ def _node_absences(facts: Facts, nodes: set[str]) -> list[tuple[str, int, int]]:
 
 def _may_disturb(fault: Window, names: set[str]) -> bool:
     """Tell whether a fault may keep some of these nodes and hosts from working or from reaching each other."""
-    if fault.has_only(Effect.PROMOTES, Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS, *TOLERATED):
+    if not fault.may_disturb_service(ignoring=[Effect.PROMOTES, Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS]):
         return False
     cut_pairs = fault.cut or frozenset()
     if any(names.issuperset(pair) for pair in cut_pairs):
@@ -540,7 +540,7 @@ def leadership_spans(facts: Facts, group: str, nodes: Iterable[str]) -> list[Spa
     for streak in _leading_streaks(answers, frozenset(nodes)):
         led_term = streak[0].term or 0
         later_begins = [begin for term, begin in term_begins.items() if term > led_term]
-        end = min([streak[-1].asked, *later_begins])
+        end = min([streak[-1].asked_at, *later_begins])
         spans.append((streak[0].time, end))
     return merge_spans(spans)
 
@@ -550,7 +550,7 @@ def _term_begins(answers: Iterable[Status]) -> dict[int, int]:
     begins: dict[int, int] = {}
     for answer in answers:
         term = answer.term or 0
-        begins[term] = min(answer.asked, begins.get(term, answer.asked))
+        begins[term] = min(answer.asked_at, begins.get(term, answer.asked_at))
     return begins
 
 

@@ -27,14 +27,14 @@ class Sightings:
     """When the messages of one queue were there. The arrays have the rows of its `StoredMessages`."""
 
     extents: Sequence[RecordedExtent]
-    intact_until: Int  # the message was not lost before this time; -1 if nothing shows that
+    known_present_until: Int  # the message was not lost before this time; -1 if nothing shows that
     gone_by: Int  # when an extent first lacked it, or NEVER
-    uncounted_by: Int  # when a count first showed that it or another message between the ends was gone, or NEVER
+    count_fell_at: Int  # when a count first showed that it or another message between the ends was gone, or NEVER
 
     def events_showing(self, rows: Mask) -> list[int]:
         """Return the event indices of the last queue snapshots with the marked messages, and of the first without
         them."""
-        with_them = set(np.unique(self.intact_until[rows]).tolist())
+        with_them = set(np.unique(self.known_present_until[rows]).tolist())
         without_them = set(np.unique(self.gone_by[rows]).tolist())
         return [extent.index for extent in self.extents if extent.t_asked in with_them or extent.time in without_them]
 
@@ -45,7 +45,7 @@ class Sightings:
         end_by_begin = {extent.asleep_since[command.id]: extent.time for extent in asleep}
         has_left = np.zeros(len(self.gone_by), dtype=bool)
         for sleep_begin, sleep_end in end_by_begin.items():
-            has_left |= (sleep_begin <= self.intact_until) & (self.gone_by <= sleep_end)
+            has_left |= (sleep_begin <= self.known_present_until) & (self.gone_by <= sleep_end)
         return has_left
 
 
@@ -64,7 +64,7 @@ def sightings_of(
     # A consumer's library may deliver from its buffer what the queue no longer has, so extents are preferred.
     read_at = queue.last_reads(with_consumers=not extents)
     read_before_gone_at = np.where(read_at < sightings.gone_by, read_at, -1)
-    np.maximum(sightings.intact_until, read_before_gone_at, out=sightings.intact_until)
+    np.maximum(sightings.known_present_until, read_before_gone_at, out=sightings.known_present_until)
     return sightings
 
 
@@ -87,9 +87,9 @@ def _initial_sightings(queue: StoredMessages, extents: Sequence[RecordedExtent])
     previous_snapshot = np.searchsorted(snapshot_times, stored_at) - 1
     return Sightings(
         extents=extents,
-        intact_until=snapshot_times[previous_snapshot],
+        known_present_until=snapshot_times[previous_snapshot],
         gone_by=np.full_like(stored_at, NEVER),
-        uncounted_by=np.full_like(stored_at, NEVER),
+        count_fell_at=np.full_like(stored_at, NEVER),
     )
 
 
@@ -107,7 +107,7 @@ class _Comparison:
         self._truncated_at = queue.rewound_at()
         self._offsets_jumped_at = queue.jumped_at(faults)
         self._consumed_from, self._consumed_by = queue.consumption_span()
-        self._is_finally_missing = ~queue.logs.drained[queue.values] & (self._consumed_by == NEVER)
+        self._is_finally_missing = ~queue.logs.in_final_read_by_value[queue.values] & (self._consumed_by == NEVER)
         self._queued_rows = np.zeros(0, dtype=np.int64)  # of the messages that are sent, and not known to be trimmed
         self._sent_count = 0
         self._overlapped = _overlapped_by_later(extents)
@@ -220,11 +220,11 @@ class _Comparison:
         elif is_fault_free:
             expected = self._expected_in(snapshot, rows)
             is_missing = self._is_finally_missing[expected]
-            is_acknowledged = self._queue.logs.promised[self._queue.values[expected]]
+            is_acknowledged = self._queue.logs.is_acknowledged_by_value[self._queue.values[expected]]
             if count <= np.count_nonzero(~is_missing):
                 self._note_gone(expected[is_missing], snapshot)
             elif count < np.count_nonzero(is_acknowledged):
-                np.minimum.at(self.sightings.uncounted_by, expected, snapshot.time)
+                np.minimum.at(self.sightings.count_fell_at, expected, snapshot.time)
 
     def _expected_in(self, snapshot: RecordedExtent, rows: Int) -> Int:
         """Return those of the messages in `rows` that a snapshot of the queue should count: acknowledged before it, and
@@ -238,8 +238,8 @@ class _Comparison:
 
     def _note_present(self, rows: Int, extent: RecordedExtent) -> None:
         """Note that a snapshot of the queue had these messages, which refutes earlier signs that they were gone."""
-        np.maximum.at(self.sightings.intact_until, rows, extent.t_asked)
-        for missed_at in (self.sightings.gone_by, self.sightings.uncounted_by):
+        np.maximum.at(self.sightings.known_present_until, rows, extent.t_asked)
+        for missed_at in (self.sightings.gone_by, self.sightings.count_fell_at):
             is_refuted = missed_at[rows] <= extent.t_asked
             missed_at[rows[is_refuted]] = NEVER
 

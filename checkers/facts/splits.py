@@ -34,7 +34,9 @@ def possible_splits(facts: Facts, group: str) -> list[tuple[int, int]]:
         return []
     spans = []
     for fault in facts.windows:
-        may_split = fault.injected.holds and fault.has(*SPLITTING, Effect.DEGRADES_NETWORK) and fault.touches(nodes)
+        may_split = (
+            fault.is_injection_proven and fault.has(*SPLITTING, Effect.DEGRADES_NETWORK) and fault.touches(nodes)
+        )
         if not may_split:
             continue
         fault_end = last_effect(fault)

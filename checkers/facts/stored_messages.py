@@ -9,7 +9,7 @@ from functools import cached_property
 
 import numpy as np
 
-from checkers.facts.commands import ONSET_NS
+from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.drain import Drain, split_queue
 from checkers.facts.fault_groups import groups_hit
 from checkers.facts.fault_windows import Window
@@ -42,7 +42,9 @@ class StoredMessages:
         sends = history.sends
         self.send_queue = named_queues(history)
         may_be_stored = (self.send_queue == number) & (sends.type != FAIL)
-        is_stored = offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.seen[sends.value]
+        is_stored = (
+            offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.was_read_by_value[sends.value]
+        )
         self.rows = rows = np.flatnonzero(may_be_stored & is_stored)
         unknown_outcomes = int(np.count_nonzero(may_be_stored & ~is_stored))
         self.unknown_sends = unknown_outcomes + self._further_copies() + _transaction_record_count(history)
@@ -67,7 +69,7 @@ class StoredMessages:
         if self.has_positions:
             queue_contents = [self.logs.value[self.log_rows]]
         else:
-            final_reads = np.flatnonzero(self.drain.final & (reads.queue == self.number)).tolist()
+            final_reads = np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.number)).tolist()
             queue_contents = [entries.value[reads.start[read] : reads.stop[read]] for read in final_reads]
         return max((len(values) - len(np.unique(values)) for values in queue_contents), default=0)
 
@@ -106,7 +108,7 @@ class StoredMessages:
         read_at = self._first_reads(is_sequential_read)
         oldest_read_place = self.last_place[read_at < NEVER].min(initial=NEVER)
         was_older_read = self.place > oldest_read_place
-        is_never_read = ~self.logs.seen[self.values]
+        is_never_read = ~self.logs.was_read_by_value[self.values]
         newer_read_at = self._earliest_among_newer(read_at)
         was_sent_by_then = newer_read_at > self.sent  # may be false if a deposed leader was further ahead
         return np.where(is_never_read & was_older_read & was_sent_by_then, newer_read_at, NEVER)
@@ -115,7 +117,7 @@ class StoredMessages:
         """Tell whether a fault of the cluster can have disturbed the group of this queue."""
         meta = self.history.meta
         spared = meta.groups.keys() - groups_hit(meta, fault)
-        group = split_queue(self.history.queues[self.number])[1]
+        group = split_queue(self.history.queues[self.number]).group
         return group not in spared
 
     def last_reads(self, *, with_consumers: bool) -> Int:
@@ -168,14 +170,16 @@ class StoredMessages:
         fault_begin = np.full(len(older_rows), NEVER, dtype=np.int64)
         for fault in faults:
             if not fault.is_command:
-                is_between = (older_sent - ONSET_NS <= end_of(fault)) & (fault.disturbs_from <= newer_answered)
+                is_between = (older_sent - MAX_EFFECT_DELAY_NS <= end_of(fault)) & (
+                    fault.disturbs_from <= newer_answered
+                )
                 fault_begin[is_between] = np.minimum(fault_begin[is_between], fault.disturbs_from)
         return fault_begin
 
     @cached_property
     def follows_survivor(self) -> Mask:
         """Marks the messages that are newer than one in the final read."""
-        is_in_final_read = self.logs.drained[self.values]
+        is_in_final_read = self.logs.in_final_read_by_value[self.values]
         oldest_survivor_place = self.last_place[is_in_final_read].min(initial=NEVER)
         is_newer: Mask = self.place > oldest_survivor_place
         return is_newer

@@ -19,7 +19,7 @@ ROUTING_NS: Final = 1_000_000_000
 
 def queues_of_topic(history: History, topic: str) -> list[int]:
     """Return the numbers of a topic's queues."""
-    return [number for number, name in enumerate(history.queues) if split_queue(name)[0] == topic]
+    return [number for number, name in enumerate(history.queues) if split_queue(name).topic == topic]
 
 
 def named_queues(history: History) -> Int:
@@ -67,7 +67,7 @@ def _rejected_values(history: History, group: str, combine: Callable[..., Mask])
             if topic.name in routes.bound:  # new bindings change nothing for the messages that were routed before
                 is_early = _routed_by(history)[of_topic] < first_filter_change(history, group, subscription.labels)
                 marked[values[is_early]] = rejects[0, is_early]
-                end_markers = sends.value[of_topic & (sends.sentinel != 0)]
+                end_markers = sends.value[of_topic & sends.is_end_marker]
                 marked[end_markers] = subscription.topic != topic.name
     return marked
 
@@ -129,11 +129,11 @@ def member_threads(meta: Meta, group: str, topics: set[str]) -> frozenset[int] |
 def is_nearly_idle(meta: Meta, name: str) -> bool:
     """Return whether the queue or the replica group with this name holds only nearly idle topics."""
     routes = meta.traits.routes
-    topics = _topics_of(meta, name) or [split_queue(name)[0]]
+    topics = _topics_of(meta, name) or [split_queue(name).topic]
     return routes is not None and all(map(routes.is_nearly_idle, topics))
 
 
-def gate_for(meta: Meta, replica_group: str, gate: float) -> float:
+def required_sends(meta: Meta, replica_group: str, gate: float) -> float:
     """Return how many sends a replica group needs for the run to count, given the general minimum `gate`.
 
     The minimum is scaled down if the group's topics get less than an even share of the sends; 0 if they are nearly

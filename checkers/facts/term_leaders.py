@@ -108,7 +108,7 @@ def acknowledgements(facts: Facts) -> Acks:
         end=history.events.time[sends.returned[rows]],
         before=sends.begin[rows],
         after=sends.end[rows],
-        strong=facts.promised[rows],
+        strong=facts.is_acknowledged_by_send[rows],
         groups=groups,
         nodes=nodes,
     )
@@ -173,7 +173,7 @@ def _status_claims(facts: Facts, acks: Acks) -> Iterator[Claim]:
     """Yield a claim for each status answer in which a node says that it leads."""
     for status in _statuses_as_evidence(facts, acks):
         if status.leads and status.term is not None:
-            interval = (status.asked, status.time)
+            interval = (status.asked_at, status.time)
             kind = SERVING if status.serving else STATUS
             yield Claim(
                 status.group,
@@ -227,19 +227,20 @@ def _log_claims(facts: Facts) -> Iterator[Claim]:
 class Term:
     """One term of a group and who led it, by all evidence together.
 
-    `first` and `last` are the earliest and the latest instant at which its leader certainly led; `begun` is the
-    earliest at which it may have led. `served` and `seen` are the earliest and the latest instant at which it certainly
-    served, by an acknowledgement or its own status. Each is None without such evidence.
+    `first_led_at` and `last_led_at` are the earliest and the latest instant at which its leader certainly led;
+    `may_have_led_from` is the earliest at which it may have led. `first_served_at` and `last_served_at` are the
+    earliest and the latest instant at which it certainly served, by an acknowledgement or its own status. Each is None
+    without such evidence.
     """
 
     group: str
     number: int
     leaders: tuple[str, ...]
-    first: int | None
-    last: int | None
-    begun: int | None
-    served: int | None
-    seen: int | None
+    first_led_at: int | None
+    last_led_at: int | None
+    may_have_led_from: int | None
+    first_served_at: int | None
+    last_served_at: int | None
     acks: int
     kinds: tuple[str, ...]
 
@@ -267,11 +268,11 @@ def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
         group=group,
         number=number,
         leaders=tuple(leaders),
-        first=_certainly_from(timed),
-        last=_certainly_until(timed),
-        begun=_possibly_from(timed),
-        served=_certainly_from(serving),
-        seen=_certainly_until(serving),
+        first_led_at=_certainly_from(timed),
+        last_led_at=_certainly_until(timed),
+        may_have_led_from=_possibly_from(timed),
+        first_served_at=_certainly_from(serving),
+        last_served_at=_certainly_until(serving),
         acks=ack_count,
         kinds=tuple(kinds),
     )

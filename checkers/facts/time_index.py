@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 T = TypeVar("T")
 
 
-class BestBefore(Generic[T]):
+class RunningMaximum(Generic[T]):
     """Values, each with a time. Finds the one of the highest `rank` among those before a given time."""
 
     def __init__(self, timed: Iterable[tuple[int, T]], rank: Callable[[T], int]) -> None:
@@ -36,7 +36,7 @@ class FirstAnswers:
         """Index (sent, answered) pairs of times, to find the first answer to any request from a given time on."""
         # With both times negated, "the highest before a time" becomes "the earliest answer to a later request".
         by_negated_send_time = ((-sent_at, answered_at) for sent_at, answered_at in requests)
-        self._earliest = BestBefore(by_negated_send_time, rank=lambda answered_at: -answered_at)
+        self._earliest = RunningMaximum(by_negated_send_time, rank=lambda answered_at: -answered_at)
 
     def since(self, time: int) -> int | None:
         """Return the time of the first answer to a request that was sent at `time` or later; None without one."""

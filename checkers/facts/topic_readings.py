@@ -20,7 +20,7 @@ def judge_readings(history: History) -> Drain:
     is proven lost. If not, `doubts` says why. The result has the form of a run's final read."""
     reads = history.reads
     steps = read_steps(history)
-    topics = [split_queue(name)[0] for name in history.queues]
+    topics = [split_queue(name).topic for name in history.queues]
     reads_by_topic = _complete_reads_by_topic(history, topics)
     queue_count = len(history.queues)
     decided = np.zeros(queue_count, dtype=bool)

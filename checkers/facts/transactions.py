@@ -64,10 +64,10 @@ def _sent_parts(
         number = facts.history.value_numbers.get(value)
         if number is None:
             continue
-        send_row = int(facts.logs.sender[number])
+        send_row = int(facts.logs.send_by_value[number])
         if send_row >= 0:
             is_missing = bool(is_missing_send[send_row])
-            is_there = bool(facts.logs.seen[number]) and not is_missing
+            is_there = bool(facts.logs.was_read_by_value[number]) and not is_missing
             parts.append(Part(value, send_row, input_position, is_there, is_missing))
     return parts
 
@@ -80,9 +80,9 @@ def _missing(facts: Facts) -> Mask:
     sends = facts.history.sends
     queue = facts.send_queue
     values = sends.value.astype(np.int64)
-    is_in_final_read = facts.logs.drained[values]
+    is_in_final_read = facts.logs.in_final_read_by_value[values]
     cannot_have_expired = facts.retention.beyond_limits(values)
-    is_fully_read = np.append(facts.drain.decided, False)[queue]  # False is for the queue -1 (unknown)
+    is_fully_read = np.append(facts.drain.is_conclusive_by_queue, False)[queue]  # False is for the queue -1 (unknown)
     missing: Mask = is_fully_read & ~is_in_final_read & cannot_have_expired
     for trimmed_queue in np.unique(queue[~cannot_have_expired]).tolist():
         in_queue = queue == trimmed_queue

@@ -62,7 +62,7 @@ def _steps(facts: Facts, group: str, *effects: Effect) -> list[Window]:
 def _acknowledgement_times(facts: Facts, group: str, wanted: Mask) -> Int:
     """Return when the group acknowledged each of the wanted sends."""
     history = facts.history
-    is_acknowledged_by_group = facts.promised & sends_to(facts, group)
+    is_acknowledged_by_group = facts.is_acknowledged_by_send & sends_to(facts, group)
     answer_events = history.sends.returned[wanted & is_acknowledged_by_group]
     times: Int = history.events.time[answer_events]
     return times

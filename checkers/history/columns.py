@@ -158,6 +158,18 @@ class Sends:
         """Return `requested_queue`, which had this name in earlier releases."""
         return self.requested_queue
 
+    @property
+    def is_from_workload(self) -> Mask:
+        """Mark the sends of the workload: all but the end markers."""
+        mask: Mask = self.sentinel == 0
+        return mask
+
+    @property
+    def is_end_marker(self) -> Mask:
+        """Mark the sentinels, which the lab sends after the load so that the final read knows where a queue ends."""
+        mask: Mask = self.sentinel != 0
+        return mask
+
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Reads:

@@ -286,7 +286,7 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     @property
     def send_word(self) -> str:
         """The noun for a row of `Sends`: a workload without messages has writes."""
-        return "send" if self.traits.model is None else "write"
+        return "send" if self.traits.sends_messages else "write"
 
     @property
     def client_resends(self) -> bool:
@@ -297,10 +297,10 @@ class Meta(msgspec.Struct, frozen=True, dict=True):
     def allows_copies(self) -> bool:
         """Whether a message may be stored any number of times: the client library resends by itself, or brokers store
         it at least once, when its transaction is committed or its time has come."""
-        return self.claims.resends or self.brokers_store_copies
+        return self.claims.resends or self.brokers_enqueue_later
 
     @property
-    def brokers_store_copies(self) -> bool:
+    def brokers_enqueue_later(self) -> bool:
         """Whether brokers put a message into its queue some time after its send, and at least once."""
         is_checked_back = self.traits.in_transactions and self.claims.transactions == "checked-back"
         return is_checked_back or self.traits.is_delayed

@@ -167,7 +167,7 @@ def _bands(canvas: Canvas, axis: _Axis, fault_lanes: list[list[Window]], head: f
             end = window.heal_end / 1e9 if window.heal_seen else axis.series.end
             x1 = axis.x(window.inject_begin / 1e9)
             x2 = axis.x(end)
-            proven = window.injected.holds and (window.healed.holds or window.permanent)
+            proven = window.is_injection_proven and (window.is_healing_proven or window.permanent)
             tip = (
                 f"{window.kind} ({window.id}) on {', '.join(window.targets) or 'all'}: "
                 f"{window.inject_begin / 1e9:.2f} s to " + (f"{end:.2f} s" if window.heal_seen else "the end")

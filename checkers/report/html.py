@@ -304,7 +304,9 @@ def render_html(
             linearizability=queue_section(facts) if verdict.has_messages else call_section(verdict, facts),
             example=example_of_run(verdict),
             tables=tables(verdict),
-            chart=timeline(read_series(history, np.concatenate([facts.lost.lost, facts.lost.vanished]))),
+            chart=timeline(
+                read_series(history, np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends]))
+            ),
             page={
                 **assets().members(),
                 "data": pack_data(data),

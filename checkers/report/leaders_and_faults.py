@@ -24,13 +24,13 @@ def faults(facts: Facts) -> list[dict[str, Any]]:
             "id": clipped(window.id),
             "title": clipped(window.title),
             "targets": [clipped(name) for name in window.targets],
-            "on": ", ".join(map(clipped, window.targets)) or ("all" if window.injected.holds else "no known node"),
+            "on": ", ".join(map(clipped, window.targets)) or ("all" if window.is_injection_proven else "no known node"),
             "from": _seconds(window.inject_begin),
             "to": _seconds(window.heal_end) if window.heal_seen or not window.permanent else None,
             "sure": [_seconds(window.inject_end), _seconds(window.heal_begin)],
             "healed": window.heal_seen,
             "cuts": bool(window.cut),
-            "proven": window.injected.holds and (window.healed.holds or window.permanent),
+            "proven": window.is_injection_proven and (window.is_healing_proven or window.permanent),
         }
         for window in facts.windows
     ]
@@ -51,8 +51,8 @@ def leaders(facts: Facts) -> list[dict[str, Any]]:
 
 def _by_terms(terms: Sequence[Term]) -> Iterator[dict[str, Any]]:
     for term in terms:
-        begin = term.served if term.served is not None else term.first
-        end = term.seen if term.seen is not None else term.last
+        begin = term.first_served_at if term.first_served_at is not None else term.first_led_at
+        end = term.last_served_at if term.last_served_at is not None else term.last_led_at
         if begin is not None and end is not None:
             yield _span(", ".join(term.leaders), term_text(term.number), begin, end)
 

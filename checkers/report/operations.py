@@ -40,14 +40,14 @@ def fates(facts: Facts) -> Int:
     """Return the fate of the message of each send, as an index into `FATES`."""
     sends = facts.history.sends
     lost = facts.lost
-    is_found = facts.logs.drained[sends.value] | facts.logs.seen[sends.value]
+    is_found = facts.logs.in_final_read_by_value[sends.value] | facts.logs.was_read_by_value[sends.value]
     fate = np.where(is_found, FOUND, MISSING)
     fate[sends.type == FAIL] = FAILED
-    fate[facts.promised] = KEPT
+    fate[facts.is_acknowledged_by_send] = KEPT
     fate[facts.weak] = WEAK_KEPT
     for rows, value in (
-        (lost.lost, LOST),
-        (lost.vanished, LOST),
+        (lost.never_read_sends, LOST),
+        (lost.read_then_lost_sends, LOST),
         (lost.undecided, UNDECIDED),
         (lost.weak, WEAK_LOST),
         (lost.weak_undecided, WEAK_UNDECIDED),
@@ -257,7 +257,7 @@ def operations(facts: Facts, example_lines: Collection[int] = ()) -> dict[str, A
     took = np.where(answer >= 0, events.time[answer] // 1000 - begun, -1)
     outcome = np.where(answer >= 0, events.type[answer], INFO)
     total = int(np.count_nonzero((events.type == INVOKE) & (events.process >= 0)))
-    has_calls = history.meta.traits.model is not None
+    has_calls = not history.meta.traits.sends_messages
     columns = {
         "count": len(invocations),
         "left_out": total - len(invocations),

@@ -115,12 +115,12 @@ def _sends(canvas: Canvas, facts: Facts, rows: Int, x: Place, y: Place) -> None:
     logs = facts.logs
     for row in rows.tolist():
         value = int(logs.value[row])
-        send = int(logs.sender[value]) if value >= 0 else -1
+        send = int(logs.send_by_value[value]) if value >= 0 else -1
         if send < 0:
             continue
         event = int(history.sends.returned[send])
         event = event if event >= 0 else int(history.sends.invoked[send])
-        kind = "dot-promised" if logs.promised[value] else "dot-weak"
+        kind = "dot-promised" if logs.is_acknowledged_by_value[value] else "dot-weak"
         canvas.circle(x(event), y(int(logs.offset[row])), 4, kind, f"{value_text(history, value)} written")
 
 
@@ -129,7 +129,7 @@ def _reads(canvas: Canvas, facts: Facts, rows: Int, x: Place, y: Place) -> None:
     logs = facts.logs
     reads = history.reads
     entries = history.entries
-    wanted = np.isin(logs.entry_row, rows) & (reads.kind[entries.read] != DRAIN)
+    wanted = np.isin(logs.row_by_entry, rows) & (reads.kind[entries.read] != DRAIN)
     for entry in np.flatnonzero(wanted)[:MARKS_MAX].tolist():
         read = int(entries.read[entry])
         at = x(int(reads.returned[read]))
@@ -143,13 +143,17 @@ def _final(canvas: Canvas, facts: Facts, rows: Int, left: float, y: Place) -> No
     logs = facts.logs
     entries = facts.history.entries
     final = np.zeros(len(logs.queue), dtype=bool)
-    is_final = (logs.entry_row >= 0) & facts.drain.final[entries.read] if len(entries) else np.zeros(0, dtype=bool)
-    final[logs.entry_row[is_final]] = True
+    is_final = (
+        (logs.row_by_entry >= 0) & facts.drain.is_final_by_read[entries.read]
+        if len(entries)
+        else np.zeros(0, dtype=bool)
+    )
+    final[logs.row_by_entry[is_final]] = True
     used: Counter[int] = Counter()
     for row in rows.tolist():
         offset = int(logs.offset[row])
         value = int(logs.value[row])
-        promised = value >= 0 and bool(logs.promised[value])
+        promised = value >= 0 and bool(logs.is_acknowledged_by_value[value])
         if final[row] or promised:
             text_x = left + 104 * used[offset]
             used[offset] += 1

@@ -212,7 +212,9 @@ class DrivenFaults:
         during all. Idle clients would not use it."""
         begins_ns = [self._injected_ns[fault_id] for fault_id in fault_ids or self._injected_ns]
         if begins_ns and self._load is not None and not self._load.pool.is_idle():
-            await self._load.clock.rest((max(begins_ns) + self._shortest_ns - self._journal.now()) / 1e9)
+            await self._load.clock.sleep_unless_stopped(
+                (max(begins_ns) + self._shortest_ns - self._journal.now()) / 1e9
+            )
 
     # --- the end
 

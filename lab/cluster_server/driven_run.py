@@ -245,7 +245,7 @@ class DrivenRun:
         longest_s = min(self._cluster.system.declaration.recover_s, LONGEST_S) + goal / self._cluster.plan.load.rate
         deadline_ns = load.clock.now() + int(longest_s * NS_PER_S)
         while load.acknowledged() < goal and not self.faults.scheduler.open and load.clock.now() < deadline_ns:
-            if not await load.clock.rest(POLL_S):
+            if not await load.clock.sleep_unless_stopped(POLL_S):
                 break
         self._refuse_after_failure()
 

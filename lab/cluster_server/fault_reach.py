@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from checkers.facts.commands import RecordedCommand
-from checkers.facts.fault_effects import TOLERATED
+from checkers.facts.fault_effects import HARMLESS_EFFECTS
 from checkers.risk import Hit
 from checkers.text.passwords import masked_text
 from lab.programs.fault_names import AT_KILL, AT_RESTART
@@ -78,7 +78,7 @@ class FaultReach:
         is_operation = effects.has(Effect.PROMOTES, Effect.ALTERS_TOPIC)
         hits_brokers = (is_cut or not brokers.isdisjoint(targets)) and not is_operation
         may_reach_others = is_cut or self._may_have_moved_replicas or effects.has(Effect.RESTARTS_PROCESS)
-        disturbs_nodes = not effects.has(Effect.RUNS_COMMAND, *map(Effect, TOLERATED))
+        disturbs_nodes = not effects.has(Effect.RUNS_COMMAND, *map(Effect, HARMLESS_EFFECTS))
         return Reach(
             hit=Hit.BROKERS if hits_brokers and disturbs_nodes else Hit.REST_OF_CLUSTER,
             misses_replicas=hits_brokers and idle.issuperset(targets) and not may_reach_others,

@@ -17,7 +17,7 @@ from lab.plan_checks.checked_plan import check_tables
 from lab.plan_checks.machine import refuse_lacking
 from lab.plan_checks.options import RunOptions
 from lab.run.foreign_programs import render_foreign_programs
-from lab.show import show_for
+from lab.show import progress_display
 
 _ROUTES_USAGE: Final = """
 These addresses exist inside the lab only. A program reaches them from one of its hosts, where NAMESRV_ADDR is set:
@@ -41,7 +41,7 @@ def bring_up(path: Path | None, options: RunOptions, out: Path, *, with_load: bo
     refuse_lacking(checked.plan)
     topology = checked.topology
     before = still_running_text(out)
-    show = show_for()
+    show = progress_display()
     for sentence in (*render_foreign_programs(checked.plan, watched=with_load), *checked.about_services):
         show.line(sentence)
     show.line(f"starting {topology.size_text()}")

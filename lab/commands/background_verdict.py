@@ -15,8 +15,8 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording, own_model
-from lab.show import Show, show_for
-from lab.systems.registry import product_of
+from lab.show import Show, progress_display
+from lab.systems.registry import tested_product
 
 
 def _model_of(plan: Plan, show: Show) -> object:
@@ -25,7 +25,7 @@ def _model_of(plan: Plan, show: Show) -> object:
     if plan.load.sends_messages:
         return None
     try:
-        return own_model(plan if product_of(plan).survey is None else check_plan(plan).plan)
+        return own_model(plan if tested_product(plan).survey is None else check_plan(plan).plan)
     except LabError as error:
         show.line(str(error))
         return None
@@ -37,7 +37,7 @@ def judge_and_stop(folder: RunDir, out: Path, *, as_json: bool, verbose: bool) -
     Raises SetupError if the recording is incomplete; the cluster is stopped then, too. After Ctrl-C the drain goes on
     in the background, and another call takes it up.
     """
-    with contextlib.closing(show_for()) as show:
+    with contextlib.closing(progress_display()) as show:
         try:
             sizes = drain_cluster(partial(ask, folder), show)
         except (LabError, LabBugError):

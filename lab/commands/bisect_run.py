@@ -22,9 +22,9 @@ from lab.errors import ExitCode, PlanError, SetupError
 from lab.finished_runs.run_folders import require_run
 from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.fetching import fetch_missing, fetching
-from lab.systems.registry import product_of
+from lab.systems.registry import tested_product
 
 FOLDER: Final = "releases"
 """Subfolder of the failed run for the runs of the search, so that `lab runs` does not list them."""
@@ -51,12 +51,12 @@ def run_bisection(
     run = _stored_run(folder)
     failure = failure_of(run)
     plan = plan_to_bisect(run)
-    product = product_of(plan)
+    product = tested_product(plan)
     out = out or _default_out(run)
     ask_for_consent(plan, yes=yes)
     # Another --good or --confidence keeps the runs. A rebuilt server of the user does not.
     batch = {"plan": plan_digest(plan), "failure": failure, "builds": product.build_checksums(plan)}
-    with contextlib.closing(show_for()) as show, sigterm_as_interrupt(), fetching(show):
+    with contextlib.closing(progress_display()) as show, sigterm_as_interrupt(), fetching(show):
         for sentence in render_foreign_programs(plan):
             show.line(sentence)
         versions = releases_to_try(plan, good, _split(releases))

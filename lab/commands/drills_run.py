@@ -24,7 +24,7 @@ from lab.plan_checks.checked_plan import check_plan
 from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.fetching import fetch_missing
 from nodes.compiled import digest
 
@@ -60,7 +60,7 @@ def run_drills(
     version = next(iter(plans.values())).cluster.version
     column = Column(version=version, simulated=options.simulated, figures={})
     cells = [_cell(drills[name], plan, column_title(column), execution) for name, plan in plans.items()]
-    show = show_for()
+    show = progress_display()
     if left_out := [name for name in drills if name not in plans]:
         show.line(f"left out, since they need a real cluster: {', '.join(left_out)}")
 

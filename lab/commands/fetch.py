@@ -13,7 +13,7 @@ from lab.commands.console import end
 from lab.errors import PlanError
 from lab.plans.spellings import plain_version
 from lab.plans.system_names import ENTRIES, system_named
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.downloads.downloading import (
     VERSION,
     cache_root,
@@ -86,7 +86,7 @@ def fetch(system: str | None, version: str, parts: tuple[str, ...], as_json: boo
 
 def _downloaded(system: str, version: str, parts: tuple[str, ...]) -> Path:
     """Download what is missing, with progress, and return the version's folder."""
-    show = show_for()
+    show = progress_display()
     try:
         with sigterm_as_interrupt(), reporting_to(show), only_download():
             show.line(f"fetching {system} {version}".strip())

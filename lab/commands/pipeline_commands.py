@@ -112,7 +112,7 @@ def try_(
     from lab.commands.trial_plan import tables_of_trial
     from lab.plan_checks.options import RunOptions
     from lab.programs.program_command import words_of
-    from lab.show import show_for
+    from lab.show import progress_display
 
     if handled is None and (consumers or "handled" in once):
         raise click.UsageError("--handled PATTERN is needed: it finds the keys that a consumer has handled")
@@ -126,7 +126,7 @@ def try_(
         system=system, version=version, mode=mode, settings=settings, nemesis=nemesis, time_limit=time_limit, seed=seed
     )
     checked, written = checked_trial(*tables_of_trial(plan, options, application), application)
-    trial = try_program(checked, application, out, show_for(), written)
+    trial = try_program(checked, application, out, progress_display(), written)
     end(VERDICT_EXIT[trial.verdict], f"{trial.verdict}: {trial.explanation}")
 
 
@@ -184,14 +184,14 @@ def ci(
     from lab.batch.termination import sigterm_as_interrupt
     from lab.commands.run_and_judge import plan_of
     from lab.plan_checks.options import RunOptions
-    from lab.show import show_for
+    from lab.show import progress_display
 
     options = RunOptions(version=version, settings=settings, simulated=simulated)
     read = [(file, plan_of(file, options)) for file in plans]
     if not all(plan.simulated for _, plan in read):
         enter_namespace()
     with sigterm_as_interrupt():
-        end(*run_ci(read, times, out, to, show_for(), sys.stdout, os.environ))
+        end(*run_ci(read, times, out, to, progress_display(), sys.stdout, os.environ))
 
 
 @click.command()
@@ -229,7 +229,7 @@ def shrink(folder: Path, tries: int, within: str, jobs: int, to: Path | None, ou
     from lab.finished_runs.run_folders import require_run
     from lab.finished_runs.settings import stored_plan
     from lab.recording.rundir import RunDir
-    from lab.show import show_for
+    from lab.show import progress_display
 
     try:
         limit = parse_time("--within", within)
@@ -241,5 +241,5 @@ def shrink(folder: Path, tries: int, within: str, jobs: int, to: Path | None, ou
         enter_namespace()
     ask_for_consent(plan, yes=yes)
     with sigterm_as_interrupt():
-        code, text = shrunk(run.path, out, to, tries, limit, show_for(), jobs, plan)
+        code, text = shrunk(run.path, out, to, tries, limit, progress_display(), jobs, plan)
     end(ExitCode(code), text)

@@ -82,8 +82,8 @@ def _downloads_forbidden() -> Iterator[None]:
 def downloads_allowed() -> Iterator[None]:
     """Allow downloads within the block, and show their progress."""
     from lab.batch.termination import sigterm_as_interrupt
-    from lab.show import show_for
+    from lab.show import progress_display
     from lab.systems.fetching import fetching
 
-    with contextlib.closing(show_for()) as show, sigterm_as_interrupt(), fetching(show):
+    with contextlib.closing(progress_display()) as show, sigterm_as_interrupt(), fetching(show):
         yield

@@ -35,7 +35,7 @@ from lab.recording.merge import merge_again
 from lab.recording.phases import OnPhaseEnd
 from lab.recording.rundir import RunDir
 from lab.run.runner import RunResult, run_plan
-from lab.show import Show, show_for
+from lab.show import Show, progress_display
 from lab.systems.interface.plan_settings import added_by_lab
 
 HISTORY = "history.jsonl.zst"
@@ -126,7 +126,7 @@ def run_tables(
     verbose: bool = False,
 ) -> tuple[ExitCode, str]:
     """Run a plan whose tables were read already, and render the verdict."""
-    result = carry_out_checked(check_tables(tables, source), out, show=show or show_for(), began=began)
+    result = carry_out_checked(check_tables(tables, source), out, show=show or progress_display(), began=began)
     return verdict_output(result.verdict, result.folder, result.plan, as_json=as_json, verbose=verbose)
 
 
@@ -200,7 +200,7 @@ def history_of(path: Path) -> Path:
         raise PlanError(f"{path} has no {HISTORY}: no client recorded an operation; {advice}") from None
     except OSError as error:
         raise SetupError(f"cannot write {history}: {error.strerror}") from None
-    show_for().line(f"the run ended before its journals were merged; merged {count} events")
+    progress_display().line(f"the run ended before its journals were merged; merged {count} events")
     return history
 
 

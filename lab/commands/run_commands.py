@@ -223,10 +223,10 @@ def replay(folder: Path, times: int, out: Path, verbose: bool, as_json: bool, ye
     if times > 1:
         from lab.batch.repeated_runs import replay as replay_often
         from lab.batch.termination import sigterm_as_interrupt
-        from lab.show import show_for
+        from lab.show import progress_display
 
         with sigterm_as_interrupt():
-            end(*replay_often(plan, times, out, show_for(), as_json=as_json))
+            end(*replay_often(plan, times, out, progress_display(), as_json=as_json))
     code, text = run_tables(tables, source, out, as_json=as_json, began=BEGAN, verbose=verbose)
     end(code, text)
 

@@ -33,7 +33,7 @@ def meta_of_calls(history: Path) -> Meta | None:
         meta = parse_meta(next(read_events(history)).value)
     except (HistoryError, MetaError, OSError):
         return None
-    return None if meta.traits.model is None else meta
+    return None if meta.traits.sends_messages else meta
 
 
 def run_model(name: str | None, history: Path) -> Any:

@@ -15,7 +15,7 @@ from lab.plan_checks.options import RunOptions, apply_options
 from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.plans.planfile import build_plan, nearest, read_plan
 from lab.plans.shipped_plans import SHIPPED
-from lab.show import show_for
+from lab.show import progress_display
 
 FILE: Final = "scenarios.toml"
 WHOSE_VERDICTS: Final = """\
@@ -158,7 +158,7 @@ def run_scenario(
     scenario = scenarios.scenario(name)
     configuration = configuration or scenario.default
     plan = scenarios.plan(scenario, configuration, seed, options)
-    result = carry_out(plan, out, show=show_for())
+    result = carry_out(plan, out, show=progress_display())
     expected = scenarios.expected(scenario, configuration, options)
     code = match(result.verdict, expected)
     if as_json:

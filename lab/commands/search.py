@@ -169,7 +169,7 @@ def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *,
     from lab.batch.termination import sigterm_as_interrupt
     from lab.commands.real_search_run import run_real_search
     from lab.plans.duration import Duration
-    from lab.show import show_for
+    from lab.show import progress_display
 
     if not asked["real"]:
         raise PlanError("--no-real is for a simulated search, and this one runs on real servers")
@@ -184,7 +184,7 @@ def _search_real_servers(tables: dict[str, Any], source: "Source", out: Path, *,
     )
     options = {key: asked[key] for key in ("as_written", "jobs", "scheduler", "fresh")}
     options["file_moments"] = CrashSeeds(asked["file_moments"])
-    show = show_for()
+    show = progress_display()
     try:
         with sigterm_as_interrupt():
             command = masked_command(lab_command(*sys.argv[1:]))

@@ -29,7 +29,7 @@ from lab.plans.mistakes import OPTIONS, Source
 from lab.plans.plan import MAX_TIME_LIMIT, PLAN_NAME, ClusterTable, Plan
 from lab.plans.planfile import stands_for_default_plan, write_plan
 from lab.recording.rundir import SEARCH
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.rocketmq.variations import variant
 from nodes.compiled import digest
 
@@ -120,7 +120,7 @@ def run_search(path: Path, overrides: RunOptions, options: SearchOptions, out: P
     base = plan_of_tables(tables, source)
     asked = hashlib.sha256(f"{plan_digest(base)} {options.as_written}".encode()).hexdigest()[:8]
     folder = out / SEARCH / f"{base.name}-{asked}"
-    show = show_for()
+    show = progress_display()
     result = SearchResult()
 
     def plan_of(seed: int) -> Plan:

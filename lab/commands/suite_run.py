@@ -15,7 +15,7 @@ from lab.errors import ExitCode, SetupError
 from lab.plan_checks.options import RunOptions
 from lab.plans.plan import Plan
 from lab.run.foreign_programs import render_foreign_programs
-from lab.show import show_for
+from lab.show import progress_display
 from nodes.compiled import digest
 
 
@@ -42,7 +42,7 @@ def run_suite(
     if simulated:
         repeat = repeat or 1  # a cell in which an expected loss does not happen is run again all the same
     suite = Suite(cells=tuple(cell.key for cell in cells), repeat=repeat, options=option_arguments, nodes=digest())
-    show = show_for()
+    show = progress_display()
 
     def plan_of_cell(cell: Cell, seed: int, rate: int) -> Plan:
         scenario = scenarios.scenario(cell.scenario)

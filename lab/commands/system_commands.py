@@ -31,7 +31,7 @@ def try_system(system: str, out: Path, **options: Any) -> None:
     from lab.commands.system_trial import WrongMethodError, has_idle_consumer, try_contract
     from lab.plan_checks.checked_plan import check_tables
     from lab.plan_checks.options import RunOptions
-    from lab.show import show_for
+    from lab.show import progress_display
 
     enter_namespace()
     if is_system(system):
@@ -39,7 +39,7 @@ def try_system(system: str, out: Path, **options: Any) -> None:
     else:
         tables, source = tables_of(Path(system), RunOptions(**options))
     without_faults = {key: value for key, value in tables.items() if key not in ("fault", "nemesis")}
-    show = show_for()
+    show = progress_display()
     try:
         checked = check_tables(without_faults, source)
         if has_idle_consumer(checked.plan):

@@ -27,14 +27,14 @@ def occurred_situations(folder: RunDir) -> tuple[str, ...]:
 
 def timelines(history: History, load: Load) -> list[Timeline]:
     """Return for each replica group of a run its proven faults, changes of leader, sends and deliveries."""
-    faults = [_proven_fault(window) for window in windows(history, phases(history)) if window.injected.holds]
+    faults = [_proven_fault(window) for window in windows(history, phases(history)) if window.is_injection_proven]
     observed = observe(history)
     is_acknowledged = promises(history)
     claims = history.meta.claims
     copy_period_s = claims.periodic_copy.period_s if claims.periodic_copy and not claims.fails_over else 0.0
     found = []
     for name, group in history.meta.groups.items():
-        queues = [number for number, queue in enumerate(history.queues) if split_queue(queue)[1] == name]
+        queues = [number for number, queue in enumerate(history.queues) if split_queue(queue).group == name]
         is_of_group = np.isin(history.sends.queue, [-1, *queues])  # -1: the send's queue is not known
         timeline = Timeline(
             replicas=frozenset(group.voters or group.nodes),
@@ -99,7 +99,7 @@ def _takeovers(statuses: Iterable[Status]) -> list[Takeover]:
 def _sends(history: History, is_wanted: Mask) -> list[Span]:
     """Return the start and end time of each completed send that the mask selects, apart from end markers."""
     sends = history.sends
-    is_end_marker = sends.sentinel != 0
+    is_end_marker = sends.is_end_marker
     is_completed = sends.returned >= 0
     is_selected = is_wanted & is_completed & ~is_end_marker
     time_by_event = history.events.time

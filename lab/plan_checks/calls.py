@@ -9,7 +9,7 @@ from lab.plans.plan import SYSTEM_FILE_DEFAULTS, Load, Plan
 from lab.plans.plan_from_tables import place_text
 from lab.plans.synonyms import nearest
 from lab.plans.workload_needs import WORKLOAD
-from lab.systems.registry import product_of
+from lab.systems.registry import tested_product
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.command_lever import Removal
 
@@ -26,7 +26,7 @@ def call_mistakes(plan: Plan) -> Iterator[Mistake]:
     if load.sends_messages:
         return
     name = Path(load.workload).name
-    if product_of(plan).takes_own_workloads:
+    if tested_product(plan).takes_own_workloads:
         for place in _places_about_messages(plan):
             key = place_text(place)
             yield Mistake(f"{key} is about messages, and workload {name} sends none; leave it out", place, (WORKLOAD,))

@@ -9,7 +9,7 @@ from lab.plans.client_behaviour import (
 from lab.plans.fault_tables import spec_of
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Plan
-from lab.systems.registry import product_of
+from lab.systems.registry import tested_product
 from lab.workload_catalogue.declaration import BOUND, DISJOINT, OVERLAPPING, UNSHARED
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.consumer_lever import ConsumerChange, Deployment
@@ -38,7 +38,7 @@ def why_impossible(text: str, plan: Plan) -> str:
         return "a group must keep one consumer; set load.consumers = 2, or write deploy:stop"
     if not deployment.labels:
         return ""
-    return _why_no_filter(deployment, planned, product_of(plan).with_possible_load(plan))
+    return _why_no_filter(deployment, planned, tested_product(plan).with_possible_load(plan))
 
 
 def _why_no_filter(deployment: Deployment, planned: list[Deployment], plan: Plan) -> str:
@@ -75,7 +75,7 @@ def _why_labels_must_stay(
     has_queue_per_group = plan.load.sharing == BOUND
     all_labels = set[str]().union(*filters.values())
     dropped = sorted(all_labels.difference(*lasting.values()))
-    if dropped and (has_queue_per_group or product_of(plan).claims(plan).consuming_removes):
+    if dropped and (has_queue_per_group or tested_product(plan).claims(plan).consuming_removes):
         return f"no group would keep the label {dropped[0]}, and this topic discards messages that no group wants"
     if has_queue_per_group and not lasting[group]:
         return f"{group} must keep {' or '.join(sorted(filters[group]))}, by which the lab measures its queue"

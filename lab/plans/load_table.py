@@ -184,7 +184,7 @@ class Load(Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     @property
     def sends_messages(self) -> bool:
         """Whether the clients send messages. Otherwise they call operations that a model judges."""
-        return self.traits.model is None
+        return self.traits.sends_messages
 
     @property
     def has_workload_file(self) -> bool:

@@ -81,7 +81,9 @@ class PlayedFaults(FaultRecorder):
         self._failures = []
         return state
 
-    async def half(self, incident: FaultRun, action: Action, notes: Mapping[str, object] | None = None) -> Record:
+    async def run_and_record(
+        self, incident: FaultRun, action: Action, notes: Mapping[str, object] | None = None
+    ) -> Record:
         """See `FaultRecorder`."""
         aimed = self._aimed.get(incident.id)  # the steps of a roll are not among them
         self._healings += action is Action.HEAL
@@ -89,7 +91,7 @@ class PlayedFaults(FaultRecorder):
             if aimed is None or not aimed.action:
                 await self._look()
             connections = self._own_nodes.connections() if action is Action.INJECT else {}
-            record = await super().half(incident, action, notes)
+            record = await super().run_and_record(incident, action, notes)
         finally:
             self._healings -= action is Action.HEAL
         if aimed and not aimed.programs and aimed.plan.effects.has(Effect.ENDS_PROCESS, Effect.FREEZES_PROCESS):
@@ -121,10 +123,10 @@ class PlayedFaults(FaultRecorder):
     async def _await_release(self, fault: FaultPlan) -> bool:
         """Return whether the faults go on."""
         if self._aimed[fault.id].awaits_programs:
-            while self._healings and await self._clock.rest(POLL_S):
+            while self._healings and await self._clock.sleep_unless_stopped(POLL_S):
                 pass
             self._waiting.append(fault.id)
-            while fault.id in self._waiting and await self._clock.rest(POLL_S):
+            while fault.id in self._waiting and await self._clock.sleep_unless_stopped(POLL_S):
                 pass
         return not self._clock.stopped.is_set()
 

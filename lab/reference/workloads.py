@@ -8,7 +8,7 @@ from lab.plans.plan import GRPC, POP, ROCKETMQ, ClusterTable, Load, Plan
 from lab.plans.system_names import OWN_NODES, SHIPPED_SYSTEMS
 from lab.reference.system_files import class_tables
 from lab.reference.table import Table, code, codes
-from lab.systems.registry import product_of
+from lab.systems.registry import tested_product
 from lab.workload_catalogue.calls import CALLS
 from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.lookup import WORKLOADS
@@ -24,7 +24,7 @@ _PLAN_OF_COLUMN: Final[Mapping[str, Plan]] = {
 
 def tables() -> Iterator[Table]:
     """Yield the table of the declarations, that of the workloads by system, and those of `brokerlab.workload`."""
-    own_by_system = [dict(product_of(plan).own_workloads(plan)) for plan in _PLAN_OF_COLUMN.values()]
+    own_by_system = [dict(tested_product(plan).own_workloads(plan)) for plan in _PLAN_OF_COLUMN.values()]
     yield _description_table(ChainMap(*own_by_system))
     yield _support_table(own_by_system)
     protocols = {"Workload": api.Workload, "Process": api.Process, "Client": api.Client}
@@ -48,7 +48,7 @@ def _support_table(own_by_system: Sequence[Mapping[str, str]]) -> Table:
     for name in sorted(own_names):
         cells = ["yes" if name in own else "no" for own in own_by_system]
         rows.append([code(name), *cells])
-    takes_files = ["yes" if product_of(plan).takes_own_workloads else "no" for plan in _PLAN_OF_COLUMN.values()]
+    takes_files = ["yes" if tested_product(plan).takes_own_workloads else "no" for plan in _PLAN_OF_COLUMN.values()]
     rows.append([code(CALLS.name), *takes_files])
     return Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), rows)
 
@@ -57,6 +57,6 @@ def _row(workload: Workload) -> list[str]:
     """Return a workload's name, and for each column whether it runs there with the default settings."""
     cells = [code(workload.name)]
     for plan in _PLAN_OF_COLUMN.values():
-        unmet = product_of(plan).unmet_needs(plan)
+        unmet = tested_product(plan).unmet_needs(plan)
         cells.append("yes" if unmet.keys().isdisjoint(workload.needs) else "no")
     return cells

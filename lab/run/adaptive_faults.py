@@ -23,7 +23,7 @@ from lab.generator.log_lines import line_pattern
 from lab.generator.operation_episodes import OperationEpisodes
 from lab.generator.recorded_schedule import InjectedFault, schedule_plan
 from lab.generator.situations.catalogue import BY_ID
-from lab.generator.situations.declaration import Outset
+from lab.generator.situations.declaration import InitialGroup
 from lab.generator.target_choice import Aim, AimedFault, Aiming, Step
 from lab.plans.plan import FaultStep, Nemesis, Plan
 from lab.plans.topology import Group
@@ -135,7 +135,7 @@ class AdaptiveFaults:
             await self._scheduler.run_episode(fault_schedule(replace(plan, fault=tuple(steps)), 0), self._clock)
             self._state.forget_answers(self._cluster.topology.brokers)
 
-    def _outset(self) -> Outset:
+    def _outset(self) -> InitialGroup:
         """Choose a random replica group for the next faults, and return its leader, its shuffled followers and a spare
         node. Of partitions that share their nodes, the first is always chosen."""
         topology = self._cluster.topology
@@ -147,7 +147,7 @@ class AdaptiveFaults:
         self._rng.shuffle(followers)
         spare = next(iter(group.spares), "")
         group_name = group.name if len(self._cluster.plan.cluster.nodes) > 1 else ""
-        return Outset(self._envelope, self._cluster.plan.load, leader, tuple(followers), spare, group_name)
+        return InitialGroup(self._envelope, self._cluster.plan.load, leader, tuple(followers), spare, group_name)
 
     async def _run_episodes(self) -> None:
         """Draw and run episodes (sets of related faults) until time runs out or the cluster does not recover; then
@@ -185,7 +185,7 @@ class AdaptiveFaults:
     async def _heal_lasting_faults(self) -> None:
         """Wait for the time limit, and heal the faults that were to last until then, unless the load has stopped."""
         for fault, begun_ns in self._faults_until_end:
-            if await self._clock.until(self._cluster.plan.time_limit.ns):
+            if await self._clock.wait_until_unless_stopped(self._cluster.plan.time_limit.ns):
                 fault.lasting_s = (self._clock.now() - begun_ns) / 1e9
                 await self._heal(fault)
                 self._state.forget_answers(fault.fault.nodes)
@@ -203,7 +203,7 @@ class AdaptiveFaults:
             recovery_s = (crash.course.over.at_ns - crash.course.begun.at_ns) / 1e9
             has_crashed = bool(crash.fault_id)
             episodes.note(recovery_s if has_crashed else None)
-            await self._clock.rest(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
+            await self._clock.sleep_unless_stopped(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
             send_goal = self._acknowledged() + SERVED
         await self._run_last_episodes()
 
@@ -211,7 +211,7 @@ class AdaptiveFaults:
         """Inject the faults that are kept for the end of the run, each only if all replicas catch up before it."""
         timeout_s = max(self._envelope.election_s, LEVEL_S)
         for episode in self._episodes.last():
-            have_caught_up = await self._poll_until(self._state.is_level, timeout_s)
+            have_caught_up = await self._poll_until(self._state.are_replicas_caught_up, timeout_s)
             if have_caught_up:
                 steps = await self._run_episode(episode)
                 self._note_awaited_recovery(steps)
@@ -222,9 +222,9 @@ class AdaptiveFaults:
         episodes = self._operations.closing()
         group = self._rng.choice(self._cluster.topology.aimed_groups) if episodes else None
         for episode in episodes:
-            if not await self._await_recovery() or not await self._clock.rest(episode.rest_s):
+            if not await self._await_recovery() or not await self._clock.sleep_unless_stopped(episode.rest_s):
                 return
-            have_caught_up = await self._poll_until(self._state.is_level, self._recover_s)
+            have_caught_up = await self._poll_until(self._state.are_replicas_caught_up, self._recover_s)
             if not have_caught_up:
                 return
             self._note_awaited_recovery(await self._run_episode(episode, group))
@@ -240,13 +240,13 @@ class AdaptiveFaults:
 
     async def _await_recovery(self) -> bool:
         """Wait until new sends are acknowledged and all replicas have caught up; return whether that came in time."""
-        await self._clock.rest(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
+        await self._clock.sleep_unless_stopped(COUNT_LAG_S)  # earlier acknowledgements may not be counted yet
         send_goal = self._next_send_goal()
         timeout_s = max(self._recover_s, LEVEL_S)
         if not await self._poll_until(lambda: self._acknowledged() >= send_goal, timeout_s):
             return False
         self._state.forget_answers(())  # the replicas must reach the leader's present end
-        return await self._poll_until(self._state.is_level, timeout_s)
+        return await self._poll_until(self._state.are_replicas_caught_up, timeout_s)
 
     async def _run_episode(self, episode: Episode, group: Group | None = None) -> Sequence[_Progress]:
         """Run all steps of an episode concurrently against one group, by default a random one."""
@@ -268,11 +268,11 @@ class AdaptiveFaults:
                 return True
             if self._acknowledged() < send_goal:
                 return False
-            return not awaits_replicas or self._state.is_level()
+            return not awaits_replicas or self._state.are_replicas_caught_up()
 
         if not await self._poll_until(is_wait_over, self._recover_s):
             return False
-        if not await self._clock.rest(episode.rest_s):
+        if not await self._clock.sleep_unless_stopped(episode.rest_s):
             return False
         latest_start_ns = limit_ns if self._injected else 2 * limit_ns  # a run without any fault would test nothing
         return self._clock.now() < latest_start_ns
@@ -283,7 +283,7 @@ class AdaptiveFaults:
         while not self._cluster.restarts.failed_after_crash():  # further faults would hide the cause of that
             if condition():
                 return True
-            if self._clock.now() >= deadline_ns or not await self._clock.rest(POLL_S):
+            if self._clock.now() >= deadline_ns or not await self._clock.sleep_unless_stopped(POLL_S):
                 break
         return False
 
@@ -416,7 +416,7 @@ class AdaptiveFaults:
             await other_fault.over.reached.wait()
         if step.awaits_followers:
             await self._poll_until(lambda: self._state.has_followers(group), max(self._recover_s, LEVEL_S))
-        return await self._clock.until(planned_end_ns)
+        return await self._clock.wait_until_unless_stopped(planned_end_ns)
 
     async def _heal(self, injected: InjectedFault) -> None:
         """Heal a fault now. The delay of the next fault counts from this healing."""

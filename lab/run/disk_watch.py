@@ -56,9 +56,9 @@ class DiskWatch:
     async def await_use(self, clock: LoadClock, deadline_ns: int) -> None:
         """Wait for the nodes' first write or fsync, and then for the time `DISK_IN_USE`; at most until the deadline."""
         while await self._use_since_begin() == DiskUse():
-            if clock.now() >= deadline_ns or not await clock.rest(POLL_S):
+            if clock.now() >= deadline_ns or not await clock.sleep_unless_stopped(POLL_S):
                 return
-        await clock.until(min(deadline_ns, clock.now() + DISK_IN_USE.ns))
+        await clock.wait_until_unless_stopped(min(deadline_ns, clock.now() + DISK_IN_USE.ns))
 
     async def await_lack_of_room(self, clock: LoadClock, is_disturbed: Callable[[], bool], deadline_ns: int) -> bool:
         """Wait until a full disk disturbs the service, and return whether it did.
@@ -73,7 +73,7 @@ class DiskWatch:
             is_disk_unused = use == DiskUse() and clock.now() >= first_use_deadline_ns
             if self._serves_without_room or is_disk_unused or clock.now() >= deadline_ns:
                 return False
-            is_load_running = await clock.rest(POLL_S)
+            is_load_running = await clock.sleep_unless_stopped(POLL_S)
             if not is_load_running:
                 return False
         return True

@@ -74,7 +74,9 @@ class FaultRecorder:
         self.unproven: list[Record] = []
         self.records: list[Record] = []
 
-    async def half(self, incident: FaultRun, action: Action, notes: Mapping[str, object] | None = None) -> Record:
+    async def run_and_record(
+        self, incident: FaultRun, action: Action, notes: Mapping[str, object] | None = None
+    ) -> Record:
         """Carry out one half of a fault, its injection or its healing, and return the record of it.
 
         The journal gets one event before and one after it, and faults.jsonl gets the record. ``notes`` are added to the
@@ -118,7 +120,7 @@ class Stage:
     async def then(self, delay_ns: int, load_clock: LoadClock) -> bool:
         """Wait until ``delay_ns`` after the fault has reached this stage; return False if the load has stopped."""
         await self.reached.wait()
-        return await load_clock.until(self.at_ns + delay_ns)
+        return await load_clock.wait_until_unless_stopped(self.at_ns + delay_ns)
 
 
 @dataclass(slots=True)
@@ -257,7 +259,7 @@ class FaultScheduler:
         if not fault_run.fault.permanent:
             self._open.append(fault_run)
         begin_ns = self._world.now_ns()  # the beginning of the fault in reports; its proof takes longer
-        record = await self._recorder.half(fault_run, Action.INJECT, notes)
+        record = await self._recorder.run_and_record(fault_run, Action.INJECT, notes)
         if record.skipped:
             self._open = [other for other in self._open if other is not fault_run]
             self._print_line(
@@ -289,10 +291,10 @@ class FaultScheduler:
                 self._open_roll_steps.append(step)
                 step_notes = pending_notes
                 pending_notes = None  # only the first restart gets them
-                record = await self._recorder.half(step, action, step_notes)
+                record = await self._recorder.run_and_record(step, action, step_notes)
                 on_step(record)
             else:
-                record = await self._recorder.half(step, action)
+                record = await self._recorder.run_and_record(step, action)
                 self._open_roll_steps.remove(step)
                 self._note_healing(record)
             self._print_line(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
@@ -311,7 +313,7 @@ class FaultScheduler:
         if fault_run is None:
             return None
         self._open.remove(fault_run)
-        record = await self._recorder.half(fault_run, Action.HEAL, notes)
+        record = await self._recorder.run_and_record(fault_run, Action.HEAL, notes)
         self._note_healing(record)
         spec = _spec_text(fault_run.fault)
         self._print_line(
@@ -363,7 +365,7 @@ class FaultScheduler:
             return await predecessor.over.then(fault.delay_ns, load_clock)
         if fault.during:
             return await self._progress_by_id[fault.during].begun.then(fault.delay_ns, load_clock)
-        return await load_clock.until(zero_ns + fault.at_ns)
+        return await load_clock.wait_until_unless_stopped(zero_ns + fault.at_ns)
 
     async def _await_blocking_faults(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
         """Postpone a fault until the late faults that block it are over; return False if the load has stopped.
@@ -503,7 +505,7 @@ class FaultScheduler:
             return {"reaction": await self._service.takeover(load_clock, sends, record, leaders, end_ns)}
         if fault.until and self._service is not None:
             return {"reaction": await self._service.reaction(load_clock, fault.until, record, leaders, end_ns)}
-        await load_clock.until(end_ns)
+        await load_clock.wait_until_unless_stopped(end_ns)
         return None
 
 

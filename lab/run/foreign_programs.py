@@ -10,7 +10,7 @@ from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_program_arguments, masked_text
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import OWN_MONITOR, Plan, names_folder
-from lab.systems import product_of
+from lab.systems import tested_product
 
 
 def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
@@ -25,7 +25,7 @@ def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
 def render_before_batch(plan: Plan) -> list[str]:
     """Return sentences about the programs, ports and compose services that a plan brings along. A batch prints them
     once, since nobody sees the output of its runs. Raises PlanError and SetupError."""
-    about_services = check_plan(plan).about_services if product_of(plan).survey is not None else ()
+    about_services = check_plan(plan).about_services if tested_product(plan).survey is not None else ()
     return [*render_foreign_programs(plan), *about_services]
 
 
@@ -48,7 +48,7 @@ def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
             yield f"the plan runs a command of its own, as a step: {command_text}"
     if watched and monitor.webhook:
         yield f"the plan accepts alerts from other machines at {monitor.webhook}"
-    yield from (f"the plan runs {program}" for program in product_of(plan).foreign_programs(plan))
+    yield from (f"the plan runs {program}" for program in tested_product(plan).foreign_programs(plan))
     if load.has_workload_file:
         yield f"the plan runs the code in the workload file {load.workload}"
     if watched and load.client == "java" and load.client_version and names_folder(load.client_version):

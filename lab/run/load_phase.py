@@ -239,7 +239,7 @@ class LoadPhase:
         """After a permanent fault, start an empty slave in place of each destroyed node whose group has a master."""
         if record.verified is not Verified.TRUE:
             return
-        await self.clock.rest(self.cluster.plan.cluster.replace_after.s)
+        await self.clock.sleep_unless_stopped(self.cluster.plan.cluster.replace_after.s)
         open_fault_ids = () if self.scheduler is None else self.scheduler.open
         for replacement in await self.cluster.operator.replace_destroyed(open_fault_ids):
             self.report_operator(replacement)

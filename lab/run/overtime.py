@@ -75,7 +75,7 @@ class Overtime:
         goal = max(needed_in_all, self._acknowledged_at_restart + needed_since_restart)
         status_line = waits or Waits()
         while self._acknowledged() < goal and self._now_ns() < self._deadline_ns:
-            is_load_running = await clock.rest(POLL_S)
+            is_load_running = await clock.sleep_unless_stopped(POLL_S)
             if not is_load_running:
                 break
             lacking = max(goal - self._acknowledged(), 0)
@@ -87,6 +87,6 @@ class Overtime:
         remaining_ns = self._count_complete_ns - self._now_ns()
         if remaining_ns <= 0:
             return
-        is_load_running = await clock.rest(remaining_ns / 1e9)
+        is_load_running = await clock.sleep_unless_stopped(remaining_ns / 1e9)
         if is_load_running:
             self._acknowledged_at_restart = self._acknowledged()

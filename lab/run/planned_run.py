@@ -31,7 +31,7 @@ from lab.run.store_evidence import hits_stores
 from lab.run.system_copy import with_copied_system_file
 from lab.run.testcluster import TestCluster
 from lab.show import Live, Plain, Show
-from lab.systems import product_of
+from lab.systems import tested_product
 from lab.workers.pool import WorkerPool
 from lab.workloads.clients import ClientsFactory
 from nemesis.catalogue import effects_of
@@ -98,7 +98,7 @@ class Run:
         record_missing_kernel_settings(cluster, self.recording.record, self.show)
         log_workers(self.folder.log, forked=not self.plan.simulated)
         clients = cluster.system.clients(self.show.line)
-        specs = worker_specs(cluster, self.recording, clients, product_of(self.plan).overtime_ns)
+        specs = worker_specs(cluster, self.recording, clients, tested_product(self.plan).overtime_ns)
         may_restart = any(effects_of(fault).has(Effect.ENDS_PROCESS) for fault in self._faults_of_clients())
         self._load.pool.fork(specs, may_restart=may_restart)
         cluster.infrastructure.run(self._run_in_loop(clients))
@@ -249,14 +249,14 @@ class Run:
         load until the cluster has recovered, if its system allows such overtime.
         """
         load = self._load
-        reached_limit = await load.clock.until(self.plan.time_limit.ns)
+        reached_limit = await load.clock.wait_until_unless_stopped(self.plan.time_limit.ns)
         if not reached_limit:  # the run was interrupted
             load.stop()
             await faults
             return
         if not self.plan.is_open_ended:
             load.stop()
-            if not product_of(self.plan).overtime_ns:
+            if not tested_product(self.plan).overtime_ns:
                 await faults
                 return
             load.renew_clock()  # the stopped clock keeps further faults from beginning; the overtime needs a new one

@@ -56,7 +56,7 @@ class PresentState:
         wanted = set(nodes)
         return [group for group in self._cluster.topology.aimed_groups if self.leader(group) in wanted]
 
-    def is_level(self) -> bool:
+    def are_replicas_caught_up(self) -> bool:
         """Return whether every replica answers, follows one leader, and has all that this leader had at some time since
         the last fault."""
         # Every group is tested, since its first test fixes the log end that its replicas must reach.

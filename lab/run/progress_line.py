@@ -60,7 +60,7 @@ class ProgressLine:
         """Count the workers' operations that have ended without a full acknowledgement, by their label in the line."""
         unknown = sum(worker.info for worker in progress)
         unknown_after_error = sum(worker.refusals.unknown for worker in progress)
-        sends_messages = self._workload.traits.model is None
+        sends_messages = self._workload.traits.sends_messages
         return {
             "with a weaker answer": sum(worker.weak for worker in progress),
             "unanswered": unknown - unknown_after_error,

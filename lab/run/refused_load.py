@@ -51,7 +51,7 @@ class RefusalWatch:
         """Delay a fault while all sends are refused, since the run may yet end for that; return whether the load goes
         on."""
         while self._is_undecided():
-            if not await clock.rest(POLL_S):
+            if not await clock.sleep_unless_stopped(POLL_S):
                 return False
         return True
 

@@ -22,7 +22,7 @@ from lab.run.judging_phase import judge_recording, own_model
 from lab.run.planned_run import Run, Timings
 from lab.run.system_copy import with_copied_system_file
 from lab.show import Show, Silent
-from lab.systems import product_of
+from lab.systems import tested_product
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict
@@ -64,7 +64,7 @@ def run_plan(
     run.store_phases()
     write_index(out)
     if run.timings.first_ack is not None and not run.interrupted:
-        product_of(plan).prepare_next_start(plan, [*map(folder.node, checked.topology.nodes)], run.show.line)
+        tested_product(plan).prepare_next_start(plan, [*map(folder.node, checked.topology.nodes)], run.show.line)
     return RunResult(verdict, folder, plan, run.timings, run.interrupted)
 
 

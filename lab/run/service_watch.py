@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final
 
 from checkers.claims import Claims
-from checkers.facts.outages import HOLD_NS
+from checkers.facts.outages import STABLE_SERVICE_NS
 from checkers.history.meta import Gates
 from lab.plans.fault_tables import DISK_USE, FAILOVER, OF_DISKS, SERVING
 from lab.plans.load_routes import routes_of
@@ -133,7 +133,7 @@ class ServiceWatch:
         def serves() -> bool:
             """Return whether the clients are served steadily; while the load is paused, whether the nodes are ready."""
             if self._is_idle():
-                return self._state.is_level() if is_first else self._has_leaders()
+                return self._state.are_replicas_caught_up() if is_first else self._has_leaders()
             are_producers_served = sends_succeed()
             are_consumers_served = consumers_receive()  # always called, since the call updates its counts
             is_steady = are_producers_served and (are_consumers_served or not is_first)
@@ -243,12 +243,13 @@ class ServiceWatch:
         return serves
 
     async def _await_deliveries(self, clock: LoadClock, deadline_ns: int) -> bool:
-        """Wait until consumers get messages, and sends have worked for `HOLD_NS`. Return whether messages arrived."""
+        """Wait until consumers get messages, and sends have worked for `STABLE_SERVICE_NS`. Return whether messages
+        arrived."""
         # A healing may fail sends, too. If it came sooner, the checks would count them to the same outage.
-        earliest_healing_ns = min(deadline_ns, clock.now() + HOLD_NS - _STEADY_SERVICE_NS)
+        earliest_healing_ns = min(deadline_ns, clock.now() + STABLE_SERVICE_NS - _STEADY_SERVICE_NS)
         # Earlier deliveries prove nothing: a deposed leader delivers messages until the producers have left it.
         has_deliveries = await _poll_until(clock, self._watch_deliveries(clock), deadline_ns)
-        await clock.until(earliest_healing_ns)
+        await clock.wait_until_unless_stopped(earliest_healing_ns)
         return has_deliveries
 
     async def takeover(
@@ -280,7 +281,7 @@ class ServiceWatch:
 
     async def _await_new_sends(self, clock: LoadClock, sends: int, hit_groups: set[str], deadline_ns: int) -> bool:
         """Wait until the groups that a fault has hit acknowledge so many more ``sends``; False at the deadline."""
-        await clock.rest(COUNT_LAG_S)  # workers report their earlier sends late
+        await clock.sleep_unless_stopped(COUNT_LAG_S)  # workers report their earlier sends late
         earlier_counts = self._acknowledged()
 
         def has_acknowledged() -> bool:
@@ -318,7 +319,7 @@ class ServiceWatch:
         def serves() -> bool:
             """Return whether sends succeed steadily; while the load is paused, whether the replicas have caught up."""
             consumers_receive()  # only to update its counts
-            return self._state.is_level() if self._is_idle() else sends_succeed()
+            return self._state.are_replicas_caught_up() if self._is_idle() else sends_succeed()
 
         if not await _poll_until(clock, serves, clock.now() + int(longest_s * 1e9)):
             return False
@@ -350,7 +351,7 @@ class ServiceWatch:
             return self._each_group_has(Gates().recovered_send_ok, self._acknowledged() - earlier_counts)
 
         no_send_fails = self._watch_absence_of_failures(clock)
-        replicas_caught_up = self._state.is_level
+        replicas_caught_up = self._state.are_replicas_caught_up
         tests = (sends_succeed, consumers_receive, no_send_fails, replicas_caught_up, has_enough_sends)
 
         def has_recovered() -> bool:
@@ -374,7 +375,7 @@ class ServiceWatch:
         return self._cluster.plan.load.routing == PINNED or all(count >= least for count in counts)
 
     def _watch_rerouted_sends(self, clock: LoadClock) -> Callable[[], bool]:
-        """Return a function that tells whether producers get around a failed group: for `HOLD_NS`, sends were
+        """Return a function that tells whether producers get around a failed group: for `STABLE_SERVICE_NS`, sends were
         acknowledged by any group and none has failed. It is never true if they cannot turn to another group."""
         if self._cluster.plan.load.routing == PINNED or len(self._cluster.topology.groups) == 1:
             return lambda: False
@@ -383,8 +384,8 @@ class ServiceWatch:
             return {"all groups": sum(worker.ok - worker.weak for worker in self._progress())}
 
         counts = SteadyCounts(total_acknowledged, clock.now() + int(COUNT_LAG_S * 1e9), self._longest_round_ns)
-        no_failures = self._watch_absence_of_failures(clock, HOLD_NS)
-        return lambda: all([counts.have_grown_for(HOLD_NS, clock.now()), no_failures()])
+        no_failures = self._watch_absence_of_failures(clock, STABLE_SERVICE_NS)
+        return lambda: all([counts.have_grown_for(STABLE_SERVICE_NS, clock.now()), no_failures()])
 
     async def _reaction_to_disk(
         self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
@@ -410,7 +411,7 @@ class ServiceWatch:
         claims = self._claims()
         end_ns = clock.now() + 2 * _STEADY_SERVICE_NS
         if not claims.fails_over:
-            await clock.until(min(end_ns, deadline_ns))
+            await clock.wait_until_unless_stopped(min(end_ns, deadline_ns))
             return {}
         end_ns += int(claims.election_s * 1e9)
         return await self.reaction(clock, FAILOVER, record, leaders, min(end_ns, deadline_ns))
@@ -510,6 +511,6 @@ def _have_all_grown(counts: Mapping[str, int], earlier: Mapping[str, int]) -> bo
 async def _poll_until(clock: LoadClock, holds: Callable[[], bool], deadline_ns: int) -> bool:
     """Return True as soon as something holds; False at the deadline, or when the load is stopped."""
     while not holds():
-        if clock.now() >= deadline_ns or not await clock.rest(POLL_S):
+        if clock.now() >= deadline_ns or not await clock.sleep_unless_stopped(POLL_S):
             return False
     return True

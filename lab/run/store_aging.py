@@ -18,7 +18,7 @@ from lab.run.store_signs import Checkpoints, RolledFiles
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
 from lab.show import Show
-from lab.systems import product_of
+from lab.systems import tested_product
 from lab.workloads.load_clock import LoadClock
 from nemesis.world import LeverError
 
@@ -51,7 +51,7 @@ class StoreAging:
         self._acknowledged = acknowledged
         self._waits = waits
         self._aging = aging = cluster.plan.aging
-        signs = {} if cluster.plan.simulated else product_of(cluster.plan).aging_signs(cluster.plan)
+        signs = {} if cluster.plan.simulated else tested_product(cluster.plan).aging_signs(cluster.plan)
         self._sign = signs.get(aging.until)
         replicas = (node for group in cluster.roles.used_groups() for node in cluster.members(group))
         self._replicas = tuple(dict.fromkeys(replicas))
@@ -110,7 +110,7 @@ class StoreAging:
         """Show what is ``lacking``, and pause before the next look; return False if the time is over or the load has
         stopped."""
         self._waits.note(f"aging: {lacking}", self._clock.begin + self._aging.within.ns)
-        return self._clock.now() < self._aging.within.ns and await self._clock.rest(POLL_S)
+        return self._clock.now() < self._aging.within.ns and await self._clock.sleep_unless_stopped(POLL_S)
 
     def _why_unobservable(self) -> str:
         """Return the message for a system in whose files the lab cannot see a rolled log or a checkpoint."""

@@ -38,7 +38,7 @@ from lab.run.roles import Roles
 from lab.run.start_logs import logged_lines
 from lab.run.startup import ClusterStartup
 from lab.run.topic_operator import TopicOperator
-from lab.systems import product_of
+from lab.systems import tested_product
 from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
@@ -84,7 +84,7 @@ class TestCluster:
         )
         self.clock: Clock = self.infrastructure.clock
         self.hosts: Hosts = self.infrastructure.hosts
-        self.system: System = product_of(plan).system(plan, topology, folder, self.hosts)
+        self.system: System = tested_product(plan).system(plan, topology, folder, self.hosts)
         self.on_exit: Callable[[NodeExit], None] | None = None
         self.at_close: list[Callable[[], Awaitable[None]]] = []  # end other programs on the cluster's hosts
         self.client_pids: Callable[[], Mapping[str, int]] = dict  # the client workers' process ids, by client host
@@ -206,7 +206,7 @@ class TestCluster:
         """Start all nodes, call `on_started`, create the topic, and wait until the cluster serves. Raises
         SetupError."""
         if self.plan.cluster.node_values:
-            patterns = product_of(self.plan).refusal_lines.at_start
+            patterns = tested_product(self.plan).refusal_lines.at_start
             await start_unless_refused(self._open(on_started), self.folder.nodes, patterns)
         else:
             await self._open(on_started)
@@ -242,7 +242,7 @@ class TestCluster:
         """Return the complaint that the cluster is not ready, followed by the nodes' log lines that may tell why."""
         folders = {node: self.folder.node(node) for node in self.topology.nodes}
         secrets = secrets_in(plan_tables(self.plan))
-        file = product_of(self.plan).system_file(self.plan)  # a compose file has further passwords
+        file = tested_product(self.plan).system_file(self.plan)  # a compose file has further passwords
         lines = [complaint]
         for node, line in logged_lines(folders, self.system.declaration.log_files or USUAL_LOG_FILES):
             line = line if file is None else file.masked(line)

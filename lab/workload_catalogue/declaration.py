@@ -79,7 +79,7 @@ class Workload:
     @property
     def unit(self) -> str:
         """What its rate counts."""
-        return "sends" if self.traits.model is None else "operations"
+        return "sends" if self.traits.sends_messages else "operations"
 
     @property
     def is_plain(self) -> bool:

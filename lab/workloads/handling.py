@@ -26,7 +26,7 @@ async def handle(
     extras = {"group": process.group, "reconsume": 0}
     process.invoke("handle", value, **extras)
     work_s = max(load.handling_s * len(entries), _lacking_lag_s(process.context.plan, clock, entries))
-    has_ended = is_instant or not work_s or await clock.rest(work_s)
+    has_ended = is_instant or not work_s or await clock.sleep_unless_stopped(work_s)
     outcome = "fail" if fails else "ok"
     process.complete("handle", value, Completion(outcome if has_ended else "info"), **extras)
     return has_ended

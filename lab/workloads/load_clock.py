@@ -68,7 +68,7 @@ class LoadClock:
         """Count from now on, as the faults of a run do when its stores have aged."""
         self.begin = self._clock.monotonic_ns()
 
-    async def until(self, at_ns: int) -> bool:
+    async def wait_until_unless_stopped(self, at_ns: int) -> bool:
         """Wait until this time of the load; return False if the load is stopped meanwhile."""
         late_ns = self.now() - at_ns
         if late_ns < 0:
@@ -79,9 +79,9 @@ class LoadClock:
             self.when_late()
         return not self.stopped.is_set()
 
-    async def rest(self, seconds: float) -> bool:
+    async def sleep_unless_stopped(self, seconds: float) -> bool:
         """Pause; return False if the load is stopped meanwhile."""
-        return await self.until(self.now() + int(seconds * 1e9))
+        return await self.wait_until_unless_stopped(self.now() + int(seconds * 1e9))
 
     def too_late(self, at_ns: int) -> bool:
         """Return whether an operation scheduled for this time is too late to be started."""

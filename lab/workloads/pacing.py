@@ -19,7 +19,7 @@ async def due_operations(clock: LoadClock, schedule: Iterable[Op], tally: Tally,
         if clock.too_late(op.at_ns):
             tally.skipped += weight
             continue
-        if not await clock.until(op.at_ns):
+        if not await clock.wait_until_unless_stopped(op.at_ns):
             return
         if not clock.is_idle:
             yield op

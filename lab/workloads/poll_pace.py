@@ -12,6 +12,6 @@ async def rest_after_round(load: Load, clock: LoadClock, messages: int, began_ns
     """
     round_ns = max(0, clock.now() - began_ns)  # the clock is set back when the load begins, and after aging
     if not messages:
-        await clock.rest(load.poll_pause.s)
+        await clock.sleep_unless_stopped(load.poll_pause.s)
     elif messages < load.poll_batch and round_ns < load.poll_pause.ns:
-        await clock.rest((load.poll_pause.ns - round_ns) / 1e9)
+        await clock.sleep_unless_stopped((load.poll_pause.ns - round_ns) / 1e9)

@@ -99,7 +99,7 @@ async def _follow(process: ClientProcess, load_clock: LoadClock, queue: Queue) -
     rng = random_stream(process.context.seed, "reader", process.thread)
     next_offset = 0
     seen: list[int] = []  # the first offset of each batch
-    while await load_clock.rest(READ_PAUSE_S * process.context.plan.cluster.slower_polls):
+    while await load_clock.sleep_unless_stopped(READ_PAUSE_S * process.context.plan.cluster.slower_polls):
         if seen and rng.random() < REREAD_SHARE:
             await read_one(process, queue, rng.choice(seen))
         elif (batch := await read_one(process, queue, next_offset)) is not None:

@@ -30,10 +30,10 @@ async def send_loop(process: ClientProcess, load_clock: LoadClock, schedule: Ite
 async def send_late(process: ClientProcess, load_clock: LoadClock, queue: Queue) -> None:
     """Send one message with a client that starts during the load."""
     at_ns = process.context.plan.load.late_at.ns
-    if at_ns < load_clock.joined_ns or not await load_clock.until(at_ns):
+    if at_ns < load_clock.joined_ns or not await load_clock.wait_until_unless_stopped(at_ns):
         return
     while load_clock.is_idle:
-        if not await load_clock.rest(IDLE_POLL_S):
+        if not await load_clock.sleep_unless_stopped(IDLE_POLL_S):
             return
     await send_one(process, "send", queue, value_of(process.context.run, process.thread, 0), client="late")
 

@@ -153,7 +153,7 @@ class TransactionLoop:
                 self._context.journal.write(LAB, "info", "begin-failed", {"name": self._transactor.name, **note})
                 self._refuse(op, zero_ns, note)
                 self._start_anew()
-                await clock.rest(RETRY_PAUSE_S)
+                await clock.sleep_unless_stopped(RETRY_PAUSE_S)
                 continue
             if inputs == []:
                 return
@@ -231,7 +231,7 @@ class TransactionLoop:
                 message.position = await transactor.send(message.queue, body)
                 if inputs and message is messages[-1] and not self._shows(ClientFlaw.FORGET_PROGRESS):
                     await transactor.consumed(inputs[-1] + 1)
-                await clock.rest(self._load.transaction_time.s / len(messages))
+                await clock.sleep_unless_stopped(self._load.transaction_time.s / len(messages))
             asked_commit = f == "send"
             await (transactor.commit() if self._commits(f) else transactor.abort())
             if self._shows(ClientFlaw.FORGET_PROGRESS):  # planted: FORGET_PROGRESS

@@ -72,7 +72,7 @@ def _forgotten_anomaly(
         f"its acknowledgement at {seconds_text(redelivery.ack_confirmed_ns)}{reason}"
     )
     ops = (*ack.ops, delivery.received)
-    return Anomaly(FORGOTTEN, severity, text, queue, values=(ack.argument,), ops=ops, core=ops)
+    return Anomaly(FORGOTTEN, severity, text, scope=queue, values=(ack.argument,), ops=ops, core=ops)
 
 
 def _forgotten_acks(

@@ -144,7 +144,7 @@ def _recovery_row(group_queue: _GroupQueue, fault: Window, answers: list[_Answer
 
 def _faults_of_queue(facts: Facts, queue: str) -> list[Window]:
     """Return the faults that touch the broker group of a queue, in the order of their injection."""
-    broker_group = split_queue(queue)[1]
+    broker_group = split_queue(queue).group
     names = {broker_group}
     if configured := facts.history.meta.groups.get(broker_group):
         names.update(configured.nodes)
@@ -381,7 +381,7 @@ class _GroupQueue:
         """Report an answer beyond the end of the queue, unless that end may rightly have moved back."""
         if self.lengths is None or offset <= 0:
             return
-        may_be_truncated = self.facts.logs.rewound[self.facts.history.queue_numbers[self.queue]]
+        may_be_truncated = self.facts.logs.may_be_truncated_by_queue[self.facts.history.queue_numbers[self.queue]]
         length = self._length_at(fetch.end)
         if offset > length and not may_be_truncated:
             text = f"answered {offset}, but the queue had at most {length} messages by then"
@@ -448,8 +448,8 @@ class _GroupQueue:
         and those that another one did."""
         history = self.facts.history
         sends = history.sends
-        broker_group = split_queue(self.queue)[1]
-        in_group = [split_queue(name)[1] == broker_group for name in history.queues]
+        broker_group = split_queue(self.queue).group
+        in_group = [split_queue(name).group == broker_group for name in history.queues]
         in_group.append(False)  # an unknown queue has the index -1
         answered = (sends.type == OK) & (sends.node >= 0) & np.array(in_group)[self.facts.send_queue]
         is_own = sends.node == (history.nodes.index(address) if address in history.nodes else -2)  # -2 matches none
@@ -485,7 +485,7 @@ class _GroupQueue:
             ops = (*commit.ops, *fetch.ops)
         ops = tuple(sorted(ops))
         fault = _last_fault_id(self.facts, when)
-        self.findings.found(Anomaly(kind, severity, text, self.queue, ops=ops, core=ops, fault=fault))
+        self.findings.found(Anomaly(kind, severity, text, scope=self.queue, ops=ops, core=ops, fault=fault))
 
 
 def _last_fault_id(facts: Facts, time_ns: int) -> str | None:
@@ -529,13 +529,15 @@ def _queue_lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[in
     """
     numbers: Mapping[Any, int] = facts.history.queue_numbers
     queue_number = numbers.get(queue, -1)
-    if queue_number < 0 or not facts.drain.decided[queue_number]:
+    if queue_number < 0 or not facts.drain.is_conclusive_by_queue[queue_number]:
         return None
     log_rows = np.arange(*facts.logs.span(queue_number))
-    if facts.logs.rewound[queue_number]:  # leave out the unacknowledged messages of a tail that was truncated
-        log_rows = log_rows[facts.logs.settled[log_rows]]
+    if facts.logs.may_be_truncated_by_queue[
+        queue_number
+    ]:  # leave out the unacknowledged messages of a tail that was truncated
+        log_rows = log_rows[facts.logs.keeps_offset_by_row[log_rows]]
     values = facts.logs.value[log_rows]
-    send_rows = np.where(values >= 0, facts.logs.sender[np.maximum(values, 0)], -1)
+    send_rows = np.where(values >= 0, facts.logs.send_by_value[np.maximum(values, 0)], -1)
     if bool((send_rows < 0).any()):
         return None
     sent_at = facts.history.sends.begin[send_rows]

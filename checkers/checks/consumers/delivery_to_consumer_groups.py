@@ -141,13 +141,13 @@ def _subscribed_queues(facts: Facts, used: set[int], final_state: dict[str, Any]
     """Mark the queues that a group must read: all queues of the topics that it `used` or that its final state names."""
     names = facts.history.queues
     known_queues = [names[queue] for queue in used] + _listed(final_state, "lag")
-    topics = {split_queue(str(name))[0] for name in known_queues}
+    topics = {split_queue(str(name)).topic for name in known_queues}
     topics.update(map(str, _listed(final_state, "topics")))
     topics.discard("")
-    is_original: Mask = ~facts.logs.alias
+    is_original: Mask = ~facts.logs.holds_duplicates_by_queue
     if not topics or facts.history.meta.traits.routes is not None:  # recorded subscriptions decide for each send
         return is_original
-    is_in_topics: Mask = np.array([split_queue(name)[0] in topics for name in names], dtype=bool)
+    is_in_topics: Mask = np.array([split_queue(name).topic in topics for name in names], dtype=bool)
     return is_in_topics & is_original
 
 
@@ -252,7 +252,7 @@ def _passed_before_first_step(facts: Facts, group: str, is_candidate: Mask) -> I
     history = facts.history
     is_received = deliveries_to(history, group).mask(history)[history.sends.value]
     has_queue = facts.send_queue >= 0
-    unreceived: Int = np.flatnonzero(is_candidate & ~is_received & facts.promised & has_queue)
+    unreceived: Int = np.flatnonzero(is_candidate & ~is_received & facts.is_acknowledged_by_send & has_queue)
     margin_ns = max(1.0, history.meta.claims.redelivery_s or 0) * 1e9
     read_past_at = passed_by_consumers(history, facts.send_queue, unreceived, group)
     first_step_ns = facts.windows[0].inject_begin
@@ -264,7 +264,7 @@ def _acknowledged_and_retained(facts: Facts, is_queue_subscribed: Mask) -> Mask:
     offset_of_send = facts.history.sends.offset
     queue_of_send = facts.send_queue  # -1 if unknown, as for offsets
     first_retained_offset = facts.begins()  # by queue
-    marked: Mask = facts.promised & (queue_of_send >= 0)
+    marked: Mask = facts.is_acknowledged_by_send & (queue_of_send >= 0)
     marked[marked] = is_queue_subscribed[queue_of_send[marked]]
     with_offset = np.flatnonzero(marked & (offset_of_send >= 0))
     marked[with_offset] = offset_of_send[with_offset] >= first_retained_offset[queue_of_send[with_offset]]
@@ -303,7 +303,7 @@ def _late_sentinels(facts: Facts, finished: int) -> Mask:
     when the lab stopped waiting for a group."""
     sends = facts.history.sends
     is_answered = (sends.returned >= 0) & (facts.history.events.time[sends.returned] <= finished)
-    late: Mask = (sends.sentinel != 0) & ~is_answered
+    late: Mask = sends.is_end_marker & ~is_answered
     return late
 
 
@@ -313,9 +313,9 @@ def _gone_from_log(facts: Facts) -> Mask:
     lost = facts.lost
     sends = facts.history.sends
     gone = np.zeros(len(sends), dtype=bool)
-    gone[lost.lost] = True
-    gone[lost.vanished] = True
-    was_read = facts.logs.seen[sends.value[lost.undecided]]
+    gone[lost.never_read_sends] = True
+    gone[lost.read_then_lost_sends] = True
+    was_read = facts.logs.was_read_by_value[sends.value[lost.undecided]]
     gone[lost.undecided] = ~was_read
     return gone
 
@@ -351,9 +351,9 @@ def _proven_and_undecided(
 def _answered_after_sentinel(facts: Facts) -> Mask:
     """Mark the ordinary sends that were answered after the end marker (sentinel) of their queue had been sent."""
     sends = facts.history.sends
-    sentinel_event_by_queue = facts.drain.asked  # -1 for a queue without one
+    sentinel_event_by_queue = facts.drain.end_marker_event_by_queue  # -1 for a queue without one
     sentinel_event = np.where(facts.send_queue >= 0, sentinel_event_by_queue[facts.send_queue], -1)
-    is_ordinary: Mask = sends.sentinel == 0
+    is_ordinary: Mask = sends.is_from_workload
     return is_ordinary & (sentinel_event >= 0) & (sends.returned > sentinel_event)
 
 

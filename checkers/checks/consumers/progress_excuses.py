@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from checkers.facts.command_effects import command_effects
-from checkers.facts.commands import ONSET_NS
+from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import DEGRADES, TAKES_STORE, Effect
@@ -40,9 +40,9 @@ class ProgressExcuses:
         """Collect what can explain a redelivery from this queue: faults, leaders, deleted topics and lost messages."""
         self._faults = facts.cluster_windows
         self._meta = facts.history.meta
-        self._leaders = leaderships(facts, split_queue(queue)[1])
+        self._leaders = leaderships(facts, split_queue(queue).group)
         self._deletions = [effect.command for effect in command_effects(facts) if effect.is_deletion]
-        lost_rows = [*facts.lost.lost, *facts.lost.vanished]
+        lost_rows = [*facts.lost.never_read_sends, *facts.lost.read_then_lost_sends]
         self._has_lost_messages = facts.history.queue_numbers.get(queue) in facts.send_queue[lost_rows]
 
     def judge(self, redelivery: Redelivery) -> tuple[Severity, str]:
@@ -73,7 +73,7 @@ class ProgressExcuses:
         claims = self._meta.claims
         nodes_without_copy: set[str] = set()
         for fault in self._faults:
-            is_proven = fault.injected.holds
+            is_proven = fault.is_injection_proven
             if not (is_proven and _strikes_between(fault, redelivery)):
                 continue
             if fault.has(*_DESTROYS_COPY):
@@ -97,7 +97,7 @@ class ProgressExcuses:
         isolates = fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, *DEGRADES)
         if not isolates or self._meta.claims.replicas == 1:
             return False
-        noticed_by = end_of(fault) + max(ONSET_NS, self._meta.recovery_ns)
+        noticed_by = end_of(fault) + max(MAX_EFFECT_DELAY_NS, self._meta.recovery_ns)
         return fault.disturbs_from <= redelivery.ack_confirmed_ns and redelivery.delivered_after_ns <= noticed_by
 
     def _deposed_leader(self, redelivery: Redelivery) -> str:
@@ -119,7 +119,7 @@ def _may_erase_ack(fault: Window, redelivery: Redelivery) -> bool:
     if fault.has(Effect.CORRUPTS_STORE):  # a later restart may discard all that follows the damage
         return True
     if fault.is_command:
-        return redelivery.ack_sent_ns <= fault.inject_end + ONSET_NS
+        return redelivery.ack_sent_ns <= fault.inject_end + MAX_EFFECT_DELAY_NS
     if fault.has(Effect.FAILS_DISK):
         return redelivery.ack_sent_ns <= end_of(fault)
     return fault.has(Effect.LOSES_UNSYNCED, *TAKES_STORE) and _strikes_between(fault, redelivery)

@@ -184,9 +184,9 @@ def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings)
 def _stored_sends(facts: Facts) -> Iterator[tuple[int, str]]:
     """Yield the row and the value of each acknowledged send whose message the final read found, except end markers."""
     sends = facts.history.sends
-    is_end_marker = sends.sentinel != 0
-    is_in_final_read = facts.logs.drained[sends.value]
-    for row in np.flatnonzero(facts.promised & ~is_end_marker & is_in_final_read).tolist():
+    is_end_marker = sends.is_end_marker
+    is_in_final_read = facts.logs.in_final_read_by_value[sends.value]
+    for row in np.flatnonzero(facts.is_acknowledged_by_send & ~is_end_marker & is_in_final_read).tolist():
         yield row, facts.history.values[int(sends.value[row])]
 
 

@@ -106,10 +106,10 @@ def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
     value = facts.history.sends.value[message.row]
     if facts.retention.removed[value] and not _may_be_at_consumer(facts, message):
         return True
-    if claims.consuming_removes and not facts.logs.drained[value]:
+    if claims.consuming_removes and not facts.logs.in_final_read_by_value[value]:
         # The final read lacks it. That proves that it has left the queue only if the read was complete.
         queue = facts.send_queue[message.row]
-        return bool(facts.drain.decided[queue])
+        return bool(facts.drain.is_conclusive_by_queue[queue])
     if not claims.redelivery_s:
         return True
     return until_ns - _redelivery_wait_begin_ns(facts, message) >= claims.redelivery_s * 1e9
@@ -144,7 +144,7 @@ def report_unhandled(
     for kind, of_kind in (("unfinished", unfinished), ("skipped", skipped)):
         for message in of_kind[:KEPT_PER_TYPE]:
             findings.found(_unhandled_anomaly(facts, kind, severity, group, message))
-        findings.more(kind, severity, len(of_kind) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(kind, severity, total=len(of_kind))
 
 
 def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, message: Unhandled) -> Anomaly:
@@ -169,7 +169,7 @@ def _unhandled_anomaly(facts: Facts, kind: str, severity: Severity, group: str, 
     value = value_text(history, int(sends.value[row]))
     offset = int(sends.offset[row])
     offsets = (offset,) if offset >= 0 else ()
-    return Anomaly(kind, severity, text, group, (value,), offsets, ops=ops, core=ops, fault=fault)
+    return Anomaly(kind, severity, text, scope=group, values=(value,), offsets=offsets, ops=ops, core=ops, fault=fault)
 
 
 def cause_rows(group: str, messages: list[Unhandled]) -> list[dict[str, Any]]:

@@ -26,7 +26,7 @@ def report_misrouted(facts: Facts, findings: Findings) -> None:
         wrong_sends, first_reads = _misrouted_sends(facts, group)
         for send, read in zip(wrong_sends[:KEPT_PER_TYPE].tolist(), first_reads.tolist(), strict=False):
             findings.found(_misrouted_anomaly(facts, group, send, read))
-        findings.more(MISROUTED, Severity.VIOLATION, len(wrong_sends) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(MISROUTED, Severity.VIOLATION, total=len(wrong_sends))
 
 
 def _misrouted_sends(facts: Facts, group: str) -> tuple[Int, Int]:
@@ -46,7 +46,7 @@ def _misrouted_anomaly(facts: Facts, group: str, send: int, read: int) -> Anomal
     assert routes is not None
     value = value_text(history, int(history.sends.value[send]))
     queue = facts.queue_name(int(named_queues(history)[send]))
-    topic = split_queue(queue)[0]
+    topic = split_queue(queue).topic
     text = f"group {group} got {value} of {topic}"
     if routes.subscription_for(group, topic):
         text += f" with the label {routes.label_of(topic, value)}, which its filter rejects"
@@ -54,4 +54,4 @@ def _misrouted_anomaly(facts: Facts, group: str, send: int, read: int) -> Anomal
         topics = [subscription.topic for subscription in routes.of_group(group)]
         text += f", but subscribes only to {', '.join(topics)}"
     ops = (int(history.sends.invoked[send]), int(history.reads.returned[read]))
-    return Anomaly(MISROUTED, Severity.VIOLATION, text, group, values=(value,), ops=ops, core=ops)
+    return Anomaly(MISROUTED, Severity.VIOLATION, text, scope=group, values=(value,), ops=ops, core=ops)

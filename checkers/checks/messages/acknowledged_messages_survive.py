@@ -66,24 +66,26 @@ def _report_sends(facts: Facts, findings: Findings, kind: str, severity: Severit
         offset = int(sends.offset[row])
         offsets = (offset,) if offset >= 0 else ()
         ops = sends.events_of(row)
-        findings.found(Anomaly(kind, severity, text, queue, (value,), offsets, ops=ops, core=ops, fault=fault))
-    findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+        findings.found(
+            Anomaly(kind, severity, text, scope=queue, values=(value,), offsets=offsets, ops=ops, core=ops, fault=fault)
+        )
+    findings.count_beyond_kept(kind, severity, total=len(rows))
 
 
 def _report_losses(facts: Facts, findings: Findings) -> None:
     """Report the sends that got an answer and whose messages are missing from the final read."""
     lost = facts.lost
-    is_damaged = facts.is_damaged(lost.lost)
+    is_damaged = facts.is_damaged(lost.never_read_sends)
     _report_sends(
-        facts, findings, "lost", Severity.VIOLATION, lost.lost[is_damaged],
+        facts, findings, "lost", Severity.VIOLATION, lost.never_read_sends[is_damaged],
         "it was acknowledged, and the queue has it only with a damaged body",
     )  # fmt: skip
     _report_sends(
-        facts, findings, "lost", Severity.VIOLATION, lost.lost[~is_damaged],
+        facts, findings, "lost", Severity.VIOLATION, lost.never_read_sends[~is_damaged],
         "it was acknowledged, the queue was read to its end after everything had healed, and it is not there",
     )  # fmt: skip
     _report_sends(
-        facts, findings, "vanished", Severity.VIOLATION, lost.vanished,
+        facts, findings, "vanished", Severity.VIOLATION, lost.read_then_lost_sends,
         "it was acknowledged and delivered to a reader, and after everything had healed it is gone from the queue",
     )  # fmt: skip
     _report_sends(
@@ -102,7 +104,7 @@ def _count_sends(facts: Facts, findings: Findings) -> None:
     lost = facts.lost
     sends = facts.history.sends
     findings.counts["attempted"] = len(sends)
-    findings.counts["SEND_OK"] = _count(facts.promised)
+    findings.counts["SEND_OK"] = _count(facts.is_acknowledged_by_send)
     findings.counts["weaker status"] = _count(facts.weak)
     findings.counts["failed"] = _count(sends.type == FAIL)
     findings.counts["unknown outcome"] = _count(sends.type == INFO)
@@ -114,8 +116,8 @@ def _count_sends(facts: Facts, findings: Findings) -> None:
         findings.counts["lost and never delivered"] = undelivered
     findings.details["by status"] = status_table(facts)
     is_judged = ~mask_of(lost.undecided, len(sends))
-    if acknowledged_count := _count(facts.promised):
-        findings.coverage["promised messages"] = _count(facts.promised & is_judged) / acknowledged_count
+    if acknowledged_count := _count(facts.is_acknowledged_by_send):
+        findings.coverage["promised messages"] = _count(facts.is_acknowledged_by_send & is_judged) / acknowledged_count
 
 
 def status_table(facts: Facts) -> list[dict[str, object]]:
@@ -123,7 +125,7 @@ def status_table(facts: Facts) -> list[dict[str, object]]:
     is_kept, is_lost, is_undecided = _kept_lost_and_undecided(facts)
     table: list[dict[str, object]] = []
     for outcome, status, has_status in _sends_by_status(facts):
-        is_promised = bool(facts.promised[has_status].all())
+        is_promised = bool(facts.is_acknowledged_by_send[has_status].all())
         lost_count = _count(has_status & is_lost) if outcome == OK else 0
         table.append(
             {
@@ -146,10 +148,10 @@ def _kept_lost_and_undecided(facts: Facts) -> tuple[Mask, Mask, Mask]:
     """
     sends = facts.history.sends
     lost = facts.lost
-    is_lost = mask_of(np.concatenate([lost.lost, lost.vanished, lost.weak]), len(sends))
+    is_lost = mask_of(np.concatenate([lost.never_read_sends, lost.read_then_lost_sends, lost.weak]), len(sends))
     is_undecided = mask_of(np.concatenate([lost.undecided, lost.weak_undecided]), len(sends))
     is_removed = facts.retention.by_commands.excused[sends.value]
-    was_stored = facts.logs.seen[sends.value] | (sends.type == OK)
+    was_stored = facts.logs.was_read_by_value[sends.value] | (sends.type == OK)
     is_kept = was_stored & ~(is_lost | is_undecided | is_removed)
     return is_kept, is_lost, is_undecided
 
@@ -180,7 +182,7 @@ def _count(mask: Mask) -> int:
 def _report_never_sent(facts: Facts, findings: Findings) -> None:
     """Report delivered values that nobody sent, that were rolled back, or that have a damaged body."""
     history = facts.history
-    was_read = facts.logs.seen  # both are indexed by the number of a value
+    was_read = facts.logs.was_read_by_value  # both are indexed by the number of a value
     was_sent = facts.logs.attempted
     unexpected = np.flatnonzero(was_read & ~was_sent)
     order_of_first_reads = np.argsort(first_seen(history)[unexpected], kind="stable")
@@ -190,7 +192,7 @@ def _report_never_sent(facts: Facts, findings: Findings) -> None:
     for kind, values in (("damaged", unexpected[is_damaged]), ("unexpected", unexpected[~is_damaged])):
         for value in values[:KEPT_PER_TYPE].tolist():
             findings.found(_never_sent_anomaly(facts, kind, value, rolled_back))
-        findings.more(kind, Severity.VIOLATION, len(values) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(values))
 
 
 def _never_sent_anomaly(facts: Facts, kind: str, value: int, rolled_back: set[str]) -> Anomaly:
@@ -209,7 +211,7 @@ def _never_sent_anomaly(facts: Facts, kind: str, value: int, rolled_back: set[st
     else:
         text += ", which nobody ever sent"
     ops = (int(history.reads.returned[read]),)
-    return Anomaly(kind, Severity.VIOLATION, text, queue, values=(name,), offsets=(offset,), ops=ops, core=ops)
+    return Anomaly(kind, Severity.VIOLATION, text, scope=queue, values=(name,), offsets=(offset,), ops=ops, core=ops)
 
 
 def _report_unacknowledged(facts: Facts, findings: Findings) -> None:
@@ -218,7 +220,7 @@ def _report_unacknowledged(facts: Facts, findings: Findings) -> None:
     logs = facts.logs
     if not len(sends):
         return
-    was_delivered = logs.seen[sends.value]
+    was_delivered = logs.was_read_by_value[sends.value]
     failed = np.flatnonzero((sends.type == FAIL) & was_delivered)
     _report_sends(
         facts, findings, "revived", Severity.VIOLATION, failed,
@@ -238,8 +240,10 @@ def _report_unreadable(facts: Facts, findings: Findings) -> None:
         offset = int(logs.offset[row])
         ops = events_of_row(facts, row)
         text = f"{name} delivered an unreadable body at {position} {offset}, which nobody ever sent"
-        findings.found(Anomaly("unexpected", Severity.VIOLATION, text, name, (), (offset,), ops, ops))
-    findings.more("unexpected", Severity.VIOLATION, len(rows) - KEPT_PER_TYPE)
+        findings.found(
+            Anomaly("unexpected", Severity.VIOLATION, text, scope=name, values=(), offsets=(offset,), ops=ops, core=ops)
+        )
+    findings.count_beyond_kept("unexpected", Severity.VIOLATION, total=len(rows))
 
 
 def _copy_counts(facts: Facts, rows: Int) -> Int:
@@ -265,7 +269,9 @@ def _judge_copies(facts: Facts, findings: Findings) -> None:
     logs = facts.logs
     read_rows = np.flatnonzero(logs.observed & (logs.value >= 0))
     copies_by_value = _copy_counts(facts, read_rows)
-    is_outside_logs = logs.seen & (copies_by_value == 0)  # read only from topics of duplicates, such as a retry topic
+    is_outside_logs = logs.was_read_by_value & (
+        copies_by_value == 0
+    )  # read only from topics of duplicates, such as a retry topic
     copies_by_value[is_outside_logs] = 1
     _count_deliveries(facts, findings, copies_by_value)
     _report_duplicates(facts, findings, copies_by_value, read_rows)
@@ -279,7 +285,7 @@ def _report_duplicates(facts: Facts, findings: Findings, copies_by_value: Int, r
     duplicated = np.flatnonzero(logs.attempted & (copies_by_value > 1))
     if not len(duplicated):
         return
-    send_rows = logs.sender[duplicated]
+    send_rows = logs.send_by_value[duplicated]
     is_allowed = (copies_by_value[duplicated] <= history.sends.attempts[send_rows]) | history.meta.allows_copies
     for values, kind, severity in (
         (duplicated[~is_allowed], "duplicated", Severity.VIOLATION),
@@ -288,7 +294,7 @@ def _report_duplicates(facts: Facts, findings: Findings, copies_by_value: Int, r
         for value in values[:KEPT_PER_TYPE].tolist():
             rows = read_rows[logs.value[read_rows] == value]
             findings.found(_duplicate_anomaly(facts, kind, severity, value, rows))
-        findings.more(kind, severity, len(values) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(kind, severity, total=len(values))
 
 
 def _count_deliveries(facts: Facts, findings: Findings, copies: Int) -> None:
@@ -307,7 +313,7 @@ def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, 
     """Return the finding for a value that readers found in several `rows` of the logs."""
     history = facts.history
     logs = facts.logs
-    send = int(logs.sender[value])
+    send = int(logs.send_by_value[value])
     events = history.sends.events_of(send)
     for row in rows[:2].tolist():
         events += events_of_row(facts, row)
@@ -319,7 +325,7 @@ def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, 
         f"{name} was sent with {int(history.sends.attempts[send])} attempt(s), and "
         f"readers found it at {history.meta.words.position}s {', '.join(map(str, offsets))}"
     )
-    return Anomaly(kind, severity, text, queue, (name,), offsets, ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=queue, values=(name,), offsets=offsets, ops=ops, core=ops)
 
 
 def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
@@ -334,7 +340,18 @@ def _report_unstable_drains(facts: Facts, findings: Findings) -> None:
         text = f"the reads of {name} after the load had stopped differ from {place} on"
         values = tuple(value_text(history, value) for value in unstable.values)
         ops = unstable.ops
-        findings.found(Anomaly("unstable-drain", severity, text, name, values, (unstable.offset,), ops=ops, core=ops))
+        findings.found(
+            Anomaly(
+                "unstable-drain",
+                severity,
+                text,
+                scope=name,
+                values=values,
+                offsets=(unstable.offset,),
+                ops=ops,
+                core=ops,
+            )
+        )
 
 
 def _report_incomplete_restart(facts: Facts, findings: Findings) -> None:
@@ -351,7 +368,7 @@ def _report_undecidable(facts: Facts, findings: Findings) -> None:
     """
     drain = facts.drain
     used, untouched = _used_and_untouched_queues(facts)
-    undecided_queues = [queue for queue in used if not drain.decided[queue]]
+    undecided_queues = [queue for queue in used if not drain.is_conclusive_by_queue[queue]]
     if untouched:
         findings.doubt(f"nobody wrote to {names_text(untouched)} or read from there, so what stands there is not known")
     if total := len(used) + len(untouched):

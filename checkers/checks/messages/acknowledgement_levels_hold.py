@@ -131,7 +131,7 @@ def check_acknowledgement_levels(facts: Facts) -> Record:
     """Check that no message is lost which the cluster's settings promised to keep under the faults of this run."""
     findings = Findings(NAME, TITLE)
     lost = facts.lost
-    lost_rows = np.concatenate([lost.lost, lost.vanished, lost.weak])
+    lost_rows = np.concatenate([lost.never_read_sends, lost.read_then_lost_sends, lost.weak])
     undecided_rows = np.concatenate([lost.undecided, lost.weak_undecided])
     judge = _SurvivalJudge(facts)
     lost_despite_promise, lost_without_promise = judge.split_by_promise(lost_rows)
@@ -161,20 +161,22 @@ def _report_missing(
         queue = facts.queue_name(int(facts.send_queue[row]))
         value = value_text(facts.history, int(sends.value[row]))
         ops = sends.events_of(row)
-        findings.found(Anomaly(kind, severity, text, queue, (value,), ops=ops, core=ops, fault=fault))
-    findings.more(kind, severity, len(missing) - KEPT_PER_TYPE)
+        findings.found(Anomaly(kind, severity, text, scope=queue, values=(value,), ops=ops, core=ops, fault=fault))
+    findings.count_beyond_kept(kind, severity, total=len(missing))
 
 
 def _add_doubts(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> None:
     """Make the check undecided if an acknowledged message has no known broker group, or its queue was not drained."""
     if not facts.history.meta.groups:
         findings.doubt("the run names no broker group, so nothing says what an acknowledgement promised")
-    without_group = facts.promised & (judge.group_of_send < 0)
+    without_group = facts.is_acknowledged_by_send & (judge.group_of_send < 0)
     if bool(without_group.any()):
         acks_name = facts.history.meta.words.acknowledgements
         findings.doubt(f"{int(without_group.sum())} {acks_name} belong to no broker group that the run names")
-    used_queues = np.unique(facts.send_queue[facts.promised])
-    undecided_queues = [queue for queue in used_queues.tolist() if queue >= 0 and not facts.drain.decided[queue]]
+    used_queues = np.unique(facts.send_queue[facts.is_acknowledged_by_send])
+    undecided_queues = [
+        queue for queue in used_queues.tolist() if queue >= 0 and not facts.drain.is_conclusive_by_queue[queue]
+    ]
     if undecided_queues and not len(facts.lost.undecided):
         text = f"{len(undecided_queues)} of {len(used_queues)} queues were not drained so that loss could be decided"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
@@ -282,7 +284,7 @@ class _SurvivalJudge:
         guarantees."""
         sends = self.facts.history.sends
         flushed = int(sends.flushed[row]) == 1
-        if not self.facts.promised[row]:
+        if not self.facts.is_acknowledged_by_send[row]:
             return Level(WEAK, False)
         level_number = int(sends.ack[row])
         recorded_kind = self._levels[level_number] if level_number >= 0 else ""
@@ -529,7 +531,7 @@ def _level_keys(facts: Facts, group: Int) -> Int:
     """
     sends = facts.history.sends
     with_flushed = group * 4 + sends.flushed + 1
-    with_promised = with_flushed * 2 + facts.promised
+    with_promised = with_flushed * 2 + facts.is_acknowledged_by_send
     keys: Int = with_promised * (len(facts.history.acks) + 1) + sends.ack + 1
     return keys
 

@@ -59,7 +59,7 @@ def report_early(facts: Facts, first_deliveries: Mapping[str, Delivery], finding
     sends = history.sends
     if not history.meta.delay_ns or any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows):
         return
-    delayed_sends = np.flatnonzero((sends.type != FAIL) & (sends.sentinel == 0)).tolist()
+    delayed_sends = np.flatnonzero((sends.type != FAIL) & sends.is_from_workload).tolist()
     send_event_by_value = {history.values[int(sends.value[row])]: int(sends.invoked[row]) for row in delayed_sends}
     for value, delivery in first_deliveries.items():
         send_event = send_event_by_value.get(value)
@@ -100,7 +100,7 @@ def _arrivals_under_load(facts: Facts, first_deliveries: Mapping[str, Delivery])
     if not history.meta.delay_ns:
         return []
     arrivals = []
-    acknowledged_sends = np.flatnonzero(facts.promised & (sends.sentinel == 0))  # without the lab's end markers
+    acknowledged_sends = np.flatnonzero(facts.is_acknowledged_by_send & sends.is_from_workload)
     for row in acknowledged_sends.tolist():
         invoked = int(sends.invoked[row])
         value = history.values[int(sends.value[row])]

@@ -73,8 +73,10 @@ def _report_stuck(facts: Facts, findings: Findings) -> None:
             value = history.values[int(sends.value[row])]
             text = f"{value} still waited inside {stuck.group}, which had been healthy for {stuck.waited_s:.0f} s"
             ops = (int(sends.invoked[row]), int(sends.returned[row]), stuck.event)
-            findings.found(Anomaly("stuck", severity, text, stuck.group, (value,), (), ops, ops))
-        findings.more("stuck", severity, len(stuck.rows) - KEPT_PER_TYPE)
+            findings.found(
+                Anomaly("stuck", severity, text, scope=stuck.group, values=(value,), offsets=(), ops=ops, core=ops)
+            )
+        findings.count_beyond_kept("stuck", severity, total=len(stuck.rows))
 
 
 def _could_release_on_time(facts: Facts) -> bool:
@@ -95,8 +97,8 @@ def _report_repeated(facts: Facts, findings: Findings) -> None:
         ops = (int(history.sends.invoked[row]),)
         text = f"{value} was released {copies[row]} times"
         findings.found(Anomaly("repeated", Severity.NOTE, text, values=(value,), ops=ops, core=ops))
-    findings.more("repeated", Severity.NOTE, len(repeated) - KEPT_PER_TYPE)
-    findings.counts["released"] = int(np.count_nonzero((copies > 0) & (history.sends.sentinel == 0)))
+    findings.count_beyond_kept("repeated", Severity.NOTE, total=len(repeated))
+    findings.counts["released"] = int(np.count_nonzero((copies > 0) & history.sends.is_from_workload))
 
 
 def _copies_in_final_read(history: History) -> Int:
@@ -117,7 +119,7 @@ CHECKER: Final = Checker(
     check=check_release,
     question="Does the broker release each delayed or committed message, and none before its time?",
     runs="with RocketMQ's workloads `timers` and `transactions`",
-    applies=lambda facts: facts.history.meta.brokers_store_copies,
+    applies=lambda facts: facts.history.meta.brokers_enqueue_later,
     findings={
         "stuck": "A healthy broker still held a message back long after it was due or committed.",
         **TIMING_FINDINGS,

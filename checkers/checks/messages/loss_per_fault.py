@@ -84,7 +84,7 @@ def _missing_by_fault(facts: Facts) -> defaultdict[str, _MissingSends]:
     """Group the sends of missing messages by the id of each fault that is blamed for them."""
     lost = facts.lost
     missing: defaultdict[str, _MissingSends] = defaultdict(_MissingSends)
-    for row, fault, blame in _blamed_faults(facts, np.concatenate([lost.lost, lost.vanished])):
+    for row, fault, blame in _blamed_faults(facts, np.concatenate([lost.never_read_sends, lost.read_then_lost_sends])):
         missing[fault].promised.append(row)
         missing[fault].blames.add(blame)
     for row, fault, blame in _blamed_faults(facts, lost.weak):
@@ -155,7 +155,7 @@ def _longest_run(facts: Facts, lost: Int) -> int:
         return 0
     is_lost = np.zeros(len(sends), dtype=bool)
     is_lost[lost] = True
-    acked = np.flatnonzero(facts.promised & (sends.offset >= 0))
+    acked = np.flatnonzero(facts.is_acknowledged_by_send & (sends.offset >= 0))
     in_log_order = acked[np.lexsort((sends.begin[acked], sends.offset[acked], sends.queue[acked]))]
     longest = 1
     length = 0
@@ -174,7 +174,7 @@ def check_loss(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     measured = losses(facts)
     lost = facts.lost
-    findings.counts["lost SEND_OK"] = len(lost.lost) + len(lost.vanished)
+    findings.counts["lost SEND_OK"] = len(lost.never_read_sends) + len(lost.read_then_lost_sends)
     findings.counts["lost weaker"] = len(lost.weak)
     findings.counts["undecided SEND_OK"] = len(lost.undecided)
     findings.details["losses"] = [loss.to_json() for loss in measured]
@@ -206,8 +206,10 @@ def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:
         findings.doubt(
             f"{len(lost.weak_undecided)} messages with a weaker status are missing, and the drain proves nothing"
         )
-    used_queues = np.unique(facts.send_queue[facts.promised])
-    undecided_queues = [queue for queue in used_queues.tolist() if queue >= 0 and not facts.drain.decided[queue]]
+    used_queues = np.unique(facts.send_queue[facts.is_acknowledged_by_send])
+    undecided_queues = [
+        queue for queue in used_queues.tolist() if queue >= 0 and not facts.drain.is_conclusive_by_queue[queue]
+    ]
     if len(lost.undecided):
         text = f"{len(lost.undecided)} acknowledged messages are missing where the drain proves nothing"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
@@ -225,7 +227,7 @@ _DESCRIPTION_OF_BOUND: Final = {
 
 def _leader_changes_with_loss(facts: Facts) -> list[dict[str, Any]]:
     """Return a table row for each change of leader that lost messages, ordered by group and term."""
-    lost_sends = np.concatenate([facts.lost.lost, facts.lost.vanished, facts.lost.weak])
+    lost_sends = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends, facts.lost.weak])
     lost_by_change: Counter[Cause] = Counter()
     weakly_acked_by_change: Counter[Cause] = Counter()
     for row, cause, blame in zip(lost_sends, loss_causes(facts, lost_sends), blames(facts, lost_sends), strict=True):

@@ -34,17 +34,17 @@ def check_dirty_reads(facts: Facts) -> Record:
     history = facts.history
     findings.counts["entries judged"] = 0
     # An entry is one message that a read returned. It counts even if its handling or the read failed.
-    is_before_final_read = (~facts.drain.final)[history.entries.read]
+    is_before_final_read = (~facts.drain.is_final_by_read)[history.entries.read]
     if not is_before_final_read.any():
         findings.judged_nothing = NOBODY_READ
     if not len(history.entries):
         if history.meta.abilities.commits_by_majority:
             findings.doubt("nothing was read, so nothing could be taken back")
         return findings.record()
-    is_in_a_log = facts.logs.entry_row >= 0
+    is_in_a_log = facts.logs.row_by_entry >= 0
     is_relevant = is_before_final_read & is_in_a_log
     queue_of_entry = history.reads.queue[history.entries.read]
-    is_final_log_known = facts.drain.decided[queue_of_entry]
+    is_final_log_known = facts.drain.is_conclusive_by_queue[queue_of_entry]
     is_judged = is_relevant & is_final_log_known
     _record_coverage(findings, judged=int(np.count_nonzero(is_judged)), total=int(np.count_nonzero(is_relevant)))
     _report_missing_rows(facts, findings, is_judged)
@@ -65,8 +65,8 @@ def _missing_rows(facts: Facts, is_judged: Mask) -> Int:
     """Return the rows of the logs that clients read (`is_judged` marks what they got) and that the final read lacks,
     except those that retention may have removed."""
     logs = facts.logs
-    read_rows = np.flatnonzero(mask_of(logs.entry_row[is_judged], len(logs.queue)))
-    is_in_final_read = logs.in_drain[read_rows]
+    read_rows = np.flatnonzero(mask_of(logs.row_by_entry[is_judged], len(logs.queue)))
+    is_in_final_read = logs.in_final_read_by_row[read_rows]
     is_readable = logs.value[read_rows] >= 0
     missing: Int = read_rows[is_readable & ~is_in_final_read]
     must_be_retained = facts.retention.beyond_limits(logs.value[missing])
@@ -78,21 +78,21 @@ def _report_missing_rows(facts: Facts, findings: Findings, is_judged: Mask) -> N
     offset now. `is_judged` selects from all messages that reads returned (`history.entries`)."""
     logs = facts.logs
     missing = _missing_rows(facts, is_judged)
-    final_rows = np.flatnonzero(logs.in_drain)
+    final_rows = np.flatnonzero(logs.in_final_read_by_row)
     final_keys = _offset_keys(facts, final_rows)
     is_replaced = np.isin(_offset_keys(facts, missing), final_keys)
     for kind, severity, rows in _by_kind_and_severity(facts, missing, is_replaced):
         for row in rows[:KEPT_PER_TYPE].tolist():
-            first_read = int(facts.history.entries.read[is_judged & (logs.entry_row == row)][0])
+            first_read = int(facts.history.entries.read[is_judged & (logs.row_by_entry == row)][0])
             replacements = final_rows[final_keys == _offset_keys(facts, row)]
             findings.found(_anomaly(facts, kind, severity, row, first_read, replacements))
-        findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(kind, severity, total=len(rows))
 
 
 def _by_kind_and_severity(facts: Facts, missing: Int, is_replaced: Mask) -> Iterator[tuple[str, Severity, Int]]:
     """Group the log rows that were read and are gone: "dirty-read" if another message has their offset now, and else
     "vanished-read". It is only a note for an unacknowledged message that a fault was allowed to discard."""
-    is_acknowledged = facts.logs.holds_promise[missing]
+    is_acknowledged = facts.logs.is_acknowledged_by_row[missing]
     is_excused = ~is_acknowledged & facts.logs.revocable[missing]
     for acknowledged, replaced, excused in product((True, False), repeat=3):
         is_in_group = (is_acknowledged == acknowledged) & (is_replaced == replaced) & (is_excused == excused)

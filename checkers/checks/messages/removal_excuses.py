@@ -21,7 +21,7 @@ def removal_excuses(facts: Facts) -> Iterator[Excuse]:
     Messages that something else may have lost as well (`contested`) get separate excuses.
     """
     retention = facts.retention
-    is_absent = ~facts.logs.drained
+    is_absent = ~facts.logs.in_final_read_by_value
     yield from _excuses_by_cause(facts, retention.removed & is_absent)
     yield from _excuses_by_cause(facts, retention.contested & is_absent)
     yield from _recreated_queue_excuses(facts)
@@ -48,7 +48,7 @@ def _excuse_for(facts: Facts, removed: Mask, source: str, command: Window | None
     other steps of the run that may have removed some of them.
     """
     history = facts.history
-    send_rows = np.flatnonzero(facts.promised & removed[history.sends.value])
+    send_rows = np.flatnonzero(facts.is_acknowledged_by_send & removed[history.sends.value])
     if not len(send_rows):
         return
     values = history.sends.value[send_rows]
@@ -79,7 +79,7 @@ def _other_possible_causes(facts: Facts, values: Int) -> tuple[str, ...]:
 
 def _removal_events(facts: Facts, removed: Mask, command: Window | None) -> tuple[int, ...]:
     """Return the events that show the removal of some values, beginning with the command or else the final reads."""
-    events = list(command.ops) if command else facts.history.reads.returned[facts.drain.final].tolist()
+    events = list(command.ops) if command else facts.history.reads.returned[facts.drain.is_final_by_read].tolist()
     return (*events, *facts.retention.events_showing(removed))
 
 
@@ -100,7 +100,7 @@ def _recreated_queue_excuses(facts: Facts) -> Iterator[Excuse]:
 def _emptied_node_excuses(facts: Facts) -> Iterator[Excuse]:
     """Yield an excuse for each node that the final read left out because a proven fault had destroyed its data."""
     for fault in facts.windows:
-        if not (fault.has(*TAKES_STORE) and fault.injected.holds):
+        if not (fault.has(*TAKES_STORE) and fault.is_injection_proven):
             continue
         for node in sorted(facts.drain.excluded.intersection(fault.targets)):
             yield Excuse(

@@ -39,7 +39,7 @@ def check_transactions(facts: Facts) -> Record:
         sentence = f"{value} {text}{_check_back_text(facts, answers.get(value))}"
         findings.found(Anomaly(kind, Severity.VIOLATION, sentence, values=(value,), ops=ops, core=ops))
     _note_failed_commits_and_rollbacks(facts, findings)
-    findings.counts["committed"] = int(np.count_nonzero(facts.promised & (history.sends.sentinel == 0)))
+    findings.counts["committed"] = int(np.count_nonzero(facts.is_acknowledged_by_send & history.sends.is_from_workload))
     findings.counts["rolled back"] = len(rolled_back)
     if len(facts.lost.undecided):
         findings.doubt(f"{len(facts.lost.undecided)} committed messages are missing, and the drain proves nothing")
@@ -102,13 +102,13 @@ def _wrong_outcomes(
 ) -> Iterator[tuple[str, str, str, tuple[int, ...]]]:
     """Yield the committed values that are lost and the rolled-back ones that were read, as (finding, value, text,
     events)."""
-    lost = np.concatenate((facts.lost.lost, facts.lost.vanished))
+    lost = np.concatenate((facts.lost.never_read_sends, facts.lost.read_then_lost_sends))
     for value, ops in _events_by_value(facts, lost).items():
         yield "committed-lost", value, "was committed, and is not in its topic", ops
     for value, ops in rolled_back.items():
         number = facts.history.value_numbers.get(value)
-        if number is not None and facts.logs.seen[number]:
-            has_stayed = _uses_check_backs(facts) or facts.logs.drained[number]
+        if number is not None and facts.logs.was_read_by_value[number]:
+            has_stayed = _uses_check_backs(facts) or facts.logs.in_final_read_by_value[number]
             seen = "is in its topic" if has_stayed else "a reader got it"
             yield "rolled-back-visible", value, f"was rolled back, and {seen}", ops
 

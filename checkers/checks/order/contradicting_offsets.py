@@ -45,12 +45,12 @@ def find_clashes(facts: Facts) -> Clashes:
     rows = logs.clashes
     if not len(rows):
         return Clashes(rows, rows)
-    is_acknowledged = logs.holds_promise
-    is_in_final_read = logs.drained[logs.value]
+    is_acknowledged = logs.is_acknowledged_by_row
+    is_in_final_read = logs.in_final_read_by_value[logs.value]
     is_wrongly_replaced = ~(logs.revocable | is_acknowledged | is_in_final_read)
     acknowledged_count = _count_at_same_offset(facts, is_acknowledged)[rows]
     wrongly_replaced_count = _count_at_same_offset(facts, is_wrongly_replaced)[rows]
-    may_be_truncated = logs.rewound[logs.queue[rows]]
+    may_be_truncated = logs.may_be_truncated_by_queue[logs.queue[rows]]
     is_excused = may_be_truncated & (acknowledged_count <= 1) & (wrongly_replaced_count == 0)
     return Clashes(violations=rows[~is_excused], notes=rows[is_excused])
 
@@ -78,7 +78,7 @@ def find_copies(facts: Facts) -> Copies:
         return Copies(repeated, repeated)
     values = logs.value[repeated]
     copy_counts = np.bincount(logs.value[logs.value >= 0])[values]
-    send_rows = logs.sender[values]
+    send_rows = logs.send_by_value[values]
     attempts = np.where(send_rows >= 0, sends.attempts[send_rows], 1) if len(sends) else np.ones(len(repeated))
     has_enough_attempts = (attempts > 1) & (copy_counts <= attempts)
     is_allowed = has_enough_attempts | facts.history.meta.allows_copies
@@ -101,9 +101,9 @@ def _wrong_positions(facts: Facts) -> Mask:
     is_readable = logs.value >= 0
     was_never_read = is_readable & ~logs.observed
     suspects = np.flatnonzero(was_never_read & _is_value_finally_in_queue(facts))
-    offset_count_by_value = np.bincount(logs.value[is_readable], minlength=len(logs.promised))
+    offset_count_by_value = np.bincount(logs.value[is_readable], minlength=len(logs.is_acknowledged_by_value))
     suspects = suspects[offset_count_by_value[logs.value[suspects]] == 2]  # the acknowledged offset and the real one
-    send_rows = logs.sender[logs.value[suspects]]
+    send_rows = logs.send_by_value[logs.value[suspects]]
     was_sent_once = facts.history.sends.attempts[send_rows] <= 1
     is_wrong = np.zeros(len(logs.value), dtype=bool)
     if not facts.history.meta.allows_copies:
@@ -114,8 +114,8 @@ def _wrong_positions(facts: Facts) -> Mask:
 def _is_value_finally_in_queue(facts: Facts) -> Mask:
     """Mark the log rows (queue, offset, value) whose value the final read found in that queue, at any offset."""
     logs = facts.logs
-    value_count = len(logs.promised)
-    in_final_read = (logs.value >= 0) & logs.in_drain
+    value_count = len(logs.is_acknowledged_by_value)
+    in_final_read = (logs.value >= 0) & logs.in_final_read_by_row
     final_queue_by_value = np.full(value_count + 1, -1, dtype=np.int64)  # the last one is for unreadable values (-1)
     final_queue_by_value[logs.value[in_final_read]] = logs.queue[in_final_read]
     is_same_queue: Mask = final_queue_by_value[logs.value] == logs.queue
@@ -127,19 +127,19 @@ def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
     it."""
     history = facts.history
     logs = facts.logs
-    first_send = np.flatnonzero(logs.send_row == row)[:1]  # each has one element, or none
-    first_entry = np.flatnonzero(logs.entry_row == row)[:1]
+    first_send = np.flatnonzero(logs.row_by_send == row)[:1]  # each has one element, or none
+    first_entry = np.flatnonzero(logs.row_by_entry == row)[:1]
     first_read = history.entries.read[first_entry]
     return (*history.sends.returned[first_send].tolist(), *history.reads.returned[first_read].tolist())
 
 
 def _send_status_text(facts: Facts, value: int) -> str:
     """Return how the send of a value was answered, such as "acknowledged", "unknown outcome" or "never sent"."""
-    send_row = int(facts.logs.sender[value])
+    send_row = int(facts.logs.send_by_value[value])
     if send_row < 0:
         return "never sent"
     status = int(facts.history.sends.status[send_row])
-    if facts.logs.promised[value]:
+    if facts.logs.is_acknowledged_by_value[value]:
         return facts.history.meta.words.acknowledgement or "acknowledged"
     return facts.history.statuses[status] if status >= 0 else "unknown outcome"
 
@@ -156,7 +156,7 @@ def report_clashes(facts: Facts, findings: Findings) -> None:
     for rows, severity in ((violations, Severity.VIOLATION), (clashes.notes, Severity.NOTE)):
         for row in rows[:KEPT_PER_TYPE].tolist():
             findings.found(_clash_anomaly(facts, severity, row))
-        findings.more("inconsistent-offsets", severity, len(rows) - KEPT_PER_TYPE)
+        findings.count_beyond_kept("inconsistent-offsets", severity, total=len(rows))
 
 
 def _clash_anomaly(facts: Facts, severity: Severity, row: int) -> Anomaly:
@@ -178,7 +178,9 @@ def _clash_anomaly(facts: Facts, severity: Severity, row: int) -> Anomaly:
         change = "a promotion" if meta.abilities.acknowledgements_name_node else f"a change of the {meta.words.leader}"
         text += f"; after {change} or the loss of a store only a promise must keep its place"
     ops = events_of_row(facts, other_row) + events_of_row(facts, row)
-    return Anomaly("inconsistent-offsets", severity, text, queue, names, (offset,), ops=ops, core=ops)
+    return Anomaly(
+        "inconsistent-offsets", severity, text, scope=queue, values=names, offsets=(offset,), ops=ops, core=ops
+    )
 
 
 def report_copies(facts: Facts, findings: Findings) -> None:
@@ -194,7 +196,7 @@ def report_copies(facts: Facts, findings: Findings) -> None:
     ):
         for row in rows[:KEPT_PER_TYPE].tolist():
             findings.found(_copy_anomaly(facts, kind, severity, row))
-        findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(kind, severity, total=len(rows))
 
 
 def _copy_anomaly(facts: Facts, kind: str, severity: Severity, row: int) -> Anomaly:
@@ -211,13 +213,13 @@ def _copy_anomaly(facts: Facts, kind: str, severity: Severity, row: int) -> Anom
         acknowledged, found = logs.offset[unread_row_first]
         text = f"{name} was acknowledged at {position} {acknowledged} of {queue}, and readers found it at {found}"
     else:
-        send = int(logs.sender[value])
+        send = int(logs.send_by_value[value])
         attempts = int(facts.history.sends.attempts[send]) if send >= 0 else 1
         text = f"{name} stands at {position}s {', '.join(map(str, offsets))} of {queue} after {attempts} attempt(s)"
     ops: tuple[int, ...] = ()
     for copy_row in copy_rows[:4].tolist():
         ops += events_of_row(facts, copy_row)
-    return Anomaly(kind, severity, text, queue, (name,), offsets, ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=queue, values=(name,), offsets=offsets, ops=ops, core=ops)
 
 
 def report_wrong_queues(facts: Facts, findings: Findings) -> None:
@@ -227,14 +229,14 @@ def report_wrong_queues(facts: Facts, findings: Findings) -> None:
     if not len(sends):
         return
     target_by_send = _only_possible_queues(facts)
-    rows_with_send = np.flatnonzero((logs.value >= 0) & (logs.sender[logs.value] >= 0))
-    send_rows = logs.sender[logs.value[rows_with_send]]
+    rows_with_send = np.flatnonzero((logs.value >= 0) & (logs.send_by_value[logs.value] >= 0))
+    send_rows = logs.send_by_value[logs.value[rows_with_send]]
     targets = target_by_send[send_rows]
     misplaced = rows_with_send[(targets >= 0) & (targets != logs.queue[rows_with_send])]
     for row in misplaced[:KEPT_PER_TYPE].tolist():
-        send = int(logs.sender[logs.value[row]])
+        send = int(logs.send_by_value[logs.value[row]])
         findings.found(_wrong_queue_anomaly(facts, row, send, int(target_by_send[send])))
-    findings.more("cross-queue", Severity.VIOLATION, len(misplaced) - KEPT_PER_TYPE)
+    findings.count_beyond_kept("cross-queue", Severity.VIOLATION, total=len(misplaced))
 
 
 def _only_possible_queues(facts: Facts) -> Int:
@@ -256,7 +258,9 @@ def _wrong_queue_anomaly(facts: Facts, row: int, send: int, target: int) -> Anom
     position = history.meta.words.position
     text = f"{value} was sent to {facts.queue_name(target)} and stands in {queue} at {position} {offset}"
     ops = (int(history.sends.invoked[send]), *events_of_row(facts, row))
-    return Anomaly("cross-queue", Severity.VIOLATION, text, queue, (value,), (offset,), ops=ops, core=ops)
+    return Anomaly(
+        "cross-queue", Severity.VIOLATION, text, scope=queue, values=(value,), offsets=(offset,), ops=ops, core=ops
+    )
 
 
 def report_lost_writes(facts: Facts, findings: Findings) -> None:
@@ -269,12 +273,12 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
     read_in_order = _entries_read_in_order(facts)
     is_lost = _sends_passed_unread(facts, read_in_order)
     for kind, severity, rows in (
-        ("lost-write", Severity.VIOLATION, np.flatnonzero(is_lost & facts.promised)),
-        ("lost-write-weak", Severity.NOTE, np.flatnonzero(is_lost & ~facts.promised)),
+        ("lost-write", Severity.VIOLATION, np.flatnonzero(is_lost & facts.is_acknowledged_by_send)),
+        ("lost-write-weak", Severity.NOTE, np.flatnonzero(is_lost & ~facts.is_acknowledged_by_send)),
     ):
         for row in rows[:KEPT_PER_TYPE].tolist():
             findings.found(_lost_write_anomaly(facts, kind, severity, row, read_in_order))
-        findings.more(kind, severity, len(rows) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(kind, severity, total=len(rows))
 
 
 def _sends_passed_unread(facts: Facts, read_in_order: Mask) -> Mask:
@@ -282,8 +286,8 @@ def _sends_passed_unread(facts: Facts, read_in_order: Mask) -> Mask:
     have removed it."""
     sends = facts.history.sends
     lowest, highest = _offsets_covered_by_reads(facts, read_in_order)  # by queue
-    has_offset: Mask = (sends.type == OK) & (facts.logs.send_row >= 0)
-    was_read = facts.logs.seen[sends.value]
+    has_offset: Mask = (sends.type == OK) & (facts.logs.row_by_send >= 0)
+    was_read = facts.logs.was_read_by_value[sends.value]
     must_be_retained = facts.retention.beyond_limits(sends.value)
     was_passed = (lowest[sends.queue] <= sends.offset) & (sends.offset <= highest[sends.queue])
     is_lost: Mask = has_offset & ~was_read & must_be_retained & was_passed
@@ -298,8 +302,8 @@ def _entries_read_in_order(facts: Facts) -> Mask:
     is_in_order = (reads.type == OK) & (reads.kind != HANDLE)
     if not facts.history.meta.claims.abilities.consumers_read_in_order:
         is_in_order &= reads.group < 0  # what one member has gone past may be on the way to another
-    marked: Mask = (logs.entry_row >= 0) & is_in_order[facts.history.entries.read]
-    marked[marked] = logs.settled[logs.entry_row[marked]]
+    marked: Mask = (logs.row_by_entry >= 0) & is_in_order[facts.history.entries.read]
+    marked[marked] = logs.keeps_offset_by_row[logs.row_by_entry[marked]]
     return marked
 
 
@@ -346,4 +350,4 @@ def _lost_write_anomaly(facts: Facts, kind: str, severity: Severity, send: int, 
         f"{value} was acknowledged at {history.meta.words.position} {offset} of {name}; "
         "readers went beyond it and nobody ever saw it"
     )
-    return Anomaly(kind, severity, text, name, (value,), (offset,), ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=name, values=(value,), offsets=(offset,), ops=ops, core=ops)

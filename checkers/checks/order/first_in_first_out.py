@@ -142,7 +142,7 @@ def streams(facts: Facts) -> tuple[list[Stream], list[str]]:
     two_masters = _groups_with_two_masters(facts)
     for queue, consumer, reads in _readers(facts):
         queue_name = facts.queue_name(queue)
-        broker_group = split_queue(queue_name)[1]
+        broker_group = split_queue(queue_name).group
         reason = two_masters.get(broker_group) or _why_gaps_are_allowed(facts, reads)
         if reason:
             not_judged.append(f"{queue_name} as {consumer} read it: {reason}")
@@ -179,7 +179,7 @@ def _groups_with_two_masters(facts: Facts) -> dict[str, str]:
         ]
         for fault in facts.windows:
             precedes_promotion = any(fault.inject_begin < time for time in promotion_times)
-            is_unproven_kill = fault.has(Effect.ENDS_PROCESS) and not fault.injected.holds
+            is_unproven_kill = fault.has(Effect.ENDS_PROCESS) and not fault.is_injection_proven
             if precedes_promotion and is_unproven_kill and fault.touches(meta.nodes):
                 reasons[group] = f"{fault.title} is not proven, so the old master may serve beside the promoted one"
     return reasons
@@ -191,7 +191,11 @@ def _readers(facts: Facts) -> Iterator[tuple[int, str, Int]]:
     history = facts.history
     reads = history.reads
     polls = (reads.kind == POLL) & (reads.type != FAIL)
-    rows = np.flatnonzero(polls & ~facts.logs.alias[reads.queue]) if len(reads) else np.zeros(0, np.int64)
+    rows = (
+        np.flatnonzero(polls & ~facts.logs.holds_duplicates_by_queue[reads.queue])
+        if len(reads)
+        else np.zeros(0, np.int64)
+    )
     if not len(rows):
         return
     for of_consumer in _split_by_queue_and_consumer(facts, rows):
@@ -254,7 +258,7 @@ def _rank_ranges(facts: Facts, reads: Int) -> tuple[Int, Int]:
     """Return the lowest and the highest rank (a message's index in its queue) that each of these reads returned. They
     are NEVER and -1 for a read without a ranked message."""
     entries, read_index = _entries(facts, reads)
-    log_rows = facts.logs.entry_row[entries]
+    log_rows = facts.logs.row_by_entry[entries]
     ranks = np.full(len(log_rows), -1, dtype=np.int64)
     ranks[log_rows >= 0] = facts.logs.rank[log_rows[log_rows >= 0]]
     lowest = np.full(len(reads), NEVER, dtype=np.int64)
@@ -294,10 +298,10 @@ def _delivered_values(facts: Facts, reads: Int) -> tuple[Int, Int]:
     and so are those that a failover has rightly discarded (not `settled`)."""
     entries, read_index = _entries(facts, reads)
     values = facts.history.entries.value[entries]
-    log_rows = facts.logs.entry_row[entries]
+    log_rows = facts.logs.row_by_entry[entries]
     is_in_log = log_rows >= 0
     is_kept = values >= 0
-    is_kept[is_in_log] &= facts.logs.settled[log_rows[is_in_log]]
+    is_kept[is_in_log] &= facts.logs.keeps_offset_by_row[log_rows[is_in_log]]
     return values[is_kept].astype(np.int64), reads[read_index[is_kept]]
 
 
@@ -306,7 +310,7 @@ def _judge_stream(facts: Facts, stream: Stream) -> _JudgedStream:
     without a full acknowledgement counts as never completed."""
     sends = facts.history.sends
     send_rows = _sends_to_queue(facts, stream)
-    is_acknowledged = facts.promised[send_rows] & (facts.send_queue[send_rows] == stream.queue)
+    is_acknowledged = facts.is_acknowledged_by_send[send_rows] & (facts.send_queue[send_rows] == stream.queue)
     send_ends = np.where(is_acknowledged, sends.end[send_rows], NEVER)
     # Each column has first the sends, and then the deliveries.
     begins = np.concatenate([sends.begin[send_rows], stream.begin])
@@ -382,7 +386,7 @@ class _OperationTexts:
         """Return a text that says why a value cannot have been in the queue."""
         facts = self.facts
         number = self.value_number(row)
-        send = int(facts.logs.sender[number])
+        send = int(facts.logs.send_by_value[number])
         if send < 0:
             return "which nobody ever sent"
         if int(facts.history.sends.type[send]) == FAIL:
@@ -406,7 +410,16 @@ def _anomaly(facts: Facts, result: _JudgedStream, witness: Witness) -> Anomaly:
     values = tuple(dict.fromkeys(texts.value(row) for row in witness_rows))
     text = f"in {result.stream.queue_name}, {_anomaly_text(texts, witness, witness_rows)}"
     kind = CLASSES.get(witness.anomaly, "order")
-    return Anomaly(kind, Severity.VIOLATION, text, result.stream.queue_name, values[:KEPT_PER_TYPE], (), events, events)
+    return Anomaly(
+        kind,
+        Severity.VIOLATION,
+        text,
+        scope=result.stream.queue_name,
+        values=values[:KEPT_PER_TYPE],
+        offsets=(),
+        ops=events,
+        core=events,
+    )
 
 
 def _anomaly_text(texts: _OperationTexts, witness: Witness, rows: list[int]) -> str:

@@ -43,7 +43,11 @@ def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
             value = history.values[newer]
             ops = (int(handled.event[first_handling[newer]]), int(handled.event[first_handling[older]]))
             text = f"group {group} handled {value} before {history.values[older]}, which was sent first"
-            findings.found(Anomaly("overtook", Severity.VIOLATION, text, group, (value,), (), ops, ops))
+            findings.found(
+                Anomaly(
+                    "overtook", Severity.VIOLATION, text, scope=group, values=(value,), offsets=(), ops=ops, core=ops
+                )
+            )
     findings.counts[f"{group} compared"] = compared
     if not compared:
         findings.doubt(f"group {group} handled no two messages with the same ordering key")
@@ -53,7 +57,7 @@ def _consecutive_values_of_keys(facts: Facts, among: Container[int]) -> Iterator
     """Yield (older, newer) for each two acknowledged messages, `among` the given value numbers, that were sent one
     after the other with the same ordering key."""
     sends = facts.history.sends
-    acknowledged = sends.value[facts.promised & (sends.sentinel == 0)]  # without the lab's end markers
+    acknowledged = sends.value[facts.is_acknowledged_by_send & sends.is_from_workload]
     last_of_key: dict[str, int] = {}
     for number in acknowledged.tolist():
         if number not in among:

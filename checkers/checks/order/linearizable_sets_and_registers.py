@@ -167,7 +167,7 @@ def _violation(decision: Decision, witness: Witness) -> Anomaly:
     events = tuple(sorted(line - 1 for line in lines if line is not None))
     scope = str(proof[0].key or "*") if proof else "*"
     kind = witness.anomaly.replace(" ", "-")
-    return Anomaly(kind, Severity.VIOLATION, witness.text, scope, ops=events, core=events)
+    return Anomaly(kind, Severity.VIOLATION, witness.text, scope=scope, ops=events, core=events)
 
 
 SET_KEEPS_ELEMENTS: Final = Checker(

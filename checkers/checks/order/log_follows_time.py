@@ -101,9 +101,9 @@ def _appends(facts: Facts) -> Ranged:
     """
     logs = facts.logs
     sends = facts.history.sends
-    rows = np.flatnonzero(logs.settled & (logs.value >= 0))
-    rows = rows[logs.sender[logs.value[rows]] >= 0]
-    send_rows = logs.sender[logs.value[rows]]
+    rows = np.flatnonzero(logs.keeps_offset_by_row & (logs.value >= 0))
+    rows = rows[logs.send_by_value[logs.value[rows]] >= 0]
+    send_rows = logs.send_by_value[logs.value[rows]]
     is_acknowledged = _is_acknowledged_copy(facts, rows, send_rows)
     state = 2 * logs.offset[rows] + 1  # the log is in state 2k with k messages, and in 2k + 1 during the next append
     return Ranged(
@@ -136,9 +136,9 @@ def _highest_settled(facts: Facts) -> Int:
     entries = facts.history.entries
     logs = facts.logs
     highest = np.full(len(reads), -1, dtype=np.int64)
-    in_log = np.flatnonzero(logs.entry_row >= 0)  # an entry is one message that a read returned
-    settled = in_log[logs.settled[logs.entry_row[in_log]]]
-    is_doubtful = _may_be_discarded_copies(facts, logs.entry_row[settled], entries.read[settled])
+    in_log = np.flatnonzero(logs.row_by_entry >= 0)  # an entry is one message that a read returned
+    settled = in_log[logs.keeps_offset_by_row[logs.row_by_entry[in_log]]]
+    is_doubtful = _may_be_discarded_copies(facts, logs.row_by_entry[settled], entries.read[settled])
     usable = settled[~is_doubtful]
     np.maximum.at(highest, entries.read[usable], entries.offset[usable])
     return highest
@@ -153,14 +153,14 @@ def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
     logs = facts.logs
     sends = facts.history.sends
     marked = np.zeros(len(rows), dtype=bool)
-    if facts.history.meta.claims.abilities.reads_committed or logs.settled.all():
+    if facts.history.meta.claims.abilities.reads_committed or logs.keeps_offset_by_row.all():
         return marked
     lowest_discarded = _lowest_discarded_offsets(facts)
     values = logs.value[rows]
     is_above_discarded = logs.offset[rows] > lowest_discarded[logs.queue[rows]]
     candidates = np.flatnonzero(is_above_discarded & (values >= 0))
-    candidates = candidates[logs.sender[values[candidates]] >= 0]
-    send_rows = logs.sender[values[candidates]]
+    candidates = candidates[logs.send_by_value[values[candidates]] >= 0]
+    send_rows = logs.send_by_value[values[candidates]]
     outlasts_read = facts.history.reads.end[read_rows[candidates]] < sends.end[send_rows]
     marked[candidates] = (sends.attempts[send_rows] > 1) & outlasts_read
     return marked
@@ -170,8 +170,8 @@ def _lowest_discarded_offsets(facts: Facts) -> Int:
     """Return for each queue the lowest offset whose message a failover has rightly discarded, or NEVER."""
     logs = facts.logs
     lowest = np.full(int(logs.queue.max()) + 1, NEVER, dtype=np.int64)
-    is_in_truncated_queue = logs.rewound[logs.queue]
-    is_discarded = ~logs.settled & is_in_truncated_queue
+    is_in_truncated_queue = logs.may_be_truncated_by_queue[logs.queue]
+    is_discarded = ~logs.keeps_offset_by_row & is_in_truncated_queue
     np.minimum.at(lowest, logs.queue[is_discarded], logs.offset[is_discarded])
     return lowest
 
@@ -208,7 +208,7 @@ def _join(parts: list[Ranged], is_queue_skipped: Mask) -> Ranged:
 def _unreliable_queues(facts: Facts, clashes: Clashes, findings: Findings) -> Mask:
     """Return a mask of the queues whose order cannot be judged: those of topics that hold duplicates (`alias`), and
     those whose offsets contradict each other. The latter are also reported as undecided."""
-    unusable = facts.logs.alias.copy()
+    unusable = facts.logs.holds_duplicates_by_queue.copy()
     copied = find_copies(facts)
     queues = np.unique(np.concatenate([facts.logs.queue[clashes.violations], facts.logs.queue[copied.violations]]))
     for queue in queues.tolist():
@@ -230,7 +230,7 @@ def check_log_follows_time(facts: Facts) -> Record:
     findings.counts["operations"] = len(ops)
     if not len(ops):
         findings.judged_nothing = "no message has a known place in a log"
-    findings.counts["disowned"] = int(np.count_nonzero(~facts.logs.settled))
+    findings.counts["disowned"] = int(np.count_nonzero(~facts.logs.keeps_offset_by_row))
     _record_coverage(facts, findings)
     _report_unknown_offsets(facts, findings)
     return findings.record()
@@ -243,22 +243,22 @@ def _report_inversions(facts: Facts, findings: Findings, ops: Ranged) -> None:
     worst_first = np.argsort(-distance_in_log, kind="stable")
     for pair in worst_first[:KEPT_PER_TYPE].tolist():
         findings.found(_inversion_anomaly(facts, ops, int(later[pair]), int(earlier[pair])))
-    findings.more("order", Severity.VIOLATION, len(worst_first) - KEPT_PER_TYPE)
+    findings.count_beyond_kept("order", Severity.VIOLATION, total=len(worst_first))
 
 
 def _record_coverage(facts: Facts, findings: Findings) -> None:
     """Record the share of queues that could be judged, and that of acknowledgements that named an offset."""
     if queue_count := len(np.unique(facts.logs.queue)):
         findings.coverage["queues"] = 1 - findings.count(Severity.UNDECIDED, "unreliable-offsets") / queue_count
-    if acknowledged_count := int(np.count_nonzero(facts.promised)):
-        has_offset = facts.promised & (facts.logs.send_row >= 0)
+    if acknowledged_count := int(np.count_nonzero(facts.is_acknowledged_by_send)):
+        has_offset = facts.is_acknowledged_by_send & (facts.logs.row_by_send >= 0)
         findings.coverage["promised messages"] = int(np.count_nonzero(has_offset)) / acknowledged_count
 
 
 def _report_unknown_offsets(facts: Facts, findings: Findings) -> None:
     """Make the check undecided if neither its acknowledgement nor a read tells the offset of some message."""
     history = facts.history
-    answered_without_offset = history.sends.value[facts.promised & (facts.logs.send_row < 0)]
+    answered_without_offset = history.sends.value[facts.is_acknowledged_by_send & (facts.logs.row_by_send < 0)]
     if not len(answered_without_offset):
         return
     has_offset = np.zeros(len(history.values), dtype=bool)

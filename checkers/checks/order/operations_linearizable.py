@@ -140,7 +140,9 @@ def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Fa
     excerpt = example.most_telling(OPERATIONS_SHOWN)
     events = _events_of(excerpt)
     sentence = re.sub(r" \(line \d+\)", "", example.finding.sentence)  # the example has times instead
-    findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, sentence, example.key or "*", ops=events, core=events))
+    findings.found(
+        Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, sentence, scope=example.key or "*", ops=events, core=events)
+    )
     findings.details["picture"] = msgspec.to_builtins(example_picture(example, checked.model_name, OPERATIONS_SHOWN))
     operations = tuple(_example_operation(facts, operation, checked.model_name, culprit) for operation in excerpt)
     size = len(example.operations)
@@ -177,7 +179,7 @@ def _example_operation(
 def _faults_during(facts: Facts, begin_ns: int, end_ns: int) -> tuple[str, ...]:
     """Return the titles of the proven faults that overlap a span of time."""
     faults = [fault for fault in facts.windows if fault.inject_begin <= end_ns and begin_ns <= fault.heal_end]
-    return tuple(fault.title for fault in faults if fault.injected.holds)
+    return tuple(fault.title for fault in faults if fault.is_injection_proven)
 
 
 def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits, findings: Findings) -> None:
@@ -240,8 +242,8 @@ CHECKER: Final = Checker(
     check=check_operations,
     question="Can the operations on each key be ordered so that the workload's model allows all answers?",
     runs="required with a workload without messages",
-    applies=lambda facts: facts.history.meta.traits.model is not None,
-    required_if=lambda meta: meta.traits.model is not None,
+    applies=lambda facts: not facts.history.meta.traits.sends_messages,
+    required_if=lambda meta: not meta.traits.sends_messages,
     after_restart=AfterRestart.ALWAYS,
     findings={
         NOT_LINEARIZABLE: "No such order exists, for example after a stale read or with two holders of a lock.",

@@ -24,7 +24,7 @@ LAG_QUEUES: Final = 64
 def _entry_ranks(facts: Facts) -> Int:
     """Return the rank of each entry (a message that a read returned) among the messages of its queue. It is -1 if the
     offset is unknown, or was rightly given to another message later."""
-    log_row = facts.logs.entry_row
+    log_row = facts.logs.row_by_entry
     rank = np.full(len(log_row), -1, dtype=np.int64)
     rank[log_row >= 0] = facts.logs.rank[log_row[log_row >= 0]]
     return rank
@@ -38,7 +38,7 @@ def _follows_removal(facts: Facts, entries: Int) -> Mask:
     may_remove = history.meta.claims.limits or (facts.retention.by_commands.command >= 0).any()
     if not may_remove or not len(logs.value):
         return np.zeros(len(entries), dtype=bool)
-    log_row = logs.entry_row[entries]
+    log_row = logs.row_by_entry[entries]
     previous_value = logs.value[np.maximum(log_row - 1, 0)]
     has_predecessor = (log_row > 0) & (previous_value >= 0)
     earliest_removal_ns = facts.retention.perhaps_gone[previous_value]
@@ -57,9 +57,9 @@ def _follows_consumed(facts: Facts, entries: Int) -> Mask:
         return np.zeros(len(entries), dtype=bool)
     is_read_by_consumer = history.reads.group[history.entries.read] >= 0
     received = history.entries.value[is_read_by_consumer]
-    unconsumed_so_far = np.cumsum(logs.settled & ~np.isin(logs.value, received))
-    previous_row = logs.entry_row[entries - 1]
-    last_skipped_row = logs.entry_row[entries] - 1
+    unconsumed_so_far = np.cumsum(logs.keeps_offset_by_row & ~np.isin(logs.value, received))
+    previous_row = logs.row_by_entry[entries - 1]
+    last_skipped_row = logs.row_by_entry[entries] - 1
     result: Mask = unconsumed_so_far[last_skipped_row] == unconsumed_so_far[previous_row]
     return result
 
@@ -74,8 +74,8 @@ def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
         return marked
     for number, group in enumerate(history.groups):
         is_rejected = (logs.value >= 0) & unsubscribed_values(history, group)[logs.value]
-        wanted_so_far = np.cumsum(logs.settled & ~is_rejected)
-        wanted_between: Int = wanted_so_far[logs.entry_row[later] - 1] - wanted_so_far[logs.entry_row[earlier]]
+        wanted_so_far = np.cumsum(logs.keeps_offset_by_row & ~is_rejected)
+        wanted_between: Int = wanted_so_far[logs.row_by_entry[later] - 1] - wanted_so_far[logs.row_by_entry[earlier]]
         marked |= (groups == number) & (wanted_between == 0)
     return marked
 
@@ -122,7 +122,7 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
         wrong = _largest_first(is_wrong, offset_step)
         for entry in wrong[:KEPT_PER_TYPE].tolist():
             findings.found(_batch_anomaly(facts, kind, description, entry))
-        findings.more(kind, Severity.VIOLATION, len(wrong) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(wrong))
 
 
 def _wrong_steps_in_batches(facts: Facts, offset_step: Int) -> tuple[Mask, Mask, Mask]:
@@ -169,13 +169,13 @@ def _batch_anomaly(facts: Facts, kind: str, description: str, entry: int) -> Ano
     values = (_entry_value(facts, entry), _entry_value(facts, following))
     offsets = (int(entries.offset[entry]), int(entries.offset[following]))
     ops = _read_events(facts, read)
-    return Anomaly(kind, Severity.VIOLATION, text, queue, values, offsets, ops=ops, core=ops)
+    return Anomaly(kind, Severity.VIOLATION, text, scope=queue, values=values, offsets=offsets, ops=ops, core=ops)
 
 
 def report_between_polls(facts: Facts, findings: Findings) -> None:
     """Report polls that skip messages or go backwards, compared with the process's previous poll of that queue."""
     reads = facts.history.reads
-    polls = np.flatnonzero((reads.kind == POLL) & ~facts.logs.alias[reads.queue])
+    polls = np.flatnonzero((reads.kind == POLL) & ~facts.logs.holds_duplicates_by_queue[reads.queue])
     if not len(polls):
         return
     previous, current = _consecutive_polls(facts, polls)
@@ -184,7 +184,7 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
         for severity, pairs in _by_severity(facts, current, _largest_first(is_wrong, rank_step)):
             for pair in pairs[:KEPT_PER_TYPE].tolist():
                 findings.found(_jump_anomaly(facts, kind, severity, int(previous[pair]), int(current[pair])))
-            findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
+            findings.count_beyond_kept(kind, severity, total=len(pairs))
 
 
 def _steps_between_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int, Mask, Mask]:
@@ -246,7 +246,7 @@ def _jump_anomaly(facts: Facts, kind: str, severity: Severity, previous: int, cu
         f"with {_entry_text(facts, first_entry)}, {description}"
     )
     ops = _read_events(facts, previous) + _read_events(facts, current)
-    return Anomaly(kind, severity, text, name, values, offsets, ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=name, values=values, offsets=offsets, ops=ops, core=ops)
 
 
 def _values_between(facts: Facts, queue: int, after: int, before: int) -> Int:
@@ -254,7 +254,7 @@ def _values_between(facts: Facts, queue: int, after: int, before: int) -> Int:
     logs = facts.logs
     rows = slice(*logs.span(queue))
     is_between = (logs.offset[rows] > after) & (logs.offset[rows] < before)
-    return logs.value[rows][is_between & logs.settled[rows]]
+    return logs.value[rows][is_between & logs.keeps_offset_by_row[rows]]
 
 
 def report_requested_offsets(facts: Facts, findings: Findings) -> None:
@@ -272,7 +272,7 @@ def report_requested_offsets(facts: Facts, findings: Findings) -> None:
         for severity, wrong in _by_severity(facts, rows, np.flatnonzero(is_wrong)):
             for index in wrong[:KEPT_PER_TYPE].tolist():
                 findings.found(_wrong_start_anomaly(facts, kind, severity, int(rows[index]), int(skipped_row[index])))
-            findings.more(kind, severity, len(wrong) - KEPT_PER_TYPE)
+            findings.count_beyond_kept(kind, severity, total=len(wrong))
 
 
 def _may_follow_gap(facts: Facts, first_entries: Int) -> Mask:
@@ -290,7 +290,7 @@ def _reads_from_offset(facts: Facts) -> Int:
     reads = facts.history.reads
     is_read_or_poll = (reads.kind == POLL) | (reads.kind == READ)
     has_messages = (reads.type == OK) & (reads.stop > reads.start)
-    must_not_skip = (reads.gaps_allowed == 0) & ~facts.logs.alias[reads.queue]
+    must_not_skip = (reads.gaps_allowed == 0) & ~facts.logs.holds_duplicates_by_queue[reads.queue]
     return np.flatnonzero(is_read_or_poll & (reads.requested_offset >= 0) & has_messages & must_not_skip)
 
 
@@ -298,7 +298,7 @@ def _first_row_between(facts: Facts, queues: Int, begins: Int, ends: Int) -> Int
     """Return for each queue the first row of the logs with `begin <= offset < end`, or -1 if it has none. Only
     `settled` rows count: those that no failover has rightly discarded."""
     logs = facts.logs
-    settled = np.flatnonzero(logs.settled)
+    settled = np.flatnonzero(logs.keeps_offset_by_row)
     # Queue and offset are packed into one sorted key, so that one binary search serves all queues.
     stride = max(int(logs.offset.max(initial=0)), int(begins.max())) + 1
     keys = logs.queue[settled].astype(np.int64) * stride + logs.offset[settled]
@@ -326,7 +326,7 @@ def _wrong_start_anomaly(facts: Facts, kind: str, severity: Severity, read: int,
         text += f", leaving out {value_text(history, int(facts.logs.value[skipped_row]))}"
     offsets = (requested, int(history.entries.offset[first_entry]))
     ops = _read_events(facts, read)
-    return Anomaly(kind, severity, text, queue, offsets=offsets, ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=queue, offsets=offsets, ops=ops, core=ops)
 
 
 def report_send_order(facts: Facts, findings: Findings) -> None:
@@ -346,7 +346,7 @@ def report_send_order(facts: Facts, findings: Findings) -> None:
         for pair in pairs[:KEPT_PER_TYPE].tolist():
             first = int(earlier[pair])
             findings.found(_send_order_anomaly(facts, kind, severity, int(queue[first]), first, int(later[pair])))
-        findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
+        findings.count_beyond_kept(kind, severity, total=len(pairs))
 
 
 def _misordered_pairs(facts: Facts, earlier: Int, later: Int, rank: Int) -> Iterator[tuple[str, Severity, Mask]]:
@@ -370,7 +370,9 @@ def _stored_places(facts: Facts) -> tuple[Int, Int]:
     logs = facts.logs
     queue_of = np.full(len(history.values), -1, dtype=np.int64)
     rank_of = np.full(len(history.values), -1, dtype=np.int64)
-    rows = np.flatnonzero(logs.settled & (logs.value >= 0))[::-1]  # reversed, so that the first copy of a value counts
+    rows = np.flatnonzero(logs.keeps_offset_by_row & (logs.value >= 0))[
+        ::-1
+    ]  # reversed, so that the first copy of a value counts
     queue_of[logs.value[rows]] = logs.queue[rows]
     rank_of[logs.value[rows]] = logs.rank[rows]
     return queue_of[history.sends.value], rank_of[history.sends.value]
@@ -393,7 +395,7 @@ def _send_order_anomaly(facts: Facts, kind: str, severity: Severity, queue: int,
     problem = "others stand between them" if kind == "int-send-skip" else "they stand the other way round"
     text = f"process {int(sends.process[first])} sent {values[0]} and then {values[1]} to {name}, and {problem}"
     ops = sends.events_of(first) + sends.events_of(second)
-    return Anomaly(kind, severity, text, name, values, ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=name, values=values, ops=ops, core=ops)
 
 
 def measure_lag(facts: Facts, findings: Findings) -> None:
@@ -465,22 +467,22 @@ def _known_since(facts: Facts) -> Int:
     history = facts.history
     logs = facts.logs
     known_since = np.full(len(logs.queue), NEVER, dtype=np.int64)
-    sends = np.flatnonzero(logs.send_row >= 0)
+    sends = np.flatnonzero(logs.row_by_send >= 0)
     answered_ns = history.events.time[history.sends.returned[sends]]
-    np.minimum.at(known_since, logs.send_row[sends], answered_ns)
+    np.minimum.at(known_since, logs.row_by_send[sends], answered_ns)
 
-    entries = np.flatnonzero(logs.entry_row >= 0)  # the messages that reads returned
+    entries = np.flatnonzero(logs.row_by_entry >= 0)  # the messages that reads returned
     reads = history.entries.read[entries]
     read_ns = history.events.time[history.reads.returned[reads]]
-    np.minimum.at(known_since, logs.entry_row[entries], read_ns)
-    known_since[~logs.settled] = NEVER
+    np.minimum.at(known_since, logs.row_by_entry[entries], read_ns)
+    known_since[~logs.keeps_offset_by_row] = NEVER
     return known_since
 
 
 def _highest_offsets(facts: Facts) -> Int:
     """Return for each read the highest offset that it returned, or -1."""
     entries = facts.history.entries
-    is_in_logs = facts.logs.entry_row >= 0
+    is_in_logs = facts.logs.row_by_entry >= 0
     highest = np.full(len(facts.history.reads), -1, dtype=np.int64)
     np.maximum.at(highest, entries.read[is_in_logs], entries.offset[is_in_logs])
     return highest

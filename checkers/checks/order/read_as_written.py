@@ -58,16 +58,16 @@ def _report_unseen(facts: Facts, findings: Findings) -> None:
     """Count the acknowledged messages that nobody ever read, and report those as undecided whose loss the final read
     cannot prove. The check acknowledged-survive reports the proven losses."""
     missing = facts.lost.undecided
-    was_read = facts.logs.seen[facts.history.sends.value[missing]]
+    was_read = facts.logs.was_read_by_value[facts.history.sends.value[missing]]
     undecided = missing[~was_read]
-    findings.counts["unseen"] = len(undecided) + len(facts.lost.lost)
+    findings.counts["unseen"] = len(undecided) + len(facts.lost.never_read_sends)
     for row in undecided[:KEPT_PER_TYPE].tolist():
         value = value_text(facts.history, int(facts.history.sends.value[row]))
         name = facts.queue_name(int(facts.send_queue[row]))
         ops = (int(facts.history.sends.invoked[row]), int(facts.history.sends.returned[row]))
         text = f"{value} was acknowledged and never read from {name}"
-        findings.found(Anomaly("unseen", Severity.UNDECIDED, text, name, values=(value,), ops=ops, core=ops))
-    findings.more("unseen", Severity.UNDECIDED, len(undecided) - KEPT_PER_TYPE)
+        findings.found(Anomaly("unseen", Severity.UNDECIDED, text, scope=name, values=(value,), ops=ops, core=ops))
+    findings.count_beyond_kept("unseen", Severity.UNDECIDED, total=len(undecided))
 
 
 def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, explanation: str) -> None:
@@ -77,7 +77,7 @@ def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, ex
     distinct = matching[np.sort(first)]
     for entry in distinct[:KEPT_PER_TYPE].tolist():
         findings.found(_read_anomaly(facts, kind, entry, explanation))
-    findings.more(kind, Severity.VIOLATION, len(distinct) - KEPT_PER_TYPE)
+    findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(distinct))
 
 
 def _read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anomaly:
@@ -92,9 +92,9 @@ def _read_anomaly(facts: Facts, kind: str, entry: int, explanation: str) -> Anom
     returned = int(reads.returned[read])
     when = seconds_text(history.time_of(returned))
     text = f"process {int(reads.process[read])} read {name} from {queue} by {when}, {explanation}"
-    ops = history.sends.events_of(int(facts.logs.sender[value]))
+    ops = history.sends.events_of(int(facts.logs.send_by_value[value]))
     ops += tuple(event for event in (int(reads.invoked[read]), returned) if event >= 0)
-    return Anomaly(kind, Severity.VIOLATION, text, queue, (name,), (offset,), ops=ops, core=ops)
+    return Anomaly(kind, Severity.VIOLATION, text, scope=queue, values=(name,), offsets=(offset,), ops=ops, core=ops)
 
 
 def _report_aborted_reads(facts: Facts, findings: Findings) -> None:
@@ -127,7 +127,7 @@ def _report_future_reads(facts: Facts, findings: Findings) -> None:
 def _send_rows_of_entries(facts: Facts) -> Int:
     """Return for each message that a read returned the row of its send, or -1 if it is unreadable or was never sent."""
     values = facts.history.entries.value
-    send_row_by_value = facts.logs.sender
+    send_row_by_value = facts.logs.send_by_value
     return np.where(values >= 0, send_row_by_value[values], -1)
 
 
@@ -165,7 +165,7 @@ def _repeated_handling_note(facts: Facts, group: str, of_group: Mask, count_by_v
     repeated = np.count_nonzero(count_by_value > 1)
     example = value_text(history, most_frequent)
     text = f"group {group} handled {repeated} messages more than once, {example} {count_by_value[most_frequent]} times"
-    return Anomaly("consume-count", Severity.NOTE, text, group, values=(example,), ops=ops, core=ops)
+    return Anomaly("consume-count", Severity.NOTE, text, scope=group, values=(example,), ops=ops, core=ops)
 
 
 CHECKER: Final = Checker(

@@ -24,7 +24,7 @@ KIND: Final = "messages for readers that waited"
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Delivered(ResponseTimes):
-    """The messages of one node. `asked` is since when their reader waited for them, `sent` the event of their
+    """The messages of one node. `asked_at` is since when their reader waited for them, `sent` the event of their
     sending."""
 
     sent: Int = field(default_factory=lambda: np.array([], dtype=np.int64))
@@ -135,7 +135,7 @@ def _sends_at_adjacent_offsets(history: History) -> tuple[Int, Int]:
     rows of the lower and of the higher ones."""
     sends = history.sends
     has_place = (sends.queue >= 0) & (sends.offset >= 0)
-    stored = np.flatnonzero((sends.type == OK) & (sends.sentinel == 0) & has_place)
+    stored = np.flatnonzero((sends.type == OK) & sends.is_from_workload & has_place)
     in_log_order = stored[np.lexsort((sends.offset[stored], sends.queue[stored]))]
     lower = in_log_order[:-1]
     higher = in_log_order[1:]
@@ -162,13 +162,13 @@ def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[Respo
     for messages in delivered:
         if messages.node not in sends_by_node:
             continue
-        is_late = messages.answered - messages.asked >= HELD_NS
+        is_late = messages.answered_at - messages.asked_at >= HELD_NS
         for row in np.flatnonzero(is_late).tolist():
-            waiting_since = int(messages.asked[row])
-            received_at = int(messages.answered[row])
+            waiting_since = int(messages.asked_at[row])
+            received_at = int(messages.answered_at[row])
             if served_meanwhile(sends_by_node[messages.node], int(messages.host[row]), waiting_since, received_at):
                 send_event = int(messages.sent[row])
                 held_back.append(
                     UnansweredRequest(messages.node, "a message for its reader", send_event, waiting_since, received_at)
                 )
-    return sorted(held_back, key=lambda request: (request.asked, request.index))
+    return sorted(held_back, key=lambda request: (request.asked_at, request.index))

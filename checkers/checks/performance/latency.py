@@ -24,7 +24,7 @@ from checkers.checks.service.recovery_time import send_scope
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
-from checkers.facts.outages import HOLD_NS, fault_periods, outages, outages_of
+from checkers.facts.outages import STABLE_SERVICE_NS, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED, UNANSWERED, WEAKER, send_answers
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -81,7 +81,7 @@ def _timed_sends(facts: Facts) -> _TimedSends:
     sends = history.sends
     due = history.intended_times()
     returned_at = history.events.time[sends.returned]
-    is_end_marker = sends.sentinel != 0
+    is_end_marker = sends.is_end_marker
     began_under_load = history.events.time[sends.invoked] <= facts.span.load_end
     is_client_faulty = disturbed(history, facts.windows, sends.process, due, returned_at)
     of_load = began_under_load & ~is_end_marker & ~is_client_faulty
@@ -120,7 +120,7 @@ def _send_rows(sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[s
 def _delivery_rows(facts: Facts, sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
     """Return the quantiles of the time until the first delivery: overall, by phase, and counted from the
     acknowledgement. There are none if no delivery was expected."""
-    is_expected = sends.of_load & facts.promised & _is_sent_to_read_queue(facts)
+    is_expected = sends.of_load & facts.is_acknowledged_by_send & _is_sent_to_read_queue(facts)
     if not is_expected.any():
         return []
     delivered_at = _first_delivery_by_value(facts)[facts.history.sends.value]
@@ -148,7 +148,7 @@ def _record_quantiles(findings: Findings, table: list[dict[str, Any]]) -> None:
 
 def _record_counts(facts: Facts, findings: Findings, sends: _TimedSends, never_delivered: int) -> None:
     """Store how many sends were measured and left out. Some counts apply only to a workload with messages."""
-    has_messages = facts.history.meta.traits.model is None
+    has_messages = facts.history.meta.traits.sends_messages
     findings.counts[f"{facts.history.meta.send_word}s measured"] = int(sends.acknowledged.sum())
     if has_messages:
         findings.counts["weaker answer, left out"] = int(sends.weaker.sum())
@@ -179,14 +179,16 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
 
 def _recovery_ends(facts: Facts) -> list[int]:
     """Return for each fault when it had ended and sends worked again. An outage counts until the end of the load at
-    most, and only if it was noticed before `HOLD_NS` after the end of the fault."""
+    most, and only if it was noticed before `STABLE_SERVICE_NS` after the end of the fault."""
     load_end = facts.span.load_end
     all_outages = outages(send_scope(facts, send_answers(facts)), facts.windows, (facts.span.load_begin, load_end))
     ends: list[int] = []
     for fault, period in zip(facts.windows, fault_periods(facts.windows, load_end), strict=True):
         fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
-        caused = [outage for outage in outages_of(period, all_outages) if outage.noticed < fault_end + HOLD_NS]
-        outage_end = max((outage.possible[1] for outage in caused), default=fault_end)
+        caused = [
+            outage for outage in outages_of(period, all_outages) if outage.noticed < fault_end + STABLE_SERVICE_NS
+        ]
+        outage_end = max((outage.possible_end for outage in caused), default=fault_end)
         ends.append(max(fault_end, min(outage_end, load_end)))
     return ends
 

@@ -28,7 +28,7 @@ from checkers.checks.performance.response_times import (
     BLOCKS,
     FOLLOWING,
     LEADING,
-    QUICK,
+    QUICK_QUANTILE,
     SENT,
     ResponseTimes,
     UnansweredRequest,
@@ -154,7 +154,7 @@ def _compare_with_peers(
         all_times = [times for times in all_times if not crosses_network(times.kind)]
     reported: set[tuple[str, str]] = set()
     findings.details["answers ms"] = _report_slower(findings, severity, all_times, machine, reported)
-    middle = facts.idle.after_load(0, facts.idle.loaded_ns(0, facts.span.load_end) // 2)
+    middle = facts.idle.after_load(0, facts.idle.non_idle_ns(0, facts.span.load_end) // 2)
     second_half = [times.later(middle) for times in all_times]
     _report_slower(findings, severity, second_half, machine, reported)
 
@@ -276,26 +276,26 @@ def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes,
     peers = {other.node for other, _ in trends if other.kind == times.kind}
     other_ratios = [fitted.ratio for other, fitted in trends if other.node not in peers and fitted.ratio > 0]
     if not other_ratios:
-        return [Limit(slope=LONGER_MS, total=times.least_ms, ratio=LONGER)]
+        return [Limit(slope=LONGER_MS, total=times.min_difference_ms, ratio=LONGER)]
     machine_slowdown = max(float(np.median(other_ratios)), 1.0)
     ratio = LONGER * machine_slowdown
     return [
-        Limit(slope=LONGER_MS, total=times.least_ms, ratio=ratio),
-        Limit(slope=CLEAR_MS, total=times.clear_ms, ratio=ratio),
+        Limit(slope=LONGER_MS, total=times.min_difference_ms, ratio=ratio),
+        Limit(slope=CLEAR_MS, total=times.min_clear_difference_ms, ratio=ratio),
     ]
 
 
 def _quick_times_by_block(times: ResponseTimes, operation_ends: Int) -> tuple[Float, Float] | None:
     """Divide the answers after the warm-up into blocks. Return the middle of each block in thousands of operations, and
-    the quantile `QUICK` of its response times; None if there are too few blocks."""
-    thousands = _thousands_done(operation_ends, times.asked)
+    the quantile `QUICK_QUANTILE` of its response times; None if there are too few blocks."""
+    thousands = _thousands_done(operation_ends, times.asked_at)
     is_after_warm_up = thousands >= WARM * len(operation_ends) / 1e3
     took_ms = times.took_ms[is_after_warm_up]
     block_count = min(BLOCKS, len(took_ms) // BLOCK)
     if block_count < POINTS:
         return None
     middles = [np.median(block) for block in np.array_split(thousands[is_after_warm_up], block_count)]
-    quick_ms = [np.quantile(block, QUICK) for block in np.array_split(took_ms, block_count)]
+    quick_ms = [np.quantile(block, QUICK_QUANTILE) for block in np.array_split(took_ms, block_count)]
     return np.array(middles), np.array(quick_ms)
 
 
@@ -312,7 +312,7 @@ def _report_partly_slowing(
     rows = []
     sends = {times.node: times for times in all_times if times.kind == SENT}
     for series in slowdowns:
-        limit = Limit(LONGER_MS, series.least_ms, LONGER * series.longer)
+        limit = Limit(LONGER_MS, series.min_difference_ms, LONGER * series.longer)
         judged = growth(_thousands_done(operation_ends, series.time), series.ms, limit)
         if judged is None:
             continue
@@ -334,7 +334,7 @@ def _report_latency_growth(
     machine: CpuTimes,
 ) -> None:
     """Report that a node's response times grew. It is only a note if a shortage of CPUs explains the growth."""
-    asked = times.asked[_thousands_done(operation_ends, times.asked) >= fitted.since]
+    asked = times.asked_at[_thousands_done(operation_ends, times.asked_at) >= fitted.since]
     excused = machine.explains_growth(times, asked, fitted.end - fitted.begin)
     _report(findings, severity, figure.finding, times.node, _growth_text(times.node, figure, fitted), excused)
 
@@ -370,12 +370,12 @@ def _report_slower(
     rows = []
     by_kind: dict[str, list[ResponseTimes]] = {}
     for times in all_times:
-        if len(times.asked) >= COMPARED:
+        if len(times.asked_at) >= COMPARED:
             by_kind.setdefault(times.kind, []).append(times)
     for kind, same_kind in sorted(by_kind.items()):
         for times in sorted(same_kind, key=lambda times: times.node):
             median = float(np.median(times.took_ms))
-            rows.append({"node": times.node, "what": kind, "median": round(median, 3), "answers": len(times.asked)})
+            rows.append({"node": times.node, "what": kind, "median": round(median, 3), "answers": len(times.asked_at)})
             _report_if_slower(findings, severity, times, by_kind, machine, found_slow)
     return rows
 
@@ -426,7 +426,7 @@ def _lacked_cpu(
 ) -> bool:
     """Tell whether waiting for a CPU explains that a node took `excess_ms` longer than its peers. It does not if the
     node also used much more CPU time for the same work."""
-    span = (int(times.asked[0]), int(times.answered[-1]))
+    span = (int(times.asked_at[0]), int(times.answered_at[-1]))
     peers_cpu_cost = float(np.median([cpu_times.cost(peer.node, *span) for peer in peers]))
     has_same_role = margin == 1
     costs_more_cpu = has_same_role and cpu_times.cost(times.node, *span) >= DEARER * peers_cpu_cost
@@ -448,8 +448,8 @@ def _much_slower_quantile(
         node_ms = float(np.quantile(times.took_ms, quantile))
         peers_ms = float(np.median([np.quantile(other.took_ms, quantile) for other in peers]))
         excess_ms = node_ms - peers_ms
-        is_clearly_slower = margin == 1 and node_ms >= CLEARLY * peers_ms and excess_ms >= times.clear_ms
-        is_slower = node_ms >= SLOWER * margin * peers_ms and excess_ms >= times.least_ms * margin**2
+        is_clearly_slower = margin == 1 and node_ms >= CLEARLY * peers_ms and excess_ms >= times.min_clear_difference_ms
+        is_slower = node_ms >= SLOWER * margin * peers_ms and excess_ms >= times.min_difference_ms * margin**2
         if is_clearly_slower or is_slower:
             return node_ms, peers_ms, label
     return None
@@ -463,8 +463,8 @@ def _report_unanswered(
         severity = Severity.NOTE
     for request in requests:
         text = (
-            f"{request.node}: {request.kind} waited for {(request.ended - request.asked) / 1e9:.2f} s from "
-            f"{seconds_text(request.asked)} on"
+            f"{request.node}: {request.kind} waited for {(request.ended - request.asked_at) / 1e9:.2f} s from "
+            f"{seconds_text(request.asked_at)} on"
         )
         text += f", while others were served{', ' + request.text if request.text else ''}"
         _report(findings, severity, kind, request.node, text, excused=False, index=request.index)

@@ -15,7 +15,7 @@ from typing import Final
 import numpy as np
 
 from checkers.checks.performance.growth import POINTS
-from checkers.checks.performance.response_times import BLOCK, BLOCKS, QUICK, SENT, answered_sends
+from checkers.checks.performance.response_times import BLOCK, BLOCKS, QUICK_QUANTILE, SENT, answered_sends
 from checkers.facts.facts import Facts
 from checkers.facts.node_samples import Float
 from checkers.history.columns import Int, Mask
@@ -33,14 +33,15 @@ APART_MS: Final = 5.0
 class Course:
     """How many milliseconds some sends to a node took beyond others, over time.
 
-    A rise of less than `least_ms` is nothing. `longer` is how many times as long all sends of the node took in the end.
+    A rise of less than `min_difference_ms` is nothing. `longer` is how many times as long all sends of the node took in
+    the end.
     """
 
     node: str
     label: str
     time: Int
     ms: Float
-    least_ms: float
+    min_difference_ms: float
     longer: float = 1.0
 
 
@@ -69,7 +70,9 @@ def courses(facts: Facts, calm: Mask, since: int) -> Iterator[Course]:
 def _subset_series(node: str, subset: str, asked: Int, extra_ms: Float, usual_ms: float) -> Course:
     """Return the time series of the extra time that a subset of sends took, such as those "of client 3"."""
     label = f"{SENT} {subset} beyond that of others"
-    return Course(node, label, _evenly_picked(asked, len(extra_ms)), extra_ms, least_ms=max(APART_MS, usual_ms))
+    return Course(
+        node, label, _evenly_picked(asked, len(extra_ms)), extra_ms, min_difference_ms=max(APART_MS, usual_ms)
+    )
 
 
 def _evenly_picked(times: Int, count: int) -> Int:
@@ -92,7 +95,7 @@ def _slowest(node: str, asked: Int, took_ms: Float, quantile: float, block_count
         label=f"the slowest {1 - quantile:.0%} of {SENT} beyond the usual",
         time=_evenly_picked(asked, block_count),
         ms=excess_ms,
-        least_ms=max(TAIL_MS, float(np.median(medians))),
+        min_difference_ms=max(TAIL_MS, float(np.median(medians))),
         longer=general_slowdown,
     )
 
@@ -100,15 +103,15 @@ def _slowest(node: str, asked: Int, took_ms: Float, quantile: float, block_count
 def _extra_times_by_key(key_of_send: Int, took_ms: Float) -> Iterator[tuple[int, Float, float]]:
     """Compare the durations of the sends with one key, such as a queue or a client, with those of all sends over time.
 
-    The sends are divided into consecutive blocks, each represented by its quantile `QUICK`. Yields (key, extra ms of
-    its sends in each block, typical ms of all sends); nothing for a single key or too few sends.
+    The sends are divided into consecutive blocks, each represented by its quantile `QUICK_QUANTILE`. Yields (key, extra
+    ms of its sends in each block, typical ms of all sends); nothing for a single key or too few sends.
     """
     keys, key_number = np.unique(key_of_send, return_inverse=True)
     block_count = min(BLOCKS, len(took_ms) // (BLOCK * len(keys))) if len(keys) > 1 else 0
     if block_count < POINTS:
         return
     parts = np.array_split(took_ms, block_count)
-    overall_ms_by_block = np.array([np.quantile(part, QUICK) for part in parts])
+    overall_ms_by_block = np.array([np.quantile(part, QUICK_QUANTILE) for part in parts])
     block_number = np.repeat(np.arange(block_count), [len(part) for part in parts])
     cell = block_number * len(keys) + key_number
     ms_by_block_and_key = _quick_by_cell(took_ms, cell, block_count * len(keys)).reshape(block_count, len(keys))
@@ -117,11 +120,12 @@ def _extra_times_by_key(key_of_send: Int, took_ms: Float) -> Iterator[tuple[int,
 
 
 def _quick_by_cell(took: Float, cell: Int, cell_count: int) -> Float:
-    """Group durations by their `cell` number, and return the quantile `QUICK` of each cell; NaN for an empty one."""
+    """Group durations by their `cell` number, and return the quantile `QUICK_QUANTILE` of each cell; NaN for an empty
+    one."""
     ordered = took[np.lexsort((took, cell))]
     sizes = np.bincount(cell, minlength=cell_count)
     starts = np.cumsum(sizes) - sizes
-    ranks = ((sizes - 1) * QUICK).astype(np.int64)
+    ranks = ((sizes - 1) * QUICK_QUANTILE).astype(np.int64)
     quick: Float = ordered[np.minimum(starts + ranks, len(took) - 1)]
     quick[sizes == 0] = np.nan
     return quick

@@ -80,7 +80,16 @@ def _replica_lag(node: str, reports: list[tuple[int, int]], leader_times: Int, l
     written_at = np.interp(ends[is_in_range], leader_ends, leader_times).astype(np.int64)
     seen_at = np.maximum(times[is_in_range], written_at)
     hosts = np.full(len(written_at), LAB)
-    return ResponseTimes(node, KIND, written_at, seen_at, hosts, least_ms=LEAST_MS, clear_ms=LEAST_MS, shares=SHARES)
+    return ResponseTimes(
+        node,
+        KIND,
+        written_at,
+        seen_at,
+        hosts,
+        min_difference_ms=LEAST_MS,
+        min_clear_difference_ms=LEAST_MS,
+        shares=SHARES,
+    )
 
 
 def _growth_points(reports: list[tuple[int, int]]) -> tuple[np.ndarray[Any, Any], np.ndarray[Any, Any]]:

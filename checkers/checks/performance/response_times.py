@@ -22,7 +22,7 @@ from checkers.history.columns import INFO, INVOKE, MODE_ASSIGN, OK, POLL, Int, M
 PARTS: Final = 4
 """A wait is divided into this many parts, and another request must have been served within each."""
 
-WAIT_NS: Final = 400_000_000
+MIN_TIMEOUT_NS: Final = 400_000_000
 """A request that ended sooner was refused, and did not time out."""
 
 LAB: Final = -2
@@ -39,7 +39,7 @@ FOLLOWING: Final = f"{STATE} as follower"
 BLOCKS: Final = 32
 BLOCK: Final = 3
 """The answers of a node are divided into at most `BLOCKS` blocks, each of at least `BLOCK` answers."""
-QUICK: Final = 0.25
+QUICK_QUANTILE: Final = 0.25
 """This quantile of each block is followed, since other work on the machine delays all but the quick answers."""
 
 
@@ -48,29 +48,31 @@ class ResponseTimes:
     """The response times of one node for one kind of question: when each question was asked and answered, in the order
     of the questions.
 
-    `host` is the process of the client host that asked (-1: not known). Differences below `least_ms` do not count, and
-    differences below `clear_ms` not even if one node takes many times as long. `shares` has the quantiles by which
-    nodes are compared, with their names.
+    `host` is the process of the client host that asked (-1: not known). Differences below `min_difference_ms` do not
+    count, and differences below `min_clear_difference_ms` not even if one node takes many times as long. `shares` has
+    the quantiles by which nodes are compared, with their names.
     """
 
     node: str
     kind: str
-    asked: Int
-    answered: Int
+    asked_at: Int
+    answered_at: Int
     host: Int
-    least_ms: float = 5.0
-    clear_ms: float = 2.0
-    shares: tuple[tuple[float, str], ...] = ((0.5, "medians"), (QUICK, "the quickest quarters"))
+    min_difference_ms: float = 5.0
+    min_clear_difference_ms: float = 2.0
+    shares: tuple[tuple[float, str], ...] = ((0.5, "medians"), (QUICK_QUANTILE, "the quickest quarters"))
 
     @property
     def took_ms(self) -> Float:
         """Return how many milliseconds each answer took."""
-        return (self.answered - self.asked) / 1e6
+        return (self.answered_at - self.asked_at) / 1e6
 
     def later(self, since: int) -> ResponseTimes:
         """Return the response times of the questions from a time on."""
-        first = int(np.searchsorted(self.asked, since))
-        return replace(self, asked=self.asked[first:], answered=self.answered[first:], host=self.host[first:])
+        first = int(np.searchsorted(self.asked_at, since))
+        return replace(
+            self, asked_at=self.asked_at[first:], answered_at=self.answered_at[first:], host=self.host[first:]
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +83,7 @@ class UnansweredRequest:
     node: str
     kind: str
     index: int
-    asked: int
+    asked_at: int
     ended: int
     text: str = ""
     answered: bool = False
@@ -118,7 +120,7 @@ def _status_and_route_times(facts: Facts, is_undisturbed: Mask) -> Iterator[Resp
     spans: dict[tuple[str, str], list[tuple[int, int]]] = {}
     for observation, node, kind in _observations(facts):
         if observation.answered and is_undisturbed[observation.index] and observation.time <= facts.span.load_end:
-            spans.setdefault((node, kind), []).append((observation.asked, observation.time))
+            spans.setdefault((node, kind), []).append((observation.asked_at, observation.time))
     for (node, kind), pairs in spans.items():
         asked, answered = np.array(pairs, dtype=np.int64).T
         yield _sorted_response_times(node, kind, asked, answered, host=np.full(len(pairs), LAB))
@@ -127,7 +129,7 @@ def _status_and_route_times(facts: Facts, is_undisturbed: Mask) -> Iterator[Resp
 def answered_sends(facts: Facts, calm: Mask) -> Iterator[tuple[str, Int]]:
     """Yield each node with the rows of the sends that it answered at the first attempt, outside of faults (`calm`)."""
     sends = facts.history.sends
-    good = (sends.type == OK) & (sends.sentinel == 0) & (sends.returned >= 0) & (sends.attempts <= 1)
+    good = (sends.type == OK) & sends.is_from_workload & (sends.returned >= 0) & (sends.attempts <= 1)
     yield from _by_node(facts, calm, good, sends)
 
 
@@ -180,7 +182,7 @@ def _observations(facts: Facts) -> Iterator[tuple[Status | Route, str, str]]:
         else:
             yield status, status.node, FOLLOWING if status.role == "follower" else LEADING
     for route in observed.routes:
-        yield route, route.ns, ROUTES_LAB if route.source == SIDE_CHANNEL else "routes asked by clients"
+        yield route, route.name_server, ROUTES_LAB if route.source == SIDE_CHANNEL else "routes asked by clients"
 
 
 def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> list[UnansweredRequest]:
@@ -191,7 +193,7 @@ def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTi
         *_unanswered_other_operations(facts, calm, all_times),
         *_unanswered_status_and_route_requests(facts, calm, all_times),
     ]
-    return sorted(requests, key=lambda request: (request.asked, request.index))
+    return sorted(requests, key=lambda request: (request.asked_at, request.index))
 
 
 def _unanswered_sends(
@@ -203,8 +205,8 @@ def _unanswered_sends(
     sent_at = history.events.time[sends.invoked]
     ended_at = history.events.time[sends.returned]
     timed_out = _timed_out_sends(facts)
-    is_late = (sends.type == OK) & (ended_at - sent_at >= WAIT_NS)
-    ended_under_load = (sends.sentinel == 0) & (sends.returned >= 0) & (ended_at <= facts.span.load_end)
+    is_late = (sends.type == OK) & (ended_at - sent_at >= MIN_TIMEOUT_NS)
+    ended_under_load = sends.is_from_workload & (sends.returned >= 0) & (ended_at <= facts.span.load_end)
     slow_sends = np.flatnonzero((timed_out | is_late) & ended_under_load & is_undisturbed[sends.invoked])
     node_times_by_group = _send_times_by_group(facts, all_times)
     host_of_send = client_hosts(history, sends.process)
@@ -239,7 +241,7 @@ def _send_times_by_group(facts: Facts, all_times: Sequence[ResponseTimes]) -> di
 
 def _stored_text(facts: Facts, value: int) -> str:
     """Return a clause that tells whether a message was stored: the final read or an earlier one has returned it."""
-    is_stored = facts.logs.drained[value] or facts.logs.seen[value]
+    is_stored = facts.logs.in_final_read_by_value[value] or facts.logs.was_read_by_value[value]
     return "and the message was stored" if is_stored else "and the message was not stored"
 
 
@@ -270,7 +272,7 @@ def _unanswered_by_function(facts: Facts) -> Iterator[tuple[int, Int]]:
     events = facts.history.events
     of_clients = (events.partner >= 0) & (events.process >= 0) & (events.time <= facts.span.load_end)
     took = events.time - events.time[np.maximum(events.partner, 0)]
-    is_late = (events.type == OK) & (took >= WAIT_NS)
+    is_late = (events.type == OK) & (took >= MIN_TIMEOUT_NS)
     for function in np.unique(events.f[of_clients]).tolist():
         name = facts.history.functions[function]
         if name in ("send", "append", "handle"):
@@ -334,8 +336,8 @@ def _merged_by_node(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
         by_node.setdefault(times.node, []).append(times)
     result = []
     for node, of_node in by_node.items():
-        asked = np.concatenate([times.asked for times in of_node])
-        answered = np.concatenate([times.answered for times in of_node])
+        asked = np.concatenate([times.asked_at for times in of_node])
+        answered = np.concatenate([times.answered_at for times in of_node])
         hosts = np.concatenate([times.host for times in of_node])
         result.append(_sorted_response_times(node, "anything", asked, answered, hosts))
     return result
@@ -351,30 +353,30 @@ def _unanswered_status_and_route_requests(
         by_node.setdefault(other.node, []).append(other)
     by_lab = [other for other in all_times if len(other.host) and other.host[0] == LAB]
     for observation, node, kind in _observations(facts):
-        timed_out = not observation.answered and observation.time - observation.asked >= WAIT_NS
+        timed_out = not observation.answered and observation.time - observation.asked_at >= MIN_TIMEOUT_NS
         if not timed_out or not is_undisturbed[observation.index] or observation.time > facts.span.load_end:
             continue
-        wait = (observation.asked, observation.time)
-        served = any(_any_served_within(other.asked, other.answered, *wait) for other in by_node.get(node, ()))
-        lab_received = any(_any_served_within(other.asked, other.answered, *wait) for other in by_lab)
+        wait = (observation.asked_at, observation.time)
+        served = any(_any_served_within(other.asked_at, other.answered_at, *wait) for other in by_node.get(node, ()))
+        lab_received = any(_any_served_within(other.asked_at, other.answered_at, *wait) for other in by_lab)
         if served and lab_received:
-            yield UnansweredRequest(node, kind, observation.index, observation.asked, observation.time)
+            yield UnansweredRequest(node, kind, observation.index, observation.asked_at, observation.time)
 
 
 def served_meanwhile(times: ResponseTimes, host: int, begin: int, end: int) -> bool:
     """Tell whether, in each of the `PARTS` equal parts of a wait, a client of the same host asked and was answered.
     False for a wait that is too short for a timeout."""
-    if end - begin < WAIT_NS:
+    if end - begin < MIN_TIMEOUT_NS:
         return False
-    first, last = np.searchsorted(times.asked, (begin, end))
+    first, last = np.searchsorted(times.asked_at, (begin, end))
     is_same_host = times.host[first:last] == host
-    asked = times.asked[first:last][is_same_host]
-    answered = times.answered[first:last][is_same_host]
+    asked = times.asked_at[first:last][is_same_host]
+    answered = times.answered_at[first:last][is_same_host]
     edges = np.linspace(begin, end, PARTS + 1).astype(np.int64).tolist()
     return all(_any_served_within(asked, answered, part_begin, part_end) for part_begin, part_end in pairwise(edges))
 
 
 def _any_served_within(asked: Int, answered: Int, begin: int, end: int) -> bool:
-    """Tell whether some request was both asked and answered between two times. `asked` must be sorted."""
+    """Tell whether some request was both asked and answered between two times. `asked_at` must be sorted."""
     first, last = np.searchsorted(asked, (begin, end))
     return bool((answered[first:last] <= end).any())

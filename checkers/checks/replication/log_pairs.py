@@ -156,7 +156,7 @@ def _report_mismatches(facts: Facts, pair: _LogPair, findings: Findings) -> None
         offset = int(left.offset[row])
         text = f"{pair.name} hold different records at {offset}, both of epoch {term_text(int(left.epoch[row]))}"
         pair.report(findings, "matching-violation", Severity.VIOLATION, text, offset)
-    findings.more("matching-violation", Severity.VIOLATION, len(different) - KEPT_PER_TYPE)
+    findings.count_beyond_kept("matching-violation", Severity.VIOLATION, total=len(different))
     _report_match_after_difference(pair, offsets[same_term & same_content], findings)
 
 
@@ -239,6 +239,6 @@ def _last_sentinel(facts: Facts, dump: Dump) -> int:
     """Return the offset of the last acknowledged sentinel in a replica's log, or -1. A sentinel is a message with which
     the lab marks the end of a queue for its final read."""
     sends = facts.history.sends
-    sentinels = sends.value[(sends.sentinel == 1) & facts.promised]
+    sentinels = sends.value[(sends.sentinel == 1) & facts.is_acknowledged_by_send]
     rows = np.flatnonzero(np.isin(dump.value, sentinels))
     return int(dump.offset[rows[-1]]) if len(rows) else -1

@@ -86,8 +86,8 @@ def _term_row(term: Term) -> dict[str, Any]:
     row: dict[str, Any] = {"group": term.group, "term": term.number, "leader": ", ".join(term.leaders)}
     if len(term.leaders) > 1:
         row["disputed"] = True
-    row["first"] = _seconds(term.first)
-    row["last"] = _seconds(term.last)
+    row["first"] = _seconds(term.first_led_at)
+    row["last"] = _seconds(term.last_led_at)
     row["acknowledged"] = term.acks
     row["evidence"] = ", ".join(term.kinds)
     return row
@@ -156,7 +156,7 @@ def _report_two_leaders(evidence: Sequence[Claim], findings: Findings) -> None:
             f"(by its {second.kind}{_when(second)})"
         )
         ops = tuple(dict.fromkeys((*first.ops, *second.ops)))
-        findings.found(Anomaly("two-leaders-one-term", Severity.VIOLATION, text, group, ops=ops, core=ops))
+        findings.found(Anomaly("two-leaders-one-term", Severity.VIOLATION, text, scope=group, ops=ops, core=ops))
 
 
 def _when(claim: Claim) -> str:
@@ -205,7 +205,7 @@ def _report_double_votes(facts: Facts, findings: Findings) -> None:
         group, node, term = vote.voter
         text = f"{node} of {group} gave its vote of term {term} to {first.candidate} and to {vote.candidate}"
         ops = tuple(sorted({first.event, vote.event}))
-        findings.found(Anomaly("double-vote", Severity.VIOLATION, text, group, ops=ops, core=ops))
+        findings.found(Anomaly("double-vote", Severity.VIOLATION, text, scope=group, ops=ops, core=ops))
 
 
 def _may_have_lost_store_between(facts: Facts, one: _Vote, other: _Vote) -> bool:
@@ -230,7 +230,7 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
         if not denies_voting or voter in reported or voter not in earliest_votes:
             continue
         voted_at, candidate, vote_event = earliest_votes[voter]
-        may_predate_vote = status.asked <= voted_at
+        may_predate_vote = status.asked_at <= voted_at
         lost_store = any(voted_at <= lost_at <= status.time for lost_at in _store_loss_times(facts, status.node))
         if may_predate_vote or lost_store:
             continue
@@ -241,7 +241,7 @@ def _report_forgotten_votes(facts: Facts, findings: Findings) -> None:
             f"{seconds_text(status.time)}, still in that term, it has voted for nobody: it forgot its vote"
         )
         ops = tuple(sorted({vote_event, status.index}))
-        findings.found(Anomaly("forgotten-vote", Severity.VIOLATION, text, status.group, ops=ops, core=ops))
+        findings.found(Anomaly("forgotten-vote", Severity.VIOLATION, text, scope=status.group, ops=ops, core=ops))
 
 
 def _earliest_votes(facts: Facts) -> dict[_Voter, tuple[int, str, int]]:
@@ -272,7 +272,7 @@ def _seen_terms(facts: Facts, acks: Acks) -> Iterator[tuple[str, _SeenTerms]]:
     by_node: dict[str, list[tuple[int, int, int, int]]] = {}  # rows of (begin, end, term, event)
     for status in facts.observed.statuses:
         if status.answered and status.term is not None:
-            by_node.setdefault(status.node, []).append((status.asked, status.time, status.term, status.index))
+            by_node.setdefault(status.node, []).append((status.asked_at, status.time, status.term, status.index))
     for ballot in facts.observed.ballots:
         if ballot.time is not None:
             by_node.setdefault(ballot.node, []).append((ballot.time, ballot.time, ballot.term, ballot.index))
@@ -312,8 +312,8 @@ def _report_lower_terms(node: str, seen: _SeenTerms, findings: Findings) -> None
             f"{int(seen.term[later])} after {seconds_text(int(seen.begin[later]))}: it forgot its term"
         )
         ops = (int(seen.event[earlier]), int(seen.event[later]))
-        findings.found(Anomaly("term-regression", Severity.VIOLATION, text, node, ops=ops, core=ops))
-    findings.more("term-regression", Severity.VIOLATION, len(regressions) - KEPT_PER_TYPE)
+        findings.found(Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops))
+    findings.count_beyond_kept("term-regression", Severity.VIOLATION, total=len(regressions))
 
 
 def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
@@ -329,7 +329,7 @@ def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
             if later < earlier:
                 text = f"the log of {node} tells of term {earlier}, and after that of term {later}"
                 ops = (earlier_event, later_event)
-                findings.found(Anomaly("term-regression", Severity.VIOLATION, text, node, ops=ops, core=ops))
+                findings.found(Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops))
 
 
 def _promises_replication(facts: Facts, acks: Acks) -> Mask:
@@ -358,7 +358,7 @@ def _report_stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings)
         ):
             for pair in pairs[:KEPT_PER_TYPE].tolist():
                 findings.found(_stale_anomaly(facts, acks, kind, severity, int(stale[pair]), int(newer[pair])))
-            findings.more(kind, severity, len(pairs) - KEPT_PER_TYPE)
+            findings.count_beyond_kept(kind, severity, total=len(pairs))
         if len(stale):
             longest_ns = max(longest_ns, int((acks.begin[stale] - acks.end[newer]).max()))
     if longest_ns:
@@ -387,7 +387,7 @@ def _stale_anomaly(facts: Facts, acks: Acks, kind: str, severity: Severity, stal
         f"before it began: {send_text(history, newer_send)}"
     )
     ops = tuple(sorted(history.sends.events_of(newer_send) + history.sends.events_of(stale_send)))
-    return Anomaly(kind, severity, text, group, ops=ops, core=ops)
+    return Anomaly(kind, severity, text, scope=group, ops=ops, core=ops)
 
 
 def _report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
@@ -419,8 +419,8 @@ def _report_isolated_leader(facts: Facts, acks: Acks, rows: Int, group: str, nod
             f"{int(reachable_peers[index])} other replica(s) all that time"
         )
         fault, ops = _fault_and_events(facts, send, int(sent_at[index]))
-        findings.found(Anomaly(kind, severity, text, group, ops=ops, core=ops, fault=fault))
-    findings.more(kind, severity, len(impossible) - KEPT_PER_TYPE)
+        findings.found(Anomaly(kind, severity, text, scope=group, ops=ops, core=ops, fault=fault))
+    findings.count_beyond_kept(kind, severity, total=len(impossible))
 
 
 def _count_reachable_peers(facts: Facts, group: str, node: str, begins: Int, ends: Int) -> Int:
@@ -481,7 +481,9 @@ def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: F
     rows: list[dict[str, Any]] = []
     worst = (0.0, 0.0)
     for group in sorted(terms):
-        timed = [t for t in terms[group] if t.first is not None and t.last is not None and len(t.leaders) == 1]
+        timed = [
+            t for t in terms[group] if t.first_led_at is not None and t.last_led_at is not None and len(t.leaders) == 1
+        ]
         for old, new in pairwise(timed):
             if (overlap := _overlap_s(facts, answers, old, new)) is None:
                 continue
@@ -512,11 +514,16 @@ def _statuses_with_term_by_node(facts: Facts) -> dict[str, list[Status]]:
 def _overlap_s(facts: Facts, answers: Mapping[str, list[Status]], old: Term, new: Term) -> tuple[float, float] | None:
     """Return for how many seconds the leaders of two terms both called themselves leader, at least and at most. None
     if the same node led both, or if their times are not known."""
-    if old.leaders == new.leaders or old.last is None or new.first is None or new.begun is None:
+    if (
+        old.leaders == new.leaders
+        or old.last_led_at is None
+        or new.first_led_at is None
+        or new.may_have_led_from is None
+    ):
         return None
-    proven_ns = max(0, old.last - new.first)
-    old_ended_by = _surely_deposed_at(facts, answers.get(old.leaders[0], []), old, old.last)
-    new_began_after = _surely_not_leading_at(answers.get(new.leaders[0], []), new, new.first)
+    proven_ns = max(0, old.last_led_at - new.first_led_at)
+    old_ended_by = _surely_deposed_at(facts, answers.get(old.leaders[0], []), old, old.last_led_at)
+    new_began_after = _surely_not_leading_at(answers.get(new.leaders[0], []), new, new.first_led_at)
     if old_ended_by is None:
         return round(proven_ns / 1e9, 3), inf
     possible_ns = max(proven_ns, old_ended_by - new_began_after)
@@ -529,7 +536,7 @@ def _surely_deposed_at(facts: Facts, answers: Sequence[Status], term: Term, afte
     times = []
     for status in answers:
         is_in_later_term = (status.term or 0) > term.number
-        if status.asked >= after and (status.role != "leader" or is_in_later_term):
+        if status.asked_at >= after and (status.role != "leader" or is_in_later_term):
             times.append(status.time)
     kills = [fault for fault in facts.windows if fault.only_kills and term.leaders[0] in fault.targets]
     times += [kill.inject_end for kill in kills if kill.inject_end >= after]
@@ -543,7 +550,7 @@ def _surely_not_leading_at(answers: Sequence[Status], term: Term, before: int) -
     for status in answers:
         is_in_earlier_term = (status.term or 0) < term.number
         if status.time <= before and (status.role != "leader" or is_in_earlier_term):
-            times.append(status.asked)
+            times.append(status.asked_at)
     return max(times, default=0)
 
 

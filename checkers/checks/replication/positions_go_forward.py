@@ -77,7 +77,7 @@ def _report_missing_evidence(
 def _queues_with_acknowledgements(facts: Facts, group: str) -> set[str]:
     """Return the names of a broker group's queues in which a send was acknowledged with an offset."""
     sends = facts.history.sends
-    used = np.unique(sends.queue[facts.promised & (sends.queue >= 0) & (sends.offset >= 0)])
+    used = np.unique(sends.queue[facts.is_acknowledged_by_send & (sends.queue >= 0) & (sends.offset >= 0)])
     return {facts.queue_name(queue) for queue in used.tolist() if facts.group_of(queue) == group}
 
 
@@ -94,7 +94,9 @@ def _report(
 ) -> None:
     """Add a violation whose evidence is a status answer and the `other_events`."""
     ops = tuple(sorted({*other_events, status.index}))
-    findings.found(Anomaly(kind, Severity.VIOLATION, text, status.group, offsets=tuple(offsets), ops=ops, core=ops))
+    findings.found(
+        Anomaly(kind, Severity.VIOLATION, text, scope=status.group, offsets=tuple(offsets), ops=ops, core=ops)
+    )
 
 
 def _judge_answer(status: Status, findings: Findings) -> None:
@@ -136,9 +138,9 @@ def _with_earlier_answers(statuses: Sequence[Status]) -> Iterator[tuple[Status, 
     its own. A caller that accumulates those knows all statuses that are certainly older than the current one."""
     by_arrival = sorted(statuses, key=lambda answer: (answer.time, answer.index))
     next_arrival = 0
-    for status in sorted(statuses, key=lambda answer: (answer.asked, answer.index)):
+    for status in sorted(statuses, key=lambda answer: (answer.asked_at, answer.index)):
         arrived: list[Status] = []
-        while next_arrival < len(by_arrival) and by_arrival[next_arrival].time < status.asked:
+        while next_arrival < len(by_arrival) and by_arrival[next_arrival].time < status.asked_at:
             arrived.append(by_arrival[next_arrival])
             next_arrival += 1
         yield status, arrived
@@ -216,7 +218,9 @@ class _AcknowledgedOffsets:
         """Collect the acknowledged sends that have an offset, with the queue, the term and the node of each."""
         sends = facts.history.sends
         self._facts = facts
-        self._rows = np.flatnonzero(facts.promised & (sends.offset >= 0) & (sends.queue >= 0) & (sends.returned >= 0))
+        self._rows = np.flatnonzero(
+            facts.is_acknowledged_by_send & (sends.offset >= 0) & (sends.queue >= 0) & (sends.returned >= 0)
+        )
         self._queue = sends.queue[self._rows]
         self._term = facts.send_term[self._rows]
         nodes = [facts.history.meta.node_at(name) for name in facts.history.nodes]
@@ -300,7 +304,7 @@ def _report_if_rolled_back(
     queue_number = facts.history.queue_numbers.get(queue, -1)
     is_known_queue = queue_number >= 0
     if is_known_queue:
-        highest_send = acknowledged.before(queue_number, term, status.node, time=status.asked)  # -1 if there is none
+        highest_send = acknowledged.before(queue_number, term, status.node, time=status.asked_at)  # -1 if there is none
         if highest_send >= 0 and end <= int(facts.history.sends.offset[highest_send]):
             _report_end_before_send(facts, findings, status, queue, highest_send)
             return True

@@ -144,7 +144,7 @@ def _report_truncated(facts: Facts, before: Dump, after: Dump, findings: Finding
         text = f"{before.node} of {before.group} had confirmed {record} and no longer holds it when read again"
         offsets = (int(before.offset[row]),)
         report_in_dumps(findings, "truncated-commit", Severity.VIOLATION, text, before.group, offsets, before, after)
-    findings.more("truncated-commit", Severity.VIOLATION, len(gone) - KEPT_PER_TYPE)
+    findings.count_beyond_kept("truncated-commit", Severity.VIOLATION, total=len(gone))
 
 
 def _store_losses(facts: Facts, node: str) -> list[Window]:
@@ -172,13 +172,13 @@ def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
     furthest = max(statuses, key=lambda status: status.commit or 0, default=None)
     if furthest is None or furthest.commit is None or furthest.commit <= dump.end:
         return
-    if any(fault.inject_end >= furthest.asked for fault in _store_losses(facts, dump.node)):
+    if any(fault.inject_end >= furthest.asked_at for fault in _store_losses(facts, dump.node)):
         return
     text = f"{dump.node} of {dump.group} had called {furthest.commit} committed, and its log ends at {dump.end}"
     ops = (furthest.index, dump.index)
     offsets = (furthest.commit, dump.end)
     findings.found(
-        Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, offsets=offsets, ops=ops, core=ops)
+        Anomaly("truncated-commit", Severity.VIOLATION, text, scope=dump.group, offsets=offsets, ops=ops, core=ops)
     )
 
 
@@ -190,7 +190,11 @@ def _furthest_commits(facts: Facts, dump: Dump) -> dict[int, Status]:
     since = max((window.inject_end for window in lost_disk), default=-1)
     furthest: dict[int, Status] = {}
     for status in facts.observed.statuses:
-        if status.group == dump.group and status.term is not None and since < status.asked <= status.time <= dump.time:
+        if (
+            status.group == dump.group
+            and status.term is not None
+            and since < status.asked_at <= status.time <= dump.time
+        ):
             known = furthest.get(status.term)
             if status.commit is not None and (known is None or status.commit > (known.commit or 0)):
                 furthest[status.term] = status
@@ -216,7 +220,7 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
         ops = (status.index, dump.index)
         offsets = (epoch.start, status.commit)
         findings.found(
-            Anomaly("truncated-commit", Severity.VIOLATION, text, dump.group, offsets=offsets, ops=ops, core=ops)
+            Anomaly("truncated-commit", Severity.VIOLATION, text, scope=dump.group, offsets=offsets, ops=ops, core=ops)
         )
 
 
@@ -262,8 +266,8 @@ def _report_missing_copies(facts: Facts, findings: Findings) -> None:
                 f"is on {int(copies[row])} replica(s)"
             )
             ops = sends.events_of(row)
-            findings.found(Anomaly("under-replicated", severity, text, group, (value,), ops=ops, core=ops))
-        findings.more("under-replicated", severity, len(under_replicated) - KEPT_PER_TYPE)
+            findings.found(Anomaly("under-replicated", severity, text, scope=group, values=(value,), ops=ops, core=ops))
+        findings.count_beyond_kept("under-replicated", severity, total=len(under_replicated))
 
 
 def _required_copies(facts: Facts, group: GroupMeta) -> Int:
@@ -275,7 +279,7 @@ def _required_copies(facts: Facts, group: GroupMeta) -> Int:
     if facts.history.meta.abilities.commits_by_majority:  # whatever level was recorded
         return np.full(len(sends), max(group.copies, group.votes), dtype=np.int64)
     required = np.ones(len(sends), dtype=np.int64)
-    required[np.concatenate([facts.lost.lost, facts.lost.vanished])] = 0
+    required[np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])] = 0
     levels = list(facts.history.acks)
     if "replicated" in levels:
         required[sends.ack == levels.index("replicated")] = group.copies
@@ -291,7 +295,7 @@ def _must_be_stored(facts: Facts, group: str, dumps: Sequence[Dump]) -> Mask:
     last_dump_ns = max(dump.time for dump in dumps)
     removable_from = facts.retention.due[values]
     is_retained = (removable_from > last_dump_ns) & ~facts.retention.doubtful[values]
-    marked: Mask = facts.promised & is_sent_to_group & is_retained
+    marked: Mask = facts.is_acknowledged_by_send & is_sent_to_group & is_retained
     return marked
 
 
@@ -305,7 +309,7 @@ def _report_stranded(facts: Facts, findings: Findings) -> None:
     """Report acknowledged messages that cannot be read any more, although the log of some replica still has them."""
     history = facts.history
     sends = history.sends
-    lost_sends = np.concatenate([facts.lost.lost, facts.lost.vanished])
+    lost_sends = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
     is_lost = np.zeros(len(history.values), dtype=bool)
     is_lost[sends.value[lost_sends]] = True
     for group, dumps in facts.replicas.final.items():
@@ -314,7 +318,7 @@ def _report_stranded(facts: Facts, findings: Findings) -> None:
             for row in rows[:KEPT_PER_TYPE].tolist():
                 text = _stranded_text(facts, group, dump, row)
                 report_in_dumps(findings, "stranded", Severity.VIOLATION, text, group, (int(dump.offset[row]),), dump)
-            findings.more("stranded", Severity.VIOLATION, len(rows) - KEPT_PER_TYPE)
+            findings.count_beyond_kept("stranded", Severity.VIOLATION, total=len(rows))
 
 
 def _stranded_text(facts: Facts, group: str, dump: Dump, row: int) -> str:

@@ -44,7 +44,7 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
     severity = Severity.VIOLATION if had_become_equal(facts, left.group) else Severity.UNDECIDED
     if agreed < common:
         text = _first_difference_text(facts, left, right, agreed)
-        findings.found(Anomaly("different-content", severity, text, left.group, ops=ops, core=ops))
+        findings.found(Anomaly("different-content", severity, text, scope=left.group, ops=ops, core=ops))
     elif len(left) != len(right):
         shorter, longer = sorted((left, right), key=len)
         text = (
@@ -52,7 +52,7 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
         )
         if not _must_have_caught_up(facts, left.group, shorter, lacked_values=longer.value[common:]):
             severity = Severity.NOTE
-        findings.found(Anomaly("unreconciled-tail", severity, text, left.group, ops=ops, core=ops))
+        findings.found(Anomaly("unreconciled-tail", severity, text, scope=left.group, ops=ops, core=ops))
     return _agreement_row(left, right, agreed)
 
 
@@ -72,7 +72,7 @@ def _must_have_caught_up(facts: Facts, group: str, replica: Dump, lacked_values:
     if not _waits_for_followers(facts, group) or replica.problem:
         return False
     known_values = lacked_values[lacked_values >= 0]
-    is_acknowledged = facts.logs.promised[known_values]
+    is_acknowledged = facts.logs.is_acknowledged_by_value[known_values]
     return bool(is_acknowledged.any())
 
 
@@ -123,7 +123,7 @@ def _report_lacked(
     """Report the messages `lacked`, which the replica `other` has and `dump` does not. Only acknowledged ones count,
     since another one may have arrived between the two readings."""
     is_retained = facts.retention.due[lacked] > dump.time
-    acknowledged = lacked[facts.logs.promised[lacked] & is_retained]
+    acknowledged = lacked[facts.logs.is_acknowledged_by_value[lacked] & is_retained]
     if not len(acknowledged) or dump.problem:
         return
     text = (
@@ -133,7 +133,7 @@ def _report_lacked(
     severity = Severity.NOTE
     if _waits_for_followers(facts, dump.group):
         severity = Severity.VIOLATION if had_become_equal(facts, dump.group) else Severity.UNDECIDED
-    findings.found(Anomaly("different-content", severity, text, dump.group, ops=ops, core=ops))
+    findings.found(Anomaly("different-content", severity, text, scope=dump.group, ops=ops, core=ops))
 
 
 def _has_positions(facts: Facts) -> bool:
@@ -153,7 +153,7 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
             misplaced = positions.misplaced(dump, _readable_records(facts, dump, client_queues))
             for row in misplaced[:KEPT_PER_TYPE].tolist():
                 findings.found(_misplaced_anomaly(facts, dump, row, read, severity))
-            findings.more("index-mismatch", severity, len(misplaced) - KEPT_PER_TYPE)
+            findings.count_beyond_kept("index-mismatch", severity, total=len(misplaced))
 
 
 class _ReadPositions:
@@ -207,7 +207,7 @@ def report_unheld(facts: Facts, findings: Findings) -> None:
         unheld = _without_explained(facts, group, dumps, in_no_dump)
         for row in unheld[:KEPT_PER_TYPE].tolist():
             findings.found(_unheld_anomaly(facts, group, dumps, row))
-        findings.more("index-mismatch", Severity.VIOLATION, len(unheld) - KEPT_PER_TYPE)
+        findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(unheld))
 
 
 def queues_of_group(facts: Facts, group: str) -> Mask:
@@ -242,7 +242,7 @@ def _without_explained(facts: Facts, group: str, dumps: Sequence[Dump], rows: In
     values = facts.logs.value[rows]
     is_explained = _is_stored_damaged(facts, rows, dumps)
     is_explained |= facts.retention.due[values] <= min(dump.time for dump in dumps)
-    is_acknowledged = facts.logs.promised[values]
+    is_acknowledged = facts.logs.is_acknowledged_by_value[values]
     if is_acknowledged.any():
         copies = facts.replicas.holders(group, len(facts.history.values))[values]
         is_explained |= is_acknowledged & (copies == 0)
@@ -259,7 +259,9 @@ def _unheld_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -
     )
     dump_events = {dump.index for dump in dumps}
     ops = tuple(sorted(dump_events.union(_final_read_events(facts, row))))
-    return Anomaly("index-mismatch", Severity.VIOLATION, text, group, (value,), (offset,), ops=ops, core=ops)
+    return Anomaly(
+        "index-mismatch", Severity.VIOLATION, text, scope=group, values=(value,), offsets=(offset,), ops=ops, core=ops
+    )
 
 
 def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
@@ -277,7 +279,7 @@ def report_early_answers(facts: Facts, findings: Findings) -> None:
     if not facts.history.meta.abilities.commits_by_majority:
         return
     sends = facts.history.sends
-    with_term = facts.promised & (sends.epoch >= 0) & (sends.attempts <= 1)
+    with_term = facts.is_acknowledged_by_send & (sends.epoch >= 0) & (sends.attempts <= 1)
     ack_term_of_value = np.full(len(facts.history.values), np.iinfo(np.int64).max, dtype=np.int64)
     ack_term_of_value[sends.value[with_term]] = sends.epoch[with_term]
     queue_of_value = np.full(len(facts.history.values), -1, dtype=np.int64)
@@ -289,14 +291,14 @@ def report_early_answers(facts: Facts, findings: Findings) -> None:
             for row in too_new[:KEPT_PER_TYPE].tolist():
                 ack_term = int(ack_term_of_value[dump.value[row]])
                 findings.found(_early_answer_anomaly(facts, group, dump, row, ack_term))
-            findings.more("ack-before-record", Severity.VIOLATION, len(too_new) - KEPT_PER_TYPE)
+            findings.count_beyond_kept("ack-before-record", Severity.VIOLATION, total=len(too_new))
 
 
 def _original_records(facts: Facts, dump: Dump, queue_of_value: Int) -> Int:
     """Return the rows of a dump that sends have written, without the copies that a broker makes later, for example for
     a retry. `queue_of_value` has the queue to which each message was sent."""
     rows = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0))
-    if not facts.history.meta.brokers_store_copies:
+    if not facts.history.meta.brokers_enqueue_later:
         is_in_own_queue: Mask = queue_of_value[dump.value[rows]] == dump.queue[rows]
         return rows[is_in_own_queue]
     # The original is a message's first record, in an internal topic. A trimmed log does not show which one that is.
@@ -311,13 +313,13 @@ def _early_answer_anomaly(facts: Facts, group: str, dump: Dump, row: int, ack_te
     sends = facts.history.sends
     value = int(dump.value[row])
     offset = int(dump.offset[row])
-    send = int(facts.logs.sender[value])
+    send = int(facts.logs.send_by_value[value])
     text = (
         f"{value_text(facts.history, value)} was acknowledged in term {ack_term} of {group}, but "
         f"its record at {offset} on {dump.node} is of term {int(dump.epoch[row])}"
     )
     ops = (int(sends.invoked[send]), int(sends.returned[send]), dump.index)
-    return Anomaly("ack-before-record", Severity.VIOLATION, text, group, offsets=(offset,), ops=ops, core=ops)
+    return Anomaly("ack-before-record", Severity.VIOLATION, text, scope=group, offsets=(offset,), ops=ops, core=ops)
 
 
 def had_become_equal(facts: Facts, group: str) -> bool:
@@ -329,7 +331,7 @@ def _final_read_events(facts: Facts, row: int) -> tuple[int, int]:
     """Return the indices of the invocation and the completion of the final read that found a row of `facts.logs`."""
     entries = facts.history.entries
     reads = facts.history.reads
-    entry = int(np.flatnonzero((facts.logs.entry_row == row) & facts.drain.final[entries.read])[0])
+    entry = int(np.flatnonzero((facts.logs.row_by_entry == row) & facts.drain.is_final_by_read[entries.read])[0])
     read = int(entries.read[entry])
     return int(reads.invoked[read]), int(reads.returned[read])
 
@@ -343,18 +345,22 @@ def _rows_of_final_read(facts: Facts) -> Int:
     if not len(entries):
         return np.zeros(0, dtype=np.int64)
     queue_of_entry = history.reads.queue[entries.read]  # an entry is one message that a read has returned
-    is_conclusive = drain.decided[queue_of_entry]
-    is_final_entry = drain.final[entries.read] & (logs.entry_row >= 0) & is_conclusive
+    is_conclusive = drain.is_conclusive_by_queue[queue_of_entry]
+    is_final_entry = drain.is_final_by_read[entries.read] & (logs.row_by_entry >= 0) & is_conclusive
     is_row_found = np.zeros(len(logs.queue), dtype=bool)
-    is_row_found[logs.entry_row[is_final_entry]] = True
+    is_row_found[logs.row_by_entry[is_final_entry]] = True
     return np.flatnonzero(is_row_found & (logs.value >= 0))
 
 
 def _client_queues(facts: Facts) -> Mask:
     """Mark the queues whose topics clients use themselves. Queues that occur only in dumps may be among them."""
     history = facts.history
-    topics = {split_queue(name)[0] for name, alias in zip(history.queues, facts.logs.alias, strict=True) if not alias}
-    is_used = [split_queue(name)[0] in topics for name in facts.replicas.queue_names]
+    topics = {
+        split_queue(name).topic
+        for name, alias in zip(history.queues, facts.logs.holds_duplicates_by_queue, strict=True)
+        if not alias
+    }
+    is_used = [split_queue(name).topic in topics for name in facts.replicas.queue_names]
     return np.array(is_used or [False], dtype=bool)  # never empty, so that it can be indexed
 
 
@@ -383,4 +389,6 @@ def _misplaced_anomaly(facts: Facts, dump: Dump, row: int, read: Int, severity: 
         f"{int(logs.offset[read_row])} of {facts.queue_name(int(logs.queue[read_row]))}"
     )
     ops = tuple(sorted({dump.index, *_final_read_events(facts, read_row)}))
-    return Anomaly("index-mismatch", severity, text, dump.group, offsets=(int(dump.offset[row]),), ops=ops, core=ops)
+    return Anomaly(
+        "index-mismatch", severity, text, scope=dump.group, offsets=(int(dump.offset[row]),), ops=ops, core=ops
+    )

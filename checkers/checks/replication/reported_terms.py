@@ -35,8 +35,8 @@ def confirmed_leaders(facts: Facts) -> list[Claim]:
     for (group, node), statuses in answers.items():
         for term, earlier, later in _pairs_that_prove_leadership(statuses):
             key = (group, term, node)
-            first = (earlier.asked, earlier.time)
-            last = (later.asked, later.time)
+            first = (earlier.asked_at, earlier.time)
+            last = (later.asked_at, later.time)
             if key in evidence:
                 evidence[key] = replace(evidence[key], last=last, count=evidence[key].count + 1)
             else:

@@ -21,7 +21,7 @@ def report_in_dumps(
 ) -> None:
     """Add a finding whose evidence is these dumps."""
     ops = tuple(dump.index for dump in dumps)
-    findings.found(Anomaly(kind, severity, text, scope, offsets=offsets, ops=ops, core=ops))
+    findings.found(Anomaly(kind, severity, text, scope=scope, offsets=offsets, ops=ops, core=ops))
 
 
 def record_text(facts: Facts, dump: Dump, row: int) -> str:
@@ -56,7 +56,7 @@ def _report_holes(dump: Dump, replica: str, findings: Findings) -> None:
         offsets = (int(expected[row]), int(actual[row]))
         text = f"{replica}: after offset {offsets[0]} the next record stands at {offsets[1]}"
         report_in_dumps(findings, "hole", Severity.VIOLATION, text, replica, offsets, dump)
-    findings.more("hole", Severity.VIOLATION, len(holes) - KEPT_PER_TYPE)
+    findings.count_beyond_kept("hole", Severity.VIOLATION, total=len(holes))
 
 
 def _report_bad_checksums(dump: Dump, replica: str, findings: Findings) -> None:
@@ -65,7 +65,7 @@ def _report_bad_checksums(dump: Dump, replica: str, findings: Findings) -> None:
     for offset in dump.offset[damaged[:KEPT_PER_TYPE]].tolist():
         text = f"{replica}: the checksum of the record at {offset} does not hold"
         report_in_dumps(findings, "bad-checksum", Severity.VIOLATION, text, replica, (offset,), dump)
-    findings.more("bad-checksum", Severity.VIOLATION, len(damaged) - KEPT_PER_TYPE)
+    findings.count_beyond_kept("bad-checksum", Severity.VIOLATION, total=len(damaged))
 
 
 def _report_unordered_epochs(facts: Facts, dump: Dump, replica: str, findings: Findings) -> None:
@@ -98,7 +98,7 @@ def _report_wrong_epochs(facts: Facts, dump: Dump, replica: str, findings: Findi
         report_in_dumps(
             findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (int(dump.offset[row]),), dump
         )
-    findings.more("term-table-mismatch", Severity.VIOLATION, len(mismatches) - KEPT_PER_TYPE)
+    findings.count_beyond_kept("term-table-mismatch", Severity.VIOLATION, total=len(mismatches))
 
 
 def _must_be_indexed(facts: Facts, dump: Dump) -> Mask:
@@ -127,7 +127,7 @@ def _report_unindexed(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: 
             offset = int(dump.offset[row])
             text = f"{replica}: {_index_entry_text(facts, dump, row)} does not point at its record at {offset}"
             report_in_dumps(findings, "index-mismatch", severity, text, replica, (offset,), dump)
-        findings.more("index-mismatch", severity, len(rows) - KEPT_PER_TYPE)
+        findings.count_beyond_kept("index-mismatch", severity, total=len(rows))
 
 
 def _report_shared_entries(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
@@ -140,7 +140,7 @@ def _report_shared_entries(facts: Facts, dump: Dump, must_be_indexed: Mask, repl
         entry = _index_entry_text(facts, dump, int(rows[index]))
         text = f"{replica}: the records at {first} and {second} both claim {entry}"
         report_in_dumps(findings, "index-mismatch", Severity.VIOLATION, text, replica, (first, second), dump)
-    findings.more("index-mismatch", Severity.VIOLATION, len(shared) - KEPT_PER_TYPE)
+    findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(shared))
 
 
 def _index_entry_text(facts: Facts, dump: Dump, row: int) -> str:

@@ -48,7 +48,7 @@ def _vacancies_during(facts: Facts, group: str, consumer_group: str, stall: Span
     return [
         vacancy
         for vacancy in vacancies(facts.history, consumer_group)
-        if split_queue(vacancy.queue)[1] == group and vacancy.begin < stall[1] and stall[0] < vacancy.end
+        if split_queue(vacancy.queue).group == group and vacancy.begin < stall[1] and stall[0] < vacancy.end
     ]
 
 

@@ -20,20 +20,29 @@ from checkers.facts.client_absences import absent_hosts
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TOLERATED, Effect
+from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import RECEIVERS, deliveries_to, occurrences
 from checkers.facts.group_members import Members, members_of
 from checkers.facts.held_messages import ready_times
 from checkers.facts.idle_time import IdleTime
-from checkers.facts.outages import HOLD_NS, WAIT_NS, FaultPeriod, Outage, Scope, fault_periods, outages, outages_of
+from checkers.facts.outages import (
+    MIN_OUTAGE_NS,
+    STABLE_SERVICE_NS,
+    FaultPeriod,
+    Outage,
+    ScopeOperations,
+    fault_periods,
+    outages,
+    outages_of,
+)
 from checkers.facts.send_answers import PROMISED
 from checkers.facts.subscriptions import is_nearly_idle, member_threads, subscribed_sends
 from checkers.history.columns import FAIL, HANDLE, NEVER, Int, Mask
 
 DELIVERY: Final = "delivery"
 
-STANDSTILL_NS: Final = 1_000_000_000
+STALL_THRESHOLD_NS: Final = 1_000_000_000
 """Consumers stall once they have asked in vain for this long. A stall that is as old at an injection did
 not begin with that fault."""
 
@@ -50,7 +59,7 @@ class Standstills:
         self._by_threads = {threads: self}
         self.excuses: list[Excuse] = []  # those that `of` has used
 
-    def for_scope(self, scope: Scope) -> Standstills:
+    def for_scope(self, scope: ScopeOperations) -> Standstills:
         """Return a cached instance that considers only the consumer threads that serve a scope, such as one queue. It
         appends to the same list of `excuses`."""
         if scope.members not in self._by_threads:
@@ -72,7 +81,7 @@ class Standstills:
     def _periods(self) -> list[FaultPeriod]:
         return fault_periods(self._facts.windows, self._facts.span.load_end)
 
-    def of(self, scope: Scope) -> list[Outage]:
+    def of(self, scope: ScopeOperations) -> list[Outage]:
         """Return the outages of consumers in a scope, such as one queue.
 
         Two kinds are left out: all consumers were merely busy with a backlog, or a message waited for its redelivery
@@ -81,7 +90,7 @@ class Standstills:
         load = (self._facts.span.load_begin, self._facts.span.load_end)
         counted = []
         for outage in outages(scope, self._facts.windows, load):
-            were_busy = not scope.may_wait and self._not_busy_ns(*outage.certain) < _least_asking_ns(outage)
+            were_busy = not scope.may_wait and self._not_busy_ns(*outage.certain_span) < _least_asking_ns(outage)
             if were_busy:
                 continue
             excuse = self._last_wait_excuse(scope, outage)
@@ -91,7 +100,7 @@ class Standstills:
                 self.excuses.append(excuse)
         return counted
 
-    def _last_wait_excuse(self, scope: Scope, outage: Outage) -> Excuse | None:
+    def _last_wait_excuse(self, scope: ScopeOperations, outage: Outage) -> Excuse | None:
         """Return an excuse for an apparent outage of consumers in the last second of the load; None if it is a real
         one.
 
@@ -101,16 +110,16 @@ class Standstills:
         if scope.due is None:
             return None
         facts = self._facts
-        begin = outage.certain[0]
+        begin = outage.certain_begin
         load_end = facts.span.load_end
         ready_at = scope.due  # for each message
         handled_at = scope.end
-        is_in_last_second = load_end - STANDSTILL_NS < begin and load_end < outage.possible[1]
+        is_in_last_second = load_end - STALL_THRESHOLD_NS < begin and load_end < outage.possible_end
         was_newest_handled = int(handled_at[ready_at == ready_at.max()].max()) <= begin
         if not (is_in_last_second and was_newest_handled and all(fault.end < begin for fault in self._periods)):
             return None
         is_waiting = np.isin(ready_times(facts.history), ready_at[handled_at > begin])
-        waiting_sends = np.flatnonzero(facts.promised & is_waiting)
+        waiting_sends = np.flatnonzero(facts.is_acknowledged_by_send & is_waiting)
         evidence = _first_deliveries(facts, waiting_sends, until=begin)
         if not evidence:
             return None
@@ -131,17 +140,17 @@ class Standstills:
     def began_before(self, outage: Outage, window: Window) -> bool:
         """Tell whether consumers had already stalled when the fault `window` was injected. This is never said of the
         promotion of a replica, which belongs to the recovery from an earlier fault and shares its outage."""
-        normal_wait_ns = STANDSTILL_NS + (self._facts.history.meta.handling_ns or 0)
-        return window.inject_begin - outage.certain[0] >= normal_wait_ns and not window.has_only(Effect.PROMOTES)
+        normal_wait_ns = STALL_THRESHOLD_NS + (self._facts.history.meta.handling_ns or 0)
+        return window.inject_begin - outage.certain_begin >= normal_wait_ns and not window.has_only(Effect.PROMOTES)
 
     def began_with(self, outage: Outage, window: Window, period: FaultPeriod) -> bool:
         """Tell whether an outage began during a fault, or while the system may still have recovered from it."""
-        last_delivery, _ = outage.possible
-        stall_begin, _ = outage.certain
+        last_delivery, _ = outage.possible_span
+        stall_begin, _ = outage.certain_span
         latest_onset = period.end + self._allowed_recovery_ns()
         if last_delivery <= period.end:  # while the load is idle, no message can show the stall
             latest_onset += self._facts.idle.idle_ns(period.end, stall_begin)
-        began_too_late = outage.noticed - WAIT_NS > latest_onset
+        began_too_late = outage.noticed - MIN_OUTAGE_NS > latest_onset
         if began_too_late or self.began_before(outage, window):
             return False
         began_during_fault = stall_begin <= period.end
@@ -150,33 +159,33 @@ class Standstills:
     def _allowed_recovery_ns(self) -> int:
         """Return how long after a fault the system may need to recover and to redeliver interrupted messages."""
         meta = self._facts.history.meta
-        recovery_ns = max(meta.recovery_ns, round(meta.progress.grace_s * 1e9), HOLD_NS)
+        recovery_ns = max(meta.recovery_ns, round(meta.progress.grace_s * 1e9), STABLE_SERVICE_NS)
         redelivery_ns = round((meta.claims.redelivery_s or 0) * 1e9)
         return recovery_ns + redelivery_ns
 
     def _may_be_late_effect(self, outage: Outage) -> bool:
         """Tell whether an outage may be a late effect of a healed fault: it did not begin with another fault, and until
         the next fault the members were not merely busy with a backlog."""
-        begin, end = outage.certain
+        begin, end = outage.certain_span
         for fault, period in zip(self._facts.windows, self._periods, strict=True):
             overlaps = begin <= period.end and period.begin < end
-            if not overlaps or fault.has_only(Effect.PROMOTES, *TOLERATED):  # such faults cause no outage
+            if not overlaps or not fault.may_disturb_service(ignoring=[Effect.PROMOTES]):  # such faults cause no outage
                 continue
             if not self.began_before(outage, fault):
                 return False
             end = period.begin  # judge only the part before that fault
         length_ns = end - begin
-        least_free_ns = max(min(WAIT_NS, length_ns), (1 - BUSY) * length_ns)
+        least_free_ns = max(min(MIN_OUTAGE_NS, length_ns), (1 - BUSY) * length_ns)
         return self._not_busy_ns(begin, end) >= least_free_ns
 
-    def without_fault(self, scopes: Sequence[Scope]) -> Outage | None:
+    def without_fault(self, scopes: Sequence[ScopeOperations]) -> Outage | None:
         """Return the longest stall of consumers in these scopes that neither a fault nor a busy member explains."""
         stalls: list[Outage] = []
         for scope in scopes:
             stalls += self.for_scope(scope)._unexplained(scope)
-        return max(stalls, key=lambda outage: outage.certain[1] - outage.certain[0], default=None)
+        return max(stalls, key=lambda outage: outage.certain_end - outage.certain_begin, default=None)
 
-    def _unexplained(self, scope: Scope) -> list[Outage]:
+    def _unexplained(self, scope: ScopeOperations) -> list[Outage]:
         """Return the outages of a scope that began with no fault, and during which all members asked for messages."""
         found = self.of(scope)
         of_faults: set[Outage] = set()
@@ -188,8 +197,8 @@ class Standstills:
 
     def _have_all_asked(self, outage: Outage) -> bool:
         """Tell whether no member was too busy to ask during an outage. A queue may wait for any one of them."""
-        shortest_ns = min(self._members.asking_ns(*outage.certain))
-        return shortest_ns >= max(STANDSTILL_NS, _least_asking_ns(outage))
+        shortest_ns = min(self._members.asking_ns(*outage.certain_span))
+        return shortest_ns >= max(STALL_THRESHOLD_NS, _least_asking_ns(outage))
 
 
 def _first_deliveries(facts: Facts, send_rows: Int, until: int) -> list[int]:
@@ -217,7 +226,7 @@ def _first_deliveries(facts: Facts, send_rows: Int, until: int) -> list[int]:
 
 def _least_asking_ns(outage: Outage) -> float:
     """Return for how long a member must have asked for messages during an outage in order not to count as busy."""
-    return (1 - BUSY) * (outage.certain[1] - outage.certain[0])
+    return (1 - BUSY) * (outage.certain_end - outage.certain_begin)
 
 
 def reads_show_outages(facts: Facts) -> bool:
@@ -238,8 +247,8 @@ def reads_show_outages(facts: Facts) -> bool:
     return meta.abilities.consumers_read_in_order and meta.handling_ns is None and not are_ever_stopped
 
 
-def waiting_scopes(facts: Facts) -> list[Scope]:
-    """Return how long messages waited for consumers, as `Scope`s in which outages can be searched.
+def waiting_scopes(facts: Facts) -> list[ScopeOperations]:
+    """Return how long messages waited for consumers, as `ScopeOperations`s in which outages can be searched.
 
     Each consumer group has one scope for all its messages and one for each queue. gRPC consumers know no queues.
     """
@@ -249,18 +258,18 @@ def waiting_scopes(facts: Facts) -> list[Scope]:
     if not groups:
         return []
     ready_at = ready_times(history)
-    scopes: list[Scope] = []
+    scopes: list[ScopeOperations] = []
     for group in groups:
         scopes += _scopes_of_group(facts, group, ready_at, is_grpc=is_grpc)
     idle = idle_without_backlog(facts, [scope for scope in scopes if scope.name == DELIVERY])
     return [replace(scope, idle=idle) for scope in scopes]
 
 
-def _scopes_of_group(facts: Facts, group: str, ready_at: Int, *, is_grpc: bool) -> Iterator[Scope]:
+def _scopes_of_group(facts: Facts, group: str, ready_at: Int, *, is_grpc: bool) -> Iterator[ScopeOperations]:
     """Yield how long acknowledged messages waited for one consumer group: all together, and then by queue. `ready_at`
     has for each send the time from which its message could be delivered."""
     history = facts.history
-    is_expected = facts.promised & (history.sends.sentinel == 0) & (ready_at <= facts.span.load_end)
+    is_expected = facts.is_acknowledged_by_send & history.sends.is_from_workload & (ready_at <= facts.span.load_end)
     queue_of_send = delivering_queues(history, facts.send_queue, group)
     if is_grpc:
         sends_by_scope = {DELIVERY: is_expected}
@@ -269,7 +278,7 @@ def _scopes_of_group(facts: Facts, group: str, ready_at: Int, *, is_grpc: bool) 
     consumption = _consumption(facts, group, is_grpc=is_grpc)
     for name, is_in_scope in sends_by_scope.items():
         waits = _waits_in_scope(facts, group, name, is_in_scope, ready_at, consumption)
-        topics = {split_queue(facts.queue_name(queue))[0] for queue in _known_queues(queue_of_send[is_in_scope])}
+        topics = {split_queue(facts.queue_name(queue)).topic for queue in _known_queues(queue_of_send[is_in_scope])}
         yield replace(waits, members=member_threads(history.meta, group, topics))
 
 
@@ -290,14 +299,14 @@ def _consumption(facts: Facts, group: str, *, is_grpc: bool) -> _Consumption:
     accepted = deliveries_to(history, group) if is_grpc else occurrences(history, group, HANDLE)
     rejected = occurrences(history, group, HANDLE, FAIL)
     taken_at = np.minimum(accepted.first_times(history), rejected.first_times(history))[sent_values]
-    is_in_final_read = facts.logs.drained[sent_values]
+    is_in_final_read = facts.logs.in_final_read_by_value[sent_values]
     exists = (taken_at < NEVER) | is_in_final_read
     return _Consumption(taken_at, exists, is_expired=~exists & facts.retention.too_late[sent_values])
 
 
 def _waits_in_scope(
     facts: Facts, group: str, name: str, is_in_scope: Mask, ready_at: Int, consumption: _Consumption
-) -> Scope:
+) -> ScopeOperations:
     """Return from when until when the messages of the marked sends waited for a consumer group. One that expired has
     waited until the group took the next message. All arrays have an element for each send."""
     history = facts.history
@@ -334,7 +343,7 @@ def _sends_by_scope(facts: Facts, queues: Int, owed: Mask) -> dict[str, Mask]:
     return parts
 
 
-def idle_without_backlog(facts: Facts, waits: Sequence[Scope]) -> IdleTime:
+def idle_without_backlog(facts: Facts, waits: Sequence[ScopeOperations]) -> IdleTime:
     """Return the idle time in which no message waited for a consumer. The scopes are from `message_waits`."""
     idle = facts.idle
     for scope in waits:
@@ -342,7 +351,7 @@ def idle_without_backlog(facts: Facts, waits: Sequence[Scope]) -> IdleTime:
     return idle
 
 
-def message_waits(name: str, ready: Int, done: Int) -> Scope:
+def message_waits(name: str, ready: Int, done: Int) -> ScopeOperations:
     """Describe the waiting of messages as a scope of operations, in which outages are found as they are in sends.
 
     A wait ends when the message is served (`done`). It begins when the previous one ended, or later when a message was
@@ -357,4 +366,4 @@ def message_waits(name: str, ready: Int, done: Int) -> Scope:
     oldest_waiting = np.minimum.accumulate(ready[::-1])[::-1]  # among this message and those served after it
     previous_done = np.concatenate([[0], done])[: len(done)]
     begin = np.where(done < NEVER, np.clip(oldest_waiting, previous_done, done), ready)
-    return Scope(name, begin, done, np.full(len(done), PROMISED), is_complete=True, due=ready)
+    return ScopeOperations(name, begin, done, np.full(len(done), PROMISED), is_complete=True, due=ready)

@@ -15,7 +15,7 @@ from checkers.facts.group_deliveries import reads_of
 from checkers.facts.held_messages import ready_times
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.outages import (
-    Scope,
+    ScopeOperations,
 )
 from checkers.facts.send_answers import (
     answers_of,
@@ -23,7 +23,7 @@ from checkers.facts.send_answers import (
 from checkers.history.columns import INFO, NEVER, OK, Mask, mask_of
 
 
-def delivery_scope(facts: Facts) -> Scope:
+def delivery_scope(facts: Facts) -> ScopeOperations:
     """Return the consumers' reads as a scope. A read with a new message is a success, and an empty one is left out.
 
     A failure is left out if the lab broke the read off, or if the load was idle and no message waited.
@@ -31,7 +31,7 @@ def delivery_scope(facts: Facts) -> Scope:
     reads = facts.history.reads
     time = facts.history.events.time
     of_consumers = _reads_of_consumers(facts)
-    deliveries = (facts.logs.entry_row >= 0) & of_consumers[facts.history.entries.read]
+    deliveries = (facts.logs.row_by_entry >= 0) & of_consumers[facts.history.entries.read]
     idle = _idle_time_of_readers(facts, deliveries)
     is_excused = _is_broken_off(facts) | idle.is_idle_at(time[reads.invoked])
     is_counted = np.where(reads.type == OK, _has_new_message(facts, deliveries), ~is_excused)
@@ -40,7 +40,7 @@ def delivery_scope(facts: Facts) -> Scope:
     rows = rows[np.sort(first_of_each_call)]
     begin = time[reads.invoked[rows]]
     end = time[reads.returned[rows]]
-    return Scope(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True, idle=idle)
+    return ScopeOperations(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True, idle=idle)
 
 
 def _reads_of_consumers(facts: Facts) -> Mask:
@@ -55,7 +55,7 @@ def _is_broken_off(facts: Facts) -> Mask:
     """Mark the unanswered reads that began after the last send, when the lab stops waiting for slow reads."""
     sends = facts.history.sends
     reads = facts.history.reads
-    last_send = sends.invoked[sends.sentinel == 0].max(initial=-1)
+    last_send = sends.invoked[sends.is_from_workload].max(initial=-1)
     marked: Mask = (reads.invoked > last_send) & (reads.type == INFO) & (last_send >= 0)
     return marked
 
@@ -63,7 +63,7 @@ def _is_broken_off(facts: Facts) -> Mask:
 def _has_new_message(facts: Facts, deliveries: Mask) -> Mask:
     """Mark the reads that were the first to return some message, among the entries that `deliveries` marks."""
     history = facts.history
-    message_of_delivery = facts.logs.entry_row[deliveries]
+    message_of_delivery = facts.logs.row_by_entry[deliveries]
     read_of_delivery = history.entries.read[deliveries]
     returned_at = history.events.position[history.reads.returned[read_of_delivery]]
     earliest_by_message = np.full(len(facts.logs.queue), NEVER, dtype=np.int64)
@@ -80,8 +80,8 @@ def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
     sends = history.sends
     first_delivery_by_value = first_delivery_times(history, deliveries & (history.entries.value >= 0))
     delivered_at = first_delivery_by_value[sends.value]
-    is_acknowledged_load = facts.promised & (sends.sentinel == 0)
-    is_in_final_read = facts.logs.drained[sends.value]
+    is_acknowledged_load = facts.is_acknowledged_by_send & sends.is_from_workload
+    is_in_final_read = facts.logs.in_final_read_by_value[sends.value]
     has_waited = is_acknowledged_load & ((delivered_at < NEVER) | is_in_final_read)
     waits = message_waits(DELIVERY, ready_times(history)[has_waited], delivered_at[has_waited])
     return idle_without_backlog(facts, [waits])

@@ -44,9 +44,9 @@ class Deregistration:
 def deregistrations(facts: Facts) -> list[Deregistration]:
     """Return for how long each running name server went on listing each broker that a fault had stopped or cut off."""
     answers: dict[str, list[Route]] = {}
-    for route in sorted(facts.observed.routes, key=lambda answer: answer.asked):
+    for route in sorted(facts.observed.routes, key=lambda answer: answer.asked_at):
         if route.answered and route.source == SIDE_CHANNEL:
-            answers.setdefault(route.ns, []).append(route)
+            answers.setdefault(route.name_server, []).append(route)
     brokers = [node for group in facts.history.meta.groups.values() for node in group.nodes]
     result = []
     for fault, broker, name_server in product(facts.windows, brokers, sorted(answers)):
@@ -67,7 +67,7 @@ def longest_listing(rows: Iterable[Deregistration], fault: str) -> tuple[float, 
 
 def _separates_from_name_server(facts: Facts, fault: Window, node: str, name_server: str) -> bool:
     """Tell whether a proven fault ends the broker's process or loses its packets to the name server."""
-    if not fault.injected.holds:
+    if not fault.is_injection_proven:
         return False
     if is_process_fault(fault):
         return node in fault.targets and not fault.has(Effect.RESTARTS_PROCESS)
@@ -100,15 +100,15 @@ def _measure_listing_time(
         stale = during
         most_s = None
     else:
-        stale = [route for route in during if route.asked < first_without.asked]
+        stale = [route for route in during if route.asked_at < first_without.asked_at]
         most_s = (first_without.time - fault.inject_begin) / 1e9
-    least_s = max(0.0, (stale[-1].asked - fault.inject_end) / 1e9) if stale else 0.0
+    least_s = max(0.0, (stale[-1].asked_at - fault.inject_end) / 1e9) if stale else 0.0
     return Deregistration(fault.id, node, name_server, least_s, most_s)
 
 
 def _last_answer_before(fault: Window, answers: Sequence[Route]) -> Route | None:
     """Return the last answer that had arrived when a fault was injected. `answers` are in the order of the requests."""
-    first_during = bisect_left(answers, fault.inject_begin, key=attrgetter("asked"))
+    first_during = bisect_left(answers, fault.inject_begin, key=attrgetter("asked_at"))
     for index in reversed(range(min(first_during + 1, len(answers)))):
         if answers[index].time <= fault.inject_begin:
             return answers[index]
@@ -117,10 +117,10 @@ def _last_answer_before(fault: Window, answers: Sequence[Route]) -> Route | None
 
 def _answers_during(fault: Window, answers: Sequence[Route]) -> Sequence[Route]:
     """Return the answers that were requested and given between the injection of a fault and its healing."""
-    first = bisect_left(answers, fault.inject_begin, key=attrgetter("asked"))
+    first = bisect_left(answers, fault.inject_begin, key=attrgetter("asked_at"))
     if not fault.heal_seen:
         return answers[first:]
-    last = bisect_left(answers, fault.heal_begin, key=attrgetter("asked"))
+    last = bisect_left(answers, fault.heal_begin, key=attrgetter("asked_at"))
     return [route for route in answers[first:last] if route.time < fault.heal_begin]
 
 

@@ -19,7 +19,7 @@ def grace_excuses(facts: Facts, owed: Sequence[Obligation], silences: Sequence[S
     (`owed`) is not.
     """
     grace_s = facts.history.meta.progress.grace_s
-    loaded_ns = facts.idle.loaded_ns
+    loaded_ns = facts.idle.non_idle_ns
     for obligation in owed:
         grace_begin = obligation.begin - round(grace_s * 1e9)
         for begin, end in clip_spans(silences, grace_begin, obligation.end):
@@ -47,7 +47,7 @@ def _last_change(facts: Facts, time: int) -> tuple[int, ...]:
 def idle_excuses(facts: Facts) -> Iterator[Excuse]:
     """Yield an excuse for the lack of acknowledgements during each step that is proven to have paused the load."""
     for step in facts.idle.steps:
-        if step.injected.holds and facts.idle.idle_ns(step.inject_end, step.heal_begin):
+        if step.is_injection_proven and facts.idle.idle_ns(step.inject_end, step.heal_begin):
             yield Excuse(
                 kind=ExcuseKind.IDLE_TIME,
                 source=f"the idle step {step.id}",

@@ -33,7 +33,9 @@ def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
     """
     begin = max(deadline - LAST_NS, facts.drain.time(DrainRule.ALL_RUNNING, group_scopes(group)))
     voters = [node for node in facts.history.meta.groups[group].electors if node not in facts.drain.excluded]
-    recent = [status for status in facts.observed.of_group(group) if begin <= status.asked and status.time <= deadline]
+    recent = [
+        status for status in facts.observed.of_group(group) if begin <= status.asked_at and status.time <= deadline
+    ]
     statuses = [status for status in recent if status.node in voters]
     answered = [status for status in statuses if status.answered]
     answers_by_node = {node: [status for status in answered if status.node == node] for node in voters}
@@ -107,7 +109,7 @@ def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum:
             last_rise = max(status.time, span[0])
             unchanged_at_by_node = {}
         elif status.time <= span[1]:
-            unchanged_at_by_node[status.node] = status.asked
+            unchanged_at_by_node[status.node] = status.asked_at
             if len(unchanged_at_by_node) > outside_quorum:
                 newest_first = sorted(unchanged_at_by_node.values(), reverse=True)
                 confirmed_until = newest_first[outside_quorum]
@@ -144,7 +146,7 @@ def _is_named_everywhere(facts: Facts, group: str, begin: int, deadline: int, le
     """Tell whether every name server listed this leader in its last answer to the lab between the two times."""
     last: dict[str, str | None] = {}
     for route in facts.observed.routes:
-        if route.source == SIDE_CHANNEL and route.answered and begin <= route.asked and route.time <= deadline:
+        if route.source == SIDE_CHANNEL and route.answered and begin <= route.asked_at and route.time <= deadline:
             listing = route.groups.get(group)
-            last[route.ns] = None if listing is None else listing.leader
+            last[route.name_server] = None if listing is None else listing.leader
     return set(facts.history.meta.name_servers) <= set(last) and set(last.values()) == {leader}

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from checkers.checks.service.recovery import Recovery
-from checkers.facts.outages import HOLD_NS, WAIT_NS
+from checkers.facts.outages import MIN_OUTAGE_NS, STABLE_SERVICE_NS
 from checkers.facts.subscriptions import is_nearly_idle
 from checkers.history.meta import Meta
 from checkers.summary import RecoveryState
@@ -32,14 +32,14 @@ def _observed_part(meta: Meta, row: Recovery) -> Recovery:
 
     It stays unchanged if operations still failed long after the fault, and the topic never recovered.
     """
-    begin, end = row.certain
+    begin, end = row.certain_span
     fault = row.window
     fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
-    if row.state == RecoveryState.NEVER_BACK and end > fault_end + max(meta.recovery_ns, HOLD_NS):
+    if row.state == RecoveryState.NEVER_BACK and end > fault_end + max(meta.recovery_ns, STABLE_SERVICE_NS):
         return row
     outlasts_fault = fault.heal_seen and begin < fault.heal_begin < end
     state = RecoveryState.AFTER_HEAL if outlasts_fault else RecoveryState.RECOVERED
-    possible = (begin - WAIT_NS, end + WAIT_NS)
-    if row.possible[0] <= begin and end <= row.possible[1]:  # else the two spans are of different outages
-        possible = (max(row.possible[0], possible[0]), min(row.possible[1], possible[1]))
-    return replace(row, state=state, possible=possible, gap=possible)
+    possible = (begin - MIN_OUTAGE_NS, end + MIN_OUTAGE_NS)
+    if row.possible_begin <= begin and end <= row.possible_end:  # else the two spans are of different outages
+        possible = (max(row.possible_begin, possible[0]), min(row.possible_end, possible[1]))
+    return replace(row, state=state, possible_span=possible, gap=possible)

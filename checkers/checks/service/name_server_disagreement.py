@@ -44,7 +44,7 @@ def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
         if result:
             previous = result[-1]
             if previous.text == text:  # unchanged, so it held at least until this request
-                result[-1] = replace(previous, last=max(previous.last, route.asked))
+                result[-1] = replace(previous, last=max(previous.last, route.asked_at))
                 continue
             result[-1] = replace(previous, until=route.time)  # changed, at the latest when this answer arrived
             possible_since = previous.last
@@ -68,9 +68,9 @@ def disagreements(routes: Sequence[Route], group: str) -> list[dict[str, Any]]:
 def _by_question_and_server(routes: Sequence[Route]) -> dict[tuple[str, str], dict[str, list[Route]]]:
     """Group answers by (asking host, topic) and then by name server, in the order of the requests."""
     grouped: dict[tuple[str, str], dict[str, list[Route]]] = {}
-    for route in sorted(routes, key=lambda answer: (answer.asked, answer.time, answer.index)):
+    for route in sorted(routes, key=lambda answer: (answer.asked_at, answer.time, answer.index)):
         by_server = grouped.setdefault((route.source, route.topic), {})
-        by_server.setdefault(route.ns, []).append(route)
+        by_server.setdefault(route.name_server, []).append(route)
     return grouped
 
 

@@ -58,7 +58,7 @@ def _is_caused_in_other_group(
 def _covers_outage(outer: Recovery, row: Recovery) -> bool:
     """Tell whether the outage in `outer` can explain the one in `row`: they overlap, and neither the lower nor the
     upper bound of its length is smaller."""
-    overlaps = outer.possible[0] < row.possible[1] and row.possible[0] < outer.possible[1]
+    overlaps = outer.possible_begin < row.possible_end and row.possible_begin < outer.possible_end
     return outer.has_outage and overlaps and outer.lower >= row.lower and outer.upper >= row.upper
 
 
@@ -73,11 +73,16 @@ def _limit_to_own_groups(whole: Recovery, own_group_rows: Sequence[Recovery]) ->
     if whole.scope != DELIVERY:
         longest = max(own_group_rows, key=lambda row: row.upper, default=whole)
         return replace(longest, scope=whole.scope) if longest.upper < whole.upper else whole
-    stalled_before_fault = whole.has_outage and whole.certain[0] < injected_at
+    stalled_before_fault = whole.has_outage and whole.certain_begin < injected_at
     if not stalled_before_fault:
         return whole
     empty_span = (injected_at, injected_at)
-    since_fault = (injected_at, whole.possible[1])
+    since_fault = (injected_at, whole.possible_end)
     return replace(
-        whole, state=RecoveryState.NO_DATA, certain=empty_span, possible=since_fault, gap=empty_span, began_before=True
+        whole,
+        state=RecoveryState.NO_DATA,
+        certain_span=empty_span,
+        possible_span=since_fault,
+        gap=empty_span,
+        began_before=True,
     )

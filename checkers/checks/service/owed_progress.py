@@ -108,7 +108,7 @@ def _spans_owed_to_any_producer(facts: Facts, group: str) -> list[tuple[int, int
     """Return the merged spans in which a group must serve at least one of the client hosts that send the load."""
     history = facts.history
     clients = tuple(history.meta.clients)
-    producers = history.sends.process[history.sends.sentinel == 0]
+    producers = history.sends.process[history.sends.is_from_workload]
     producer_hosts = [host for host in clients if runs_on(history, producers, [host]).any()]
     spans: list[tuple[int, int]] = []
     for host in producer_hosts or clients:
@@ -204,6 +204,6 @@ def last_send(facts: Facts) -> int:
     """Return when the load sent its last message. After that it only waits for the last answers."""
     sends = facts.history.sends
     time = facts.history.events.time
-    begun = time[sends.invoked[sends.sentinel == 0]]
+    begun = time[sends.invoked[sends.is_from_workload]]
     begun = begun[begun <= facts.span.load_end]
     return int(begun.max()) if len(begun) else facts.span.load_end

@@ -42,7 +42,7 @@ from checkers.drain_rules import EARLY_END, DrainRule
 from checkers.facts.client_absences import disturbed
 from checkers.facts.drain import group_scopes, split_queue
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import TOLERATED, Effect
+from checkers.facts.fault_effects import Effect
 from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import clip_spans, machine_pauses, subtract_spans
 from checkers.facts.send_answers import groups_without_promises, has_slave
@@ -168,7 +168,7 @@ def _awaited_leader_text(facts: Facts, group: str) -> str:
         silences = _gaps_under_load(facts.idle, ack_times, (last_restart, end), allowed_silence_ns)
         if silences:
             return (
-                f"For {facts.idle.seconds(silences[-1]):.0f} s {group} owed no progress: "
+                f"For {facts.idle.non_idle_seconds(silences[-1]):.0f} s {group} owed no progress: "
                 f"{' and '.join(sorted(restarted_at))} had restarted, and needed {' or '.join(still_down)} to catch up."
             )
     return ""
@@ -183,7 +183,7 @@ def _recording_doubts(facts: Facts) -> Iterator[str]:
         yield "the run does not name its client hosts and name servers, so nobody knows who could be served"
     if count := facts.observed.unreadable.get("membership", 0):
         yield f"{count} membership events could not be read"
-    silent = facts.idle.loaded_ns(last_send(facts), facts.span.load_end)
+    silent = facts.idle.non_idle_ns(last_send(facts), facts.span.load_end)
     if silent > 2 * meta.operation_timeout_ns + meta.progress.window_s * 1e9:
         yield f"nobody sent anything in the last {silent / 1e9:.1f} s of the load"
 
@@ -204,7 +204,7 @@ def _fault_doubts(facts: Facts) -> Iterator[str]:
     if opaque := sorted({window.id for window in facts.windows if window.cut is None}):
         yield f"what {', '.join(opaque)} cut is not recorded, so it is not known when progress was owed"
     for window in facts.windows:
-        if not window.injected.holds:
+        if not window.is_injection_proven:
             yield f"{window.kind} ({window.id}) is not proven, so it is not known when progress was owed"
 
 
@@ -225,7 +225,7 @@ def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str
 def _report_shares(facts: Facts, owed_in: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings) -> None:
     """Record for which share of the load the groups had to serve, and for which share of that they did. The check is
     undecided if clients sent nothing for too much of that time."""
-    loaded_ns = facts.idle.loaded_ns
+    loaded_ns = facts.idle.non_idle_ns
     owed_ns = sum(loaded_ns(obligation.begin, obligation.end) for obligation in owed_in)
     stalled_ns = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "send")
     idle_ns = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "idle")
@@ -249,7 +249,7 @@ def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[
     silences = gaps(ack_times, facts.span.load_begin, facts.span.load_end, allowed_ns)
     findings.excuses += grace_excuses(facts, all_obligations, silences, allowed_ns)
 
-    long_enough = [span for span in all_obligations if facts.idle.loaded_ns(span.begin, span.end) > allowed_ns]
+    long_enough = [span for span in all_obligations if facts.idle.non_idle_ns(span.begin, span.end) > allowed_ns]
     stalls: list[Stall] = []
     for obligation in long_enough:
         stalls += _send_stalls(facts, obligation, ack_times, send_times, allowed_ns)
@@ -270,7 +270,7 @@ def _stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int) -> Iterato
     meta = facts.history.meta
     if is_nearly_idle(meta, group):  # no newer message is delivered while one waits for its redelivery
         allowed_ns += round((meta.claims.redelivery_s or 0) * 1e9)
-    workload_has_messages = not meta.traits.model
+    workload_has_messages = meta.traits.sends_messages
     if workload_has_messages:
         for readers in readers_of(facts, _queues_of(facts, group)):
             yield from _delivery_stalls(facts, group, readers, allowed_ns + readers.usual_ns)
@@ -296,7 +296,7 @@ def _send_stalls(facts: Facts, owed: Obligation, ack_times: Int, send_times: Int
         if is_sparse and len(attempts) < 2:  # nothing shows how long a single failure lasted
             continue
         begin = max(gap_begin, int(attempts[0])) if len(attempts) else gap_end
-        if facts.idle.loaded_ns(begin, gap_end) > allowed_ns:
+        if facts.idle.non_idle_ns(begin, gap_end) > allowed_ns:
             last_ack = _last_before(ack_times, begin)
             onset = int(send_times[np.searchsorted(send_times, last_ack)])
             has_ended = bool((ack_times >= gap_end).any())
@@ -337,7 +337,7 @@ def _idle_redelivery_spans(facts: Facts) -> list[Span]:
     wait_ns = round((meta.progress.grace_s + meta.claims.redelivery_s) * 1e9)
     spans: list[Span] = []
     for fault in facts.cluster_windows:
-        if not fault.has_only(*TOLERATED):
+        if fault.may_disturb_service():
             fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
             spans += clip_spans(facts.idle.spans, fault.inject_begin, fault_end + wait_ns)
     return merge_spans(spans)
@@ -345,7 +345,7 @@ def _idle_redelivery_spans(facts: Facts) -> list[Span]:
 
 def _gaps_under_load(idle: IdleTime, ack_times: Int, span: Span, allowed_ns: int) -> list[Span]:
     """Return the parts of a span without an acknowledgement in which the load ran for longer than `allowed_ns`."""
-    return [gap for gap in gaps(ack_times, *span, allowed_ns) if idle.loaded_ns(*gap) > allowed_ns]
+    return [gap for gap in gaps(ack_times, *span, allowed_ns) if idle.non_idle_ns(*gap) > allowed_ns]
 
 
 def _last_before(instants: Int, instant: int) -> int:
@@ -370,7 +370,7 @@ def _acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]
     time = facts.history.events.time
     is_to_group = _queues_of(facts, group)[facts.send_queue]
     cannot_acknowledge = not has_slave(facts, group) and group in groups_without_promises(facts)
-    is_success = facts.promised | facts.weak if cannot_acknowledge else served_writes(facts)
+    is_success = facts.is_acknowledged_by_send | facts.weak if cannot_acknowledge else served_writes(facts)
     successes = np.flatnonzero(is_success & is_to_group & (sends.returned >= 0))
     begun = time[sends.invoked]
     is_client_down = disturbed(facts.history, facts.windows, sends.process, begun, begun) & ~is_success
@@ -387,7 +387,7 @@ def _queues_of(facts: Facts, group: str) -> Mask:
     has a queue.
     """
     is_in_group = [facts.group_of(number) == group for number in range(len(facts.history.queues))]
-    includes_no_queue = facts.history.meta.traits.model is not None
+    includes_no_queue = not facts.history.meta.traits.sends_messages
     return np.array([*is_in_group, includes_no_queue])
 
 
@@ -406,7 +406,9 @@ def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: 
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
     text = stall_text(facts, stall) + excuse
     ops = _stalled_sends(facts, stall)
-    findings.found(Anomaly(STALL, severity, text, stall.group, ops=ops, core=ops, fault=fault_of_stall(facts, stall)))
+    findings.found(
+        Anomaly(STALL, severity, text, scope=stall.group, ops=ops, core=ops, fault=fault_of_stall(facts, stall))
+    )
 
 
 def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
@@ -451,7 +453,7 @@ def _never_ready(facts: Facts, group: str) -> Anomaly:
     text = f"{group} did not become ready after everything was healed: {facts.drain.detail(DrainRule.READY, scopes)}"
     ops = tuple(step.index for (rule, _), step in facts.drain.steps.items() if rule == DrainRule.READY and not step.ok)
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
-    return Anomaly(NEVER_RECOVERED, severity, text + excuse, group, ops=ops, core=ops)
+    return Anomaly(NEVER_RECOVERED, severity, text + excuse, scope=group, ops=ops, core=ops)
 
 
 def _is_healed(facts: Facts, group: str) -> bool:
@@ -460,7 +462,7 @@ def _is_healed(facts: Facts, group: str) -> bool:
         if not facts.drain.step(rule, group_scopes(group)):
             return False
     for fault in facts.windows:
-        is_proven_over = fault.healed.holds and (fault.injected.holds or not fault.permanent)
+        is_proven_over = fault.is_healing_proven and (fault.is_injection_proven or not fault.permanent)
         hit_only_excluded_nodes = set(fault.targets) <= facts.drain.excluded
         if not is_proven_over and not hit_only_excluded_nodes:
             return False
@@ -504,7 +506,7 @@ def _hang_ended_by_restart(facts: Facts, group: str) -> Anomaly | None:
     state = not_ready or "a queue acknowledged no end marker"
     text = f"{group} did not recover without a restart: after {hang.waited_s:.0f} s without a fault, {state}{excuse}"
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
-    return Anomaly(NEVER_RECOVERED, severity, text, group, ops=(hang.index,), core=(hang.index,))
+    return Anomaly(NEVER_RECOVERED, severity, text, scope=group, ops=(hang.index,), core=(hang.index,))
 
 
 def _allowed_recovery_s(meta: Meta) -> float:
@@ -516,13 +518,13 @@ def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
     """Return a finding if a healed group acknowledged nothing, not even the drain's end markers, for longer than its
     recovery may take."""
     all_markers = [step for step in facts.drain.steps.values() if step.rule == DrainRule.END_MARKER]
-    markers = [step for step in all_markers if split_queue(step.scope)[1] == group]
+    markers = [step for step in all_markers if split_queue(step.scope).group == group]
     has_acknowledged = any(step.ok for step in markers)
     if not markers or has_acknowledged or not _must_serve_again(facts, group):
         return None
     end = max(step.time for step in markers)
     since = _silent_since(facts, group, end)
-    if facts.idle.loaded_ns(since, end) <= _allowed_recovery_s(facts.history.meta) * 1e9:
+    if facts.idle.non_idle_ns(since, end) <= _allowed_recovery_s(facts.history.meta) * 1e9:
         return None
     text = (
         f"{group} never served again, although no fault was left: it acknowledged nothing from {seconds_text(since)} "
@@ -534,7 +536,7 @@ def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
     excuse = starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, machine_pauses(facts))
     severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
     ops = tuple(step.index for step in markers)
-    return Anomaly(NEVER_RECOVERED, severity, text + excuse, group, ops=ops, core=ops)
+    return Anomaly(NEVER_RECOVERED, severity, text + excuse, scope=group, ops=ops, core=ops)
 
 
 def _must_serve_again(facts: Facts, group: str) -> bool:

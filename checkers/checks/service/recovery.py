@@ -15,8 +15,8 @@ from checkers.summary import Interval, RecoveryState
 
 @dataclass(frozen=True, slots=True)
 class Recovery:
-    """The longest outage of one fault in one scope: the service was down during `certain`, and at most during
-    `possible`, in nanoseconds.
+    """The longest outage of one fault in one scope: the service was down during `certain_span`, and at most during
+    `possible_span`, in nanoseconds.
 
     `gap` is the longest time without a success from the injection on. `answers` counts the operations that were
     refused, answered with a weaker status, and not answered, until the next fault. `has_later_faults` is set if another
@@ -27,8 +27,8 @@ class Recovery:
     window: Window
     scope: str
     state: str
-    certain: Span
-    possible: Span
+    certain_span: Span
+    possible_span: Span
     gap: Span
     answers: tuple[int, int, int]
     has_later_faults: bool = False
@@ -47,17 +47,17 @@ class Recovery:
     def group(self) -> str:
         """Return the group of a scope such as `send broker-a` or `send lab/broker-a/0`; empty for all groups."""
         name = self.group_or_queue
-        return split_queue(name)[1] if "/" in name else name
+        return split_queue(name).group if "/" in name else name
 
     @property
     def lower(self) -> float:
         """Return the seconds for which the service was certainly down."""
-        return self.idle.seconds(self.certain)
+        return self.idle.non_idle_seconds(self.certain_span)
 
     @property
     def upper(self) -> float:
         """Return the seconds for which the service may have been down; infinite if it was not seen to return."""
-        return self.idle.seconds(self.possible)
+        return self.idle.non_idle_seconds(self.possible_span)
 
     @property
     def has_outage(self) -> bool:
@@ -67,12 +67,12 @@ class Recovery:
     @property
     def interval(self) -> Interval:
         """Return the least and the most seconds of the outage, rounded; the second is None if its end was not seen."""
-        return round(self.lower, 3), None if self.possible[1] == NEVER else round(self.upper, 3)
+        return round(self.lower, 3), None if self.possible_end == NEVER else round(self.upper, 3)
 
     def to_json(self) -> dict[str, Any]:
         """Return the recovery as JSON values, with times in seconds. An end that was not seen is None."""
         refused, weaker, unanswered = self.answers
-        certain = span_seconds(self.certain) if self.has_outage else None
+        certain = span_seconds(self.certain_span) if self.has_outage else None
         with_later_faults = list(self.interval) if self.has_later_faults else None
         row: dict[str, Any] = {
             "fault": self.window.id,
@@ -80,8 +80,8 @@ class Recovery:
             "state": self.state,
             "rto": list(self.interval),
             "certain": certain,
-            "possible": span_seconds(self.possible),
-            "gap": round(self.idle.seconds(self.gap), 3),
+            "possible": span_seconds(self.possible_span),
+            "gap": round(self.idle.non_idle_seconds(self.gap), 3),
             "failing": sum(self.answers),
             "refused": refused,
             "weaker": weaker,
@@ -101,15 +101,35 @@ class Recovery:
         """Return the least and the most time by which the outage outlasted the healing; None if it did not."""
         if self.state != RecoveryState.AFTER_HEAL:
             return None
-        least_ns = self.idle.loaded_ns(self.window.heal_end, self.certain[1])
-        most_ns = self.idle.loaded_ns(self.window.heal_begin, self.possible[1])
+        least_ns = self.idle.non_idle_ns(self.window.heal_end, self.certain_end)
+        most_ns = self.idle.non_idle_ns(self.window.heal_begin, self.possible_end)
         return span_seconds((least_ns, most_ns))
 
     def _seconds_until_outage(self) -> float:
         """Return the time from the injection of the fault to the earliest possible begin of the outage."""
         if not self.has_outage:
             return 0.0
-        return round(max(0, self.possible[0] - self.window.inject_begin) / 1e9, 3)
+        return round(max(0, self.possible_begin - self.window.inject_begin) / 1e9, 3)
+
+    @property
+    def certain_begin(self) -> int:
+        """From when on the service was certainly down."""
+        return self.certain_span[0]
+
+    @property
+    def certain_end(self) -> int:
+        """Until when the service was certainly down."""
+        return self.certain_span[1]
+
+    @property
+    def possible_begin(self) -> int:
+        """From when on the service may have been down."""
+        return self.possible_span[0]
+
+    @property
+    def possible_end(self) -> int:
+        """Until when the service may have been down."""
+        return self.possible_span[1]
 
 
 def span_seconds(span: Span) -> list[float | None]:

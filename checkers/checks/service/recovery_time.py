@@ -43,11 +43,11 @@ from checkers.facts.idle_time import IdleTime
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.new_clients import new_clients, sends_of_new_clients
 from checkers.facts.outages import (
-    HOLD_NS,
-    WAIT_NS,
+    MIN_OUTAGE_NS,
+    STABLE_SERVICE_NS,
     FaultPeriod,
     Outage,
-    Scope,
+    ScopeOperations,
     disruptions,
     fault_periods,
     outages,
@@ -80,20 +80,20 @@ NOTABLE_WAIT_SHARE: Final = 0.2
 """A node's wait for a CPU is told with an outage if it is that long, and that share of the outage."""
 
 
-def send_scope(facts: Facts, answer: Int) -> Scope:
+def send_scope(facts: Facts, answer: Int) -> ScopeOperations:
     """Return the times and outcomes of all sends of the load. `answer` has each send's outcome, from `send_answers`."""
     load, begin, end, answer = _load_sends(facts, answer)
     return _scope_of_sends(facts, ALL_SENDS, load, begin, end, answer)
 
 
-def _scope_of_sends(facts: Facts, name: str, rows: Mask, begin: Int, end: Int, answer: Int) -> Scope:
-    """Collect the times and outcomes of the sends that `rows` marks into a `Scope`, in which outages can be searched.
+def _scope_of_sends(facts: Facts, name: str, rows: Mask, begin: Int, end: Int, answer: Int) -> ScopeOperations:
+    """Collect the times and outcomes of the sends that `rows` marks, to search them for outages.
     Faults that hit only clients are listed as harmless, since they cannot cause an outage of the cluster."""
     client_faults = frozenset(window.id for window in facts.windows) - {window.id for window in facts.cluster_windows}
     sends = facts.history.sends
-    has_ended = (sends.sentinel == 0) & (end < NEVER)
+    has_ended = sends.is_from_workload & (end < NEVER)
     idle = facts.idle.subtract_waits(begin[has_ended], end[has_ended])
-    return Scope(
+    return ScopeOperations(
         name, begin[rows], end[rows], answer[rows], due=sends.intended[rows], harmless=client_faults, idle=idle
     )
 
@@ -107,27 +107,27 @@ def _load_sends(facts: Facts, answer: Int) -> tuple[Mask, Int, Int, Int]:
     sends = facts.history.sends
     time = facts.history.events.time
     begin = time[sends.invoked]
-    is_counted = (sends.sentinel == 0) & (begin <= facts.span.load_end) & ~sends_of_new_clients(facts.history)
+    is_counted = sends.is_from_workload & (begin <= facts.span.load_end) & ~sends_of_new_clients(facts.history)
     end = np.where(sends.returned >= 0, time[sends.returned], NEVER)
     for window, is_hit in absences(facts.history, facts.windows, sends.process):
         absent_from = window.inject_begin
         is_interrupted = is_hit & (begin < absent_from) & (end > absent_from)
         is_while_absent = is_hit & (begin >= absent_from) & (begin <= window.heal_end)
-        is_too_short = is_interrupted & (absent_from - begin < WAIT_NS)
+        is_too_short = is_interrupted & (absent_from - begin < MIN_OUTAGE_NS)
         is_counted &= ~(is_while_absent | is_too_short)
         end = np.where(is_interrupted, absent_from, end)
         answer = np.where(is_interrupted, UNANSWERED, answer)
-    if facts.history.meta.traits.model is not None:
+    if not facts.history.meta.traits.sends_messages:
         is_counted &= ~failed_beside_service(begin, end, answer == PROMISED)
     return is_counted, begin, end, answer
 
 
-def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
+def scopes(facts: Facts, waiting: Sequence[ScopeOperations] | None = None) -> list[ScopeOperations]:
     """Return the sets of operations in which outages are measured: all sends, the sends to each group and to each
     queue, and the deliveries. `waiting` is the result of `waiting_scopes`, if the caller has it already."""
     queue_names = facts.history.queues
     is_counted, begin, end, answer = _load_sends(facts, send_answers(facts))
-    groups = sorted({split_queue(queue)[1] for queue in queue_names} - {""})
+    groups = sorted({split_queue(queue).group for queue in queue_names} - {""})
     queues = [queue for queue in np.unique(facts.send_queue[is_counted]).tolist() if queue >= 0]
     if _retries_at_any_queue(facts):
         queues = []
@@ -145,12 +145,16 @@ def scopes(facts: Facts, waiting: Sequence[Scope] | None = None) -> list[Scope]:
 def _retries_at_any_queue(facts: Facts) -> bool:
     """Tell whether no send of the load asked for a queue, so that producers do not depend on any single one."""
     sends = facts.history.sends
-    requested_queues = sends.requested_queue[sends.sentinel == 0]  # negative if the producer may choose
+    requested_queues = sends.requested_queue[sends.is_from_workload]  # negative if the producer may choose
     return facts.history.meta.abilities.has_name_servers and bool((requested_queues < 0).all())
 
 
 def recoveries(
-    scope: Scope, windows: Sequence[Window], load: Span, last_send: int, standstills: Standstills | None = None
+    scope: ScopeOperations,
+    windows: Sequence[Window],
+    load: Span,
+    last_send: int,
+    standstills: Standstills | None = None,
 ) -> list[Recovery]:
     """Return for each fault in `windows` the outage that it caused among the operations of `scope`.
 
@@ -175,9 +179,9 @@ def recoveries(
             row = _with_outages(row, own_outages, next_fault, load_end)
         elif older_outages_end:
             row = _hidden_by_older_outage(row, period.begin, older_outages_end)
-        elif last_operation < period.begin or scope.idle.fills(fault.inject_end, fault.inject_end + 2 * WAIT_NS):
+        elif last_operation < period.begin or scope.idle.fills(fault.inject_end, fault.inject_end + 2 * MIN_OUTAGE_NS):
             # No operation could have shown an outage: the load had ended or was paused.
-            row = replace(row, state=RecoveryState.NO_DATA, possible=(period.begin, int(NEVER)))
+            row = replace(row, state=RecoveryState.NO_DATA, possible_span=(period.begin, int(NEVER)))
         result.append(replace(row, unobserved_s=_unobserved_s(row, period)))
     return result
 
@@ -189,7 +193,7 @@ def _split_by_cause(
     For sends, which have no `standstills`, all outages count as the fault's own."""
     if standstills is None:
         return nearby, 0
-    older_ends = [outage.possible[1] for outage in nearby if standstills.began_before(outage, fault)]
+    older_ends = [outage.possible_end for outage in nearby if standstills.began_before(outage, fault)]
     own = [outage for outage in nearby if standstills.began_with(outage, fault, period)]
     return own, max(older_ends, default=0)
 
@@ -197,7 +201,9 @@ def _split_by_cause(
 def _hidden_by_older_outage(row: Recovery, fault_begin: int, outage_end: int) -> Recovery:
     """Mark a fault's recovery time as not measurable, because consumers had already stalled when it began."""
     no_gap = (fault_begin, fault_begin)
-    return replace(row, state=RecoveryState.NO_DATA, possible=(fault_begin, outage_end), gap=no_gap, began_before=True)
+    return replace(
+        row, state=RecoveryState.NO_DATA, possible_span=(fault_begin, outage_end), gap=no_gap, began_before=True
+    )
 
 
 def _count_between(sorted_times: Int, after: int, until: int) -> int:
@@ -206,7 +212,7 @@ def _count_between(sorted_times: Int, after: int, until: int) -> int:
 
 
 def _row_without_outage(
-    scope: Scope, fault: Window, period: FaultPeriod, last_send: int, failure_counts: tuple[int, int, int]
+    scope: ScopeOperations, fault: Window, period: FaultPeriod, last_send: int, failure_counts: tuple[int, int, int]
 ) -> Recovery:
     """Return the recovery time of a fault that caused no visible outage: between zero and the longest time without a
     success."""
@@ -215,8 +221,8 @@ def _row_without_outage(
         window=fault,
         scope=scope.name,
         state=RecoveryState.NONE_VISIBLE,
-        certain=(period.begin, period.begin),
-        possible=_longest_gap(scope, replace(period, begin=since), last_send),
+        certain_span=(period.begin, period.begin),
+        possible_span=_longest_gap(scope, replace(period, begin=since), last_send),
         gap=_longest_gap(scope, period, last_send),
         answers=failure_counts,
         idle=scope.idle,
@@ -227,40 +233,40 @@ def _unobserved_s(row: Recovery, period: FaultPeriod) -> float:
     """Return the idle time in which the service may have been down: from the injection until it was seen to be back,
     or without an outage until the end of the fault. Less than the shortest outage counts as none."""
     if row.has_outage:
-        end = row.possible[1]
+        end = row.possible_end
     elif row.state == RecoveryState.NO_DATA:
-        end = row.idle.next_load(max(period.end, row.window.inject_end + WAIT_NS))
+        end = row.idle.next_load(max(period.end, row.window.inject_end + MIN_OUTAGE_NS))
     else:
         end = period.end
     idle_ns = row.idle.idle_ns(period.begin, end)
-    return round(idle_ns / 1e9, 3) if idle_ns >= WAIT_NS else 0.0
+    return round(idle_ns / 1e9, 3) if idle_ns >= MIN_OUTAGE_NS else 0.0
 
 
-def _longest_gap(scope: Scope, period: FaultPeriod, last_send: int) -> Span:
+def _longest_gap(scope: ScopeOperations, period: FaultPeriod, last_send: int) -> Span:
     """Return the longest time without a success during a fault. Consumers that stall show no failure, so for them the
     time until the next event counts, too."""
     gaps = [scope.longest_gap(period.begin, period.end, last_send)]
     if scope.may_wait:
         gaps.append(scope.longest_gap(period.begin, period.next_event, last_send, is_cut=True))
-    return max(gaps, key=scope.idle.seconds)
+    return max(gaps, key=scope.idle.non_idle_seconds)
 
 
 def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_end: int) -> Recovery:
     """Return a fault's recovery time, filled in from its `own` outages. The longest proven span (`certain`) is the
-    lower bound, and the longest `possible` span the upper bound."""
+    lower bound, and the longest `possible_span` the upper bound."""
     idle = row.idle
-    longest = max(own, key=lambda outage: idle.seconds(outage.possible))
-    down_from, back_at = longest.possible
-    certain = max((outage.certain for outage in own), key=idle.seconds)
-    possible = longest.possible
+    longest = max(own, key=lambda outage: idle.non_idle_seconds(outage.possible_span))
+    down_from, back_at = longest.possible_span
+    certain = max((outage.certain_span for outage in own), key=idle.non_idle_seconds)
+    possible = longest.possible_span
     if row.scope in (ALL_SENDS, DELIVERY):  # a gap in one queue may be chance, since clients choose the queues
-        possible = max(possible, row.gap, key=idle.seconds)
-    is_cut_short = back_at < int(NEVER) and idle.loaded_ns(back_at, load_end) < HOLD_NS
+        possible = max(possible, row.gap, key=idle.non_idle_seconds)
+    is_cut_short = back_at < int(NEVER) and idle.non_idle_ns(back_at, load_end) < STABLE_SERVICE_NS
     return replace(
         row,
         state=_recovery_state(longest, row.window, idle),
-        certain=certain,
-        possible=possible,
+        certain_span=certain,
+        possible_span=possible,
         has_later_faults=down_from < next_fault < back_at,
         cut_short=is_cut_short,
     )
@@ -268,8 +274,8 @@ def _with_outages(row: Recovery, own: Sequence[Outage], next_fault: int, load_en
 
 def _recovery_state(outage: Outage, fault: Window, idle: IdleTime) -> str:
     """Tell whether the service never came back, came back only after the fault was healed, or recovered by itself."""
-    down_from, down_until = outage.certain
-    back_at = outage.possible[1]
+    down_from, down_until = outage.certain_span
+    back_at = outage.possible_end
     if back_at == NEVER:
         return RecoveryState.NEVER_BACK
     seen_down_until = down_until if idle.idle_ns(down_until, back_at) else back_at
@@ -289,10 +295,10 @@ def service_recovery(rows: Sequence[Recovery], scope: str = ALL_SENDS) -> Recove
     if not measured:
         return None
     worst = max(measured, key=lambda row: (row.upper, row.lower))
-    certain = max((row.certain for row in [worst, *measured]), key=worst.idle.seconds)
-    possible = max([worst.possible, *(row.gap for row in whole)], key=worst.idle.seconds)
+    certain = max((row.certain_span for row in [worst, *measured]), key=worst.idle.non_idle_seconds)
+    possible = max([worst.possible_span, *(row.gap for row in whole)], key=worst.idle.non_idle_seconds)
     unobserved_s = max(row.unobserved_s for row in measured)
-    return replace(worst, certain=certain, possible=possible, unobserved_s=unobserved_s)
+    return replace(worst, certain_span=certain, possible_span=possible, unobserved_s=unobserved_s)
 
 
 def _most_informative(rows: list[Recovery]) -> list[Recovery]:
@@ -344,20 +350,20 @@ def check_recovery_time(facts: Facts) -> Record:
 
 def _standstill_json(stall: Outage, idle: IdleTime) -> dict[str, Any]:
     """Return when consumers stalled, and the least and the most seconds that it lasted (None: it never ended)."""
-    begin, end = span_seconds(stall.certain)
-    least_s = round(idle.seconds(stall.certain), 3)
-    most_s = None if stall.possible[1] == NEVER else round(idle.seconds(stall.possible), 3)
+    begin, end = span_seconds(stall.certain_span)
+    least_s = round(idle.non_idle_seconds(stall.certain_span), 3)
+    most_s = None if stall.possible_end == NEVER else round(idle.non_idle_seconds(stall.possible_span), 3)
     return {"from": begin, "to": end, "seconds": [least_s, most_s]}
 
 
-def _last_send_ns(facts: Facts, scope_by_name: Mapping[str, Scope]) -> int:
+def _last_send_ns(facts: Facts, scope_by_name: Mapping[str, ScopeOperations]) -> int:
     """Return when the last send ended, or the end of the load if that is earlier."""
     if ALL_SENDS not in scope_by_name:
         return facts.span.load_end
     return min(facts.span.load_end, int(scope_by_name[ALL_SENDS].end.max()))
 
 
-def _measure_all(facts: Facts, all_scopes: Sequence[Scope], standstills: Standstills) -> list[Recovery]:
+def _measure_all(facts: Facts, all_scopes: Sequence[ScopeOperations], standstills: Standstills) -> list[Recovery]:
     """Measure every fault in every scope, and then take out the pauses that a fault has not caused."""
     scope_by_name = {scope.name: scope for scope in all_scopes}
     load = (facts.span.load_begin, facts.span.load_end)
@@ -376,7 +382,7 @@ def _measure_all(facts: Facts, all_scopes: Sequence[Scope], standstills: Standst
 
 def _services_json(
     facts: Facts,
-    all_scopes: Sequence[Scope],
+    all_scopes: Sequence[ScopeOperations],
     outage_by_fault: Mapping[str, Recovery | None],
     of_sends: Sequence[Recovery],
 ) -> dict[str, Any]:
@@ -432,7 +438,7 @@ def _report_each_fault(
 
 def _named_for_workload(downtime: Downtime, facts: Facts) -> Downtime:
     """Return a downtime that speaks of writes if the workload has no messages."""
-    if facts.history.meta.traits.model is None or downtime.affected is not Affected.SOME_SENDS:
+    if facts.history.meta.traits.sends_messages or downtime.affected is not Affected.SOME_SENDS:
         return downtime
     return msgspec.structs.replace(downtime, affected=Affected.SOME_WRITES)
 
@@ -451,23 +457,25 @@ def _while_messages_waited(row: Recovery, load_end: int) -> Recovery:
     A queue has no deliveries while producers avoid it or a filter rejects its messages, although its consumers work.
     Other rows are returned unchanged.
     """
-    begin, end = row.possible
+    begin, end = row.possible_span
     if not _single_queue_rows([row], DELIVERY) or row.began_before or end > load_end:
         return row
-    wait_begin, wait_end = row.certain if row.has_outage else (begin, begin)
+    wait_begin, wait_end = row.certain_span if row.has_outage else (begin, begin)
     if wait_begin < begin or end < wait_end:  # the two spans are of different outages
-        return replace(row, possible=(wait_begin - WAIT_NS, wait_end + WAIT_NS))
-    # A wait of less than WAIT_NS goes unseen, so that much is added at both ends.
-    return replace(row, possible=(max(begin, wait_begin - WAIT_NS), min(end, wait_end + WAIT_NS)))
+        return replace(row, possible_span=(wait_begin - MIN_OUTAGE_NS, wait_end + MIN_OUTAGE_NS))
+    # A wait of less than MIN_OUTAGE_NS goes unseen, so that much is added at both ends.
+    return replace(row, possible_span=(max(begin, wait_begin - MIN_OUTAGE_NS), min(end, wait_end + MIN_OUTAGE_NS)))
 
 
-def _sends_by_group(facts: Facts, named: Mapping[str, Scope]) -> dict[str, Scope]:
+def _sends_by_group(facts: Facts, named: Mapping[str, ScopeOperations]) -> dict[str, ScopeOperations]:
     """Return the sends to each group that got any, from all scopes by their names."""
     names = {group: f"{ALL_SENDS} {group}" for group in facts.history.meta.groups}
     return {group: named[name] for group, name in names.items() if name in named}
 
 
-def _groups_down(facts: Facts, scope_by_name: Mapping[str, Scope], last_send: int) -> dict[str, list[GroupOutage]]:
+def _groups_down(
+    facts: Facts, scope_by_name: Mapping[str, ScopeOperations], last_send: int
+) -> dict[str, list[GroupOutage]]:
     """Return by the id of each fault the groups of its targets that were down while others served."""
     meta = facts.history.meta
     if not has_independent_groups(meta) or ALL_SENDS not in scope_by_name:
@@ -514,15 +522,15 @@ def _processor_wait(facts: Facts, row: Recovery) -> dict[str, Any]:
     if a fault may have limited the CPU on purpose."""
     if row.lower < NOTABLE_WAIT_S or any(window.has(Effect.LIMITS_RESOURCES) for window in facts.windows):
         return {}
-    node, waited_s = longest_processor_wait(facts, *row.certain)
+    node, waited_s = longest_processor_wait(facts, *row.certain_span)
     is_notable = waited_s >= max(NOTABLE_WAIT_S, NOTABLE_WAIT_SHARE * row.lower)
     return {"processor_wait": {"node": node, "s": round(waited_s, 1)}} if is_notable else {}
 
 
 def _sharing_faults(row: Recovery, rows: Iterable[Recovery | None]) -> list[str]:
     """Return the ids of the other faults that have the same longest outage."""
-    same = (other for other in rows if other is not None and other.has_outage and other.certain == row.certain)
-    return [other.window.id for other in same if other is not row]
+    others = (other for other in rows if other is not None and other is not row)
+    return [other.window.id for other in others if other.has_outage and other.certain_span == row.certain_span]
 
 
 def _metric(row: Recovery) -> tuple[float, float]:
@@ -537,7 +545,7 @@ def _check_bound(findings: Findings, row: Recovery, bound: float | None, affecte
     fault = row.window
     text = f"{fault.kind} ({fault.id}): {affected} down for {outage_text(row.interval)}, allowed are {bound:g} s"
     if row.lower > bound:
-        excuse = pause_excuse(pauses, *row.certain, row.lower - bound)
+        excuse = pause_excuse(pauses, *row.certain_span, row.lower - bound)
     elif row.began_before:
         excuse = "they stalled before it"
     elif row.unobserved_s:
@@ -557,7 +565,7 @@ def _check_bound(findings: Findings, row: Recovery, bound: float | None, affecte
     )
 
 
-def _measure_availability(facts: Facts, all_scopes: Sequence[Scope], findings: Findings) -> None:
+def _measure_availability(facts: Facts, all_scopes: Sequence[ScopeOperations], findings: Findings) -> None:
     """Record the longest time without an acknowledgement, and the share of acknowledged sends before, during and after
     the faults."""
     sends = next((scope for scope in all_scopes if scope.name == ALL_SENDS), None)
@@ -565,9 +573,8 @@ def _measure_availability(facts: Facts, all_scopes: Sequence[Scope], findings: F
         return
     first_success = int(sends.done[0]) if len(sends.done) else int(sends.begin.min())
     last_send = int(sends.begin.max())
-    findings.metrics["largest gap s"] = round(
-        sends.idle.seconds(sends.longest_gap(first_success, last_send, last_send)), 3
-    )
+    longest_gap = sends.longest_gap(first_success, last_send, last_send)
+    findings.metrics["largest gap s"] = round(sends.idle.non_idle_seconds(longest_gap), 3)
     during_fault = np.zeros(len(sends), dtype=bool)
     for window in facts.windows:
         during_fault |= (sends.begin >= window.inject_begin) & (sends.begin <= window.heal_end)

@@ -26,14 +26,14 @@ from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
 from checkers.facts.serving_conditions import has_unknown_cut, is_process_fault, last_effect
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.text import seconds_text, term_text
-from checkers.facts.time_index import BestBefore, FirstAnswers
+from checkers.facts.time_index import FirstAnswers, RunningMaximum
 from checkers.facts.topic_requests import requested_queue_counts
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.ROUTES_LEAD_TO_LEADERS
 TITLE: Final = "routes lead to who serves"
 
-_REQUEST_TIME: Final = attrgetter("asked")
+_REQUEST_TIME: Final = attrgetter("asked_at")
 _TERM_NUMBER: Final = attrgetter("number")
 
 
@@ -42,7 +42,7 @@ def check_routes(facts: Facts) -> Record:
     findings = Findings(NAME, TITLE)
     terms = timeline(claims(facts, acknowledgements(facts)))
     routes = sorted(
-        (r for r in facts.observed.routes if r.answered), key=lambda route: (route.asked, route.time, route.index)
+        (r for r in facts.observed.routes if r.answered), key=lambda route: (route.asked_at, route.time, route.index)
     )
     judge = _Judge(facts, terms, routes, findings)
     for group in sorted(facts.history.meta.groups):
@@ -61,7 +61,7 @@ def check_routes(facts: Facts) -> Record:
 
 def _measure_disagreements(facts: Facts, routes: Sequence[Route], findings: Findings) -> None:
     """Record for how long name servers gave different answers during the load. This adds figures, and no findings."""
-    loaded = [route for route in routes if route.asked >= facts.span.load_begin]
+    loaded = [route for route in routes if route.asked_at >= facts.span.load_begin]
     rows: list[dict[str, Any]] = []
     for group in sorted(facts.history.meta.groups):
         rows += disagreements([r for r in loaded if group in facts.history.meta.topics.get(r.topic, {})], group)
@@ -92,13 +92,13 @@ def _add_doubts(facts: Facts, routes: Sequence[Route], terms: Mapping[str, Any],
     meta = facts.history.meta
     if not meta.groups or not meta.topics:
         findings.doubt("the run does not name its groups and topics, so nobody knows what a route should say")
-    answering = {route.ns for route in routes if route.source == SIDE_CHANNEL}
+    answering = {route.name_server for route in routes if route.source == SIDE_CHANNEL}
     if silent := sorted(set(meta.name_servers) - answering):
         findings.doubt(f"no route of {', '.join(silent)} was recorded from the side channel")
     if not routes:
         findings.doubt("no route was recorded")
     for group in sorted(meta.groups):
-        if not any(term.served is not None for term in terms.get(group, ())):
+        if not any(term.first_served_at is not None for term in terms.get(group, ())):
             findings.doubt(f"{group}: nothing shows who served, so its routes are not judged")
     if count := facts.observed.unreadable.get("route", 0):
         findings.doubt(f"{count} route events could not be read")
@@ -128,10 +128,10 @@ class _Judge:
         self._registration_ns = round(self._meta.routing.up_s * 1e9)
         self._expiry_ns = round(self._meta.routing.dead_s * 1e9)
         self._refresh_ns = round(self._meta.routing.refresh_s * 1e9)
-        self._obstruction_ends: dict[tuple[str, str], BestBefore[int]] = {}
+        self._obstruction_ends: dict[tuple[str, str], RunningMaximum[int]] = {}
         """For a name server and a leader: the ends of the faults between them, by their beginnings."""
         self._deaths: dict[str, list[tuple[Window, int]]] = {}
-        self._dead_until: dict[str, BestBefore[int]] = {}
+        self._dead_until: dict[str, RunningMaximum[int]] = {}
         self._first_answers: dict[str, FirstAnswers] = {}
         self.exempted = self.judged = 0
         self.staleness: list[dict[str, Any]] = []
@@ -145,7 +145,7 @@ class _Judge:
         """Compare each answer of a name server about a group with the leader that it should have known by then, and
         report those that are stale, wrong or inconsistent."""
         served_terms = [
-            term for term in self._terms.get(group, ()) if len(term.leaders) == 1 and term.served is not None
+            term for term in self._terms.get(group, ()) if len(term.leaders) == 1 and term.first_served_at is not None
         ]
         self._index_terms(group, served_terms)
         routes = self._without_contested(group, self._routes_about(group))
@@ -166,7 +166,9 @@ class _Judge:
             due_term = self._due_term(route)
             if due_term is None:
                 continue
-            if self._is_exempt(route.ns, due_term.leaders[0], route.asked - self._allowed_lag_ns(route), route.time):
+            if self._is_exempt(
+                route.name_server, due_term.leaders[0], route.asked_at - self._allowed_lag_ns(route), route.time
+            ):
                 self.exempted += 1
                 continue
             self.judged += 1
@@ -177,8 +179,8 @@ class _Judge:
         """Return the answers about a group's topics since the load began and the group had time to register."""
         routes = [route for route in self._routes if group in self._meta.topics.get(route.topic, {})]
         if added := added_at(self._facts, group):
-            routes = [route for route in routes if route.asked - self._allowed_lag_ns(route) >= added]
-        return [route for route in routes if route.asked >= self._facts.span.load_begin]
+            routes = [route for route in routes if route.asked_at - self._allowed_lag_ns(route) >= added]
+        return [route for route in routes if route.asked_at >= self._facts.span.load_begin]
 
     def _without_contested(self, group: str, routes: list[Route]) -> list[Route]:
         """Leave out the answers that name a replaced leader, or no leader, just after that node has returned.
@@ -219,29 +221,31 @@ class _Judge:
         self._term_leader_pairs = {
             (term.number, leader) for term in self._terms.get(group, ()) for leader in term.leaders
         }
-        self._newest_serving_term = BestBefore(
-            ((term.served, term) for term in served_terms if term.served is not None), _TERM_NUMBER
+        self._newest_serving_term = RunningMaximum(
+            ((term.first_served_at, term) for term in served_terms if term.first_served_at is not None), _TERM_NUMBER
         )
         self._terms_by_leader: dict[str, list[int]] = {}
         for term in sorted(served_terms, key=_TERM_NUMBER):
             self._terms_by_leader.setdefault(term.leaders[0], []).append(term.number)
-        self._newest_term_by_leader: dict[str, BestBefore[int]] = {}
+        self._newest_term_by_leader: dict[str, RunningMaximum[int]] = {}
         for leader in self._terms_by_leader:
             led = [term for term in served_terms if term.leaders[0] == leader]
-            begins = [(term.begun, term.number) for term in led if term.begun is not None]
-            self._newest_term_by_leader[leader] = BestBefore(begins, rank=int)
-        self._newest_term = BestBefore(((term.begun or 0, term.number) for term in served_terms), rank=int)
+            begins = [(term.may_have_led_from, term.number) for term in led if term.may_have_led_from is not None]
+            self._newest_term_by_leader[leader] = RunningMaximum(begins, rank=int)
+        self._newest_term = RunningMaximum(
+            ((term.may_have_led_from or 0, term.number) for term in served_terms), rank=int
+        )
 
     # --- what an answer should say
 
     def _due_term(self, route: Route) -> Term | None:
         """Return the newest term that a name server must know of; None if nothing shows that its leader still served
         when the question was asked."""
-        registered_by = route.asked - self._allowed_lag_ns(route)
+        registered_by = route.asked_at - self._allowed_lag_ns(route)
         newest = self._newest_serving_term.before(registered_by)
         if newest is None:
             return None
-        still_served = newest.seen is not None and newest.seen >= route.asked
+        still_served = newest.last_served_at is not None and newest.last_served_at >= route.asked_at
         return newest if still_served else None
 
     def _listed_term(self, listing: Listing) -> int | None:
@@ -266,7 +270,7 @@ class _Judge:
         if key not in self._obstruction_ends:
             faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, ns, leader)]
             spans = [(fault.inject_begin, self._obstructs_until(fault, ns, leader)) for fault in faults]
-            self._obstruction_ends[key] = BestBefore(spans, int)
+            self._obstruction_ends[key] = RunningMaximum(spans, int)
         last_end = self._obstruction_ends[key].before(end + 1)  # of the faults that had begun by `end`
         return last_end is not None and last_end >= begin
 
@@ -299,8 +303,8 @@ class _Judge:
         if node not in self._first_answers:
             statuses = self._facts.observed.statuses or self._facts.observed.appointed
             serving = [status for status in statuses if status.leads and status.serving]
-            spans = [(route.asked, route.time) for route in self._routes if route.ns == node]
-            spans += [(status.asked, status.time) for status in serving if status.node == node]
+            spans = [(route.asked_at, route.time) for route in self._routes if route.name_server == node]
+            spans += [(status.asked_at, status.time) for status in serving if status.node == node]
             self._first_answers[node] = FirstAnswers(spans)
         return self._first_answers[node]
 
@@ -308,19 +312,25 @@ class _Judge:
         """Report an answer that names no leader, or an older one than that of the term `due`."""
         leader = due.leaders[0]
         when = (
-            f"at {seconds_text(route.time)}, {(route.asked - (due.served or 0)) / 1e9:.2f} s after {leader} "
-            "began to serve"
+            f"at {seconds_text(route.time)}, {(route.asked_at - (due.first_served_at or 0)) / 1e9:.2f} s after "
+            f"{leader} began to serve"
         )
         if listing is None or listing.leader is None:
-            if due.seen is not None and due.seen >= route.time:
+            if due.last_served_at is not None and due.last_served_at >= route.time:
                 missing = "no route" if listing is None else "no leader"
-                text = f"{route.ns} had {missing} for {route.topic} on {group} {when} term {term_text(due.number)}"
+                text = (
+                    f"{route.name_server} had {missing} for {route.topic} on {group} "
+                    f"{when} term {term_text(due.number)}"
+                )
                 self._report("missing-topic", text, group, route)
             return
         listed_term = self._meant_term(group, route)
         if listed_term is None or listed_term < due.number:
             as_of = "" if listing.term is None else f" in term {term_text(listing.term)}"
-            text = f"{route.ns} named {listing.leader} as leader of {group}{as_of} {when} term {term_text(due.number)}"
+            text = (
+                f"{route.name_server} named {listing.leader} as leader of {group}{as_of} "
+                f"{when} term {term_text(due.number)}"
+            )
             self._report("stale-route", text, group, route)
 
     def _report_disagreement(
@@ -331,23 +341,23 @@ class _Judge:
         term `due` and no newer term has begun. Then store the answer in `latest`."""
         for (ns, source, topic), (other, term) in latest.items():
             is_comparable = (source, topic, term.number) == (route.source, route.topic, due.number)
-            if ns == route.ns or not is_comparable or not self._is_current(due, route.time):
+            if ns == route.name_server or not is_comparable or not self._is_current(due, route.time):
                 continue
             other_listing = other.groups.get(group)
             if listing is not None and other_listing is not None and self._conflict(listing, other_listing, route):
                 text = (
-                    f"{route.ns} told {listing_text(listing)} for {group} at {seconds_text(route.time)}, {ns} "
+                    f"{route.name_server} told {listing_text(listing)} for {group} at {seconds_text(route.time)}, {ns} "
                     f"told {listing_text(other_listing)} "
                     f"at {seconds_text(other.time)}, long after {due.leaders[0]} began to serve term "
                     f"{term_text(due.number)}"
                 )
                 self._report("disagreement", text, group, other, route)
-        latest[route.ns, route.source, route.topic] = (route, due)
+        latest[route.name_server, route.source, route.topic] = (route, due)
 
     def _is_current(self, term: Term, time: int) -> bool:
         """Tell whether a term's leader was still seen at or after a time, by which no newer term had begun."""
         newest_begun = self._newest_term.before(time + 1) or 0
-        return newest_begun <= term.number and (term.seen or 0) >= time
+        return newest_begun <= term.number and (term.last_served_at or 0) >= time
 
     def _conflict(self, one: Listing, other: Listing, route: Route) -> bool:
         """Tell whether two answers differ in their leader, or in a number of queues that no step has changed."""
@@ -361,10 +371,12 @@ class _Judge:
         for node in sorted(set(listing.brokers.values())):
             fault = self._death_older_than_expiry(node, route)
             # With the name server in both roles, `_is_exempt` looks for a fault of the name server itself.
-            if fault is None or self._is_exempt(route.ns, route.ns, route.asked - self._expiry_ns, route.time):
+            if fault is None or self._is_exempt(
+                route.name_server, route.name_server, route.asked_at - self._expiry_ns, route.time
+            ):
                 continue
             text = (
-                f"{route.ns} still listed {node} for {group} at {seconds_text(route.time)}, dead since "
+                f"{route.name_server} still listed {node} for {group} at {seconds_text(route.time)}, dead since "
                 f"{seconds_text(fault.inject_end)}"
             )
             self._report("route-to-dead", text, group, route, fault=fault.id)
@@ -373,7 +385,7 @@ class _Judge:
         """Return the fault that, at the time of an answer, had kept a broker dead for longer than it may be listed."""
         if node not in self._deaths:
             self._index_deaths(node)
-        cutoff = route.asked - self._allowed_dead_listing_ns(route)
+        cutoff = route.asked_at - self._allowed_dead_listing_ns(route)
         dead_until = self._dead_until[node].before(cutoff)  # the latest end of the deaths before the cutoff
         if dead_until is None or route.time >= dead_until:
             return None
@@ -390,11 +402,11 @@ class _Judge:
         starts = [fault.heal_begin for fault in fatal_faults if fault.heal_seen]
         self._deaths[node] = []
         for fault in fatal_faults:
-            if fault.injected.holds:
+            if fault.is_injection_proven:
                 later_starts = [start for start in starts if start >= fault.inject_end]
                 dead_until = min([fault.heal_begin, *later_starts])
                 self._deaths[node].append((fault, dead_until))
-        self._dead_until[node] = BestBefore(((fault.inject_end, until) for fault, until in self._deaths[node]), int)
+        self._dead_until[node] = RunningMaximum(((fault.inject_end, until) for fault, until in self._deaths[node]), int)
 
     def _allowed_dead_listing_ns(self, route: Route) -> int:
         """Return how long after a broker's death an answer may still list it."""
@@ -407,11 +419,10 @@ class _Judge:
             return
         if listing.queues in requested_queue_counts(self._facts.windows, route.topic, route.time):
             return
-        if listing.queues != wanted and route.asked > self._facts.span.load_begin + self._allowed_lag_ns(route):
-            text = (
-                f"{route.ns} told {listing.queues} queues of {route.topic} on {group} at {seconds_text(route.time)}, "
-            )
-            self._report("wrong-queues", text + f"configured are {wanted}", group, route)
+        if listing.queues != wanted and route.asked_at > self._facts.span.load_begin + self._allowed_lag_ns(route):
+            text = f"{route.name_server} told {listing.queues} queues of {route.topic} on {group} "
+            text += f"at {seconds_text(route.time)}, configured are {wanted}"
+            self._report("wrong-queues", text, group, route)
 
     # --- how answers follow each other
 
@@ -419,7 +430,7 @@ class _Judge:
         """Report name servers that went back to an older leader within one incarnation, that is, without a restart."""
         incarnations: dict[tuple[str, str, str, str], list[Route]] = {}
         for route in routes:
-            incarnations.setdefault((route.ns, route.incarnation, route.source, route.topic), []).append(route)
+            incarnations.setdefault((route.name_server, route.incarnation, route.source, route.topic), []).append(route)
         for key in sorted(incarnations):
             self._report_older_terms(group, incarnations[key])
 
@@ -430,7 +441,7 @@ class _Judge:
         newest_answer: Route | None = None
         newest_term = 0
         for route in routes:
-            while by_arrival and by_arrival[0].time < route.asked:
+            while by_arrival and by_arrival[0].time < route.asked_at:
                 earlier = by_arrival.popleft()
                 term_at_least, _ = self._possible_terms(group, earlier)
                 if term_at_least is not None and (newest_answer is None or term_at_least > newest_term):
@@ -439,7 +450,7 @@ class _Judge:
             _, term_at_most = self._possible_terms(group, route)
             if newest_answer is not None and term_at_most is not None and term_at_most < newest_term:
                 text = (
-                    f"{route.ns} named the leader of term {term_text(newest_term)} of {group} at "
+                    f"{route.name_server} named the leader of term {term_text(newest_term)} of {group} at "
                     f"{seconds_text(newest_answer.time)}, and that of term {term_text(term_at_most)} at "
                     f"{seconds_text(route.time)}"
                 )
@@ -463,11 +474,11 @@ class _Judge:
         no name server may list it.
         """
         for term in served_terms:
-            if term.served is None or term.seen is None or not term.acks:
+            if term.first_served_at is None or term.last_served_at is None or not term.acks:
                 continue
             leader = term.leaders[0]
-            until = min([term.seen, *self._begins_of_newer_terms(group, term)])
-            answers = self._answers_that_must_list(leader, routes, term.served + self._registration_ns, until)
+            until = min([term.last_served_at, *self._begins_of_newer_terms(group, term)])
+            answers = self._answers_that_must_list(leader, routes, term.first_served_at + self._registration_ns, until)
             is_listed = any(_listed_leader(route, group) == leader for route in answers)
             if answers and not is_listed:
                 text = (
@@ -477,7 +488,11 @@ class _Judge:
                 self._report("unregistered-leader", text, group, answers[0])
 
     def _begins_of_newer_terms(self, group: str, term: Term) -> list[int]:
-        return [other.begun for other in self._terms[group] if other.number > term.number and other.begun is not None]
+        return [
+            other.may_have_led_from
+            for other in self._terms[group]
+            if other.number > term.number and other.may_have_led_from is not None
+        ]
 
     def _answers_that_must_list(self, leader: str, routes: Sequence[Route], since: int, until: int) -> list[Route]:
         """Return the answers to the lab between two times, from name servers that no fault kept from the leader."""
@@ -487,7 +502,7 @@ class _Judge:
         return [
             route
             for route in to_lab
-            if not self._is_exempt(route.ns, leader, route.asked - self._registration_ns, route.time)
+            if not self._is_exempt(route.name_server, leader, route.asked_at - self._registration_ns, route.time)
         ]
 
     def _note_flapping(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
@@ -497,8 +512,10 @@ class _Judge:
         for route in routes:
             if route.source != SIDE_CHANNEL:
                 continue
-            leaders_by_server_and_topic.setdefault((route.ns, route.topic), []).append(_listed_leader(route, group))
-            incarnations.setdefault(route.ns, set()).add(route.incarnation)
+            leaders_by_server_and_topic.setdefault((route.name_server, route.topic), []).append(
+                _listed_leader(route, group)
+            )
+            incarnations.setdefault(route.name_server, set()).add(route.incarnation)
         for (ns, _topic), leaders in sorted(leaders_by_server_and_topic.items()):
             changes = sum(a != b for a, b in pairwise(leaders))
             elections = max(0, len(served_terms) - 1)
@@ -506,18 +523,18 @@ class _Judge:
             allowed = 2 * (elections + restarts)  # each may change the answer to "no leader", and then to a leader
             if changes > allowed:
                 text = f"{ns} named another leader of {group} {changes} times, in {len(served_terms)} terms"
-                self._findings.found(Anomaly("flapping", Severity.NOTE, text, group))
+                self._findings.found(Anomaly("flapping", Severity.NOTE, text, scope=group))
 
     def _measure_staleness(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
         """Measure for how long each name server still named the last leader after a new one served."""
         by_asker: dict[tuple[str, str], list[Route]] = {}
         for route in routes:
-            by_asker.setdefault((route.ns, route.source), []).append(route)
+            by_asker.setdefault((route.name_server, route.source), []).append(route)
         for old, term in pairwise(served_terms):
-            if term.served is None or old.leaders == term.leaders:
+            if term.first_served_at is None or old.leaders == term.leaders:
                 continue
             for (ns, source), answers in sorted(by_asker.items()):
-                seconds = self._seconds_until_listed(group, term, term.served, answers)
+                seconds = self._seconds_until_listed(group, term, term.first_served_at, answers)
                 if seconds is None:
                     continue
                 lower, upper = seconds
@@ -538,8 +555,8 @@ class _Judge:
         fresh = next((route for route in later if self._names_term_or_newer(group, term, route)), None)
         if fresh is None:
             return None
-        stale = answers[first : bisect_left(answers, fresh.asked, key=_REQUEST_TIME)]
-        least_s = max(0.0, (stale[-1].asked - since) / 1e9) if stale else 0.0
+        stale = answers[first : bisect_left(answers, fresh.asked_at, key=_REQUEST_TIME)]
+        least_s = max(0.0, (stale[-1].asked_at - since) / 1e9) if stale else 0.0
         most_s = max(least_s, (fresh.time - since) / 1e9)
         return least_s, most_s
 
@@ -554,7 +571,7 @@ class _Judge:
         source_text = "" if routes[-1].source == SIDE_CHANNEL else f" (asked from {routes[-1].source})"
         ops = tuple(sorted({route.index for route in routes}))
         self._findings.found(
-            Anomaly(kind, Severity.VIOLATION, text + source_text, group, ops=ops, core=ops, fault=fault)
+            Anomaly(kind, Severity.VIOLATION, text + source_text, scope=group, ops=ops, core=ops, fault=fault)
         )
 
 

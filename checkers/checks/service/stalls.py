@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from checkers.checks.service.consumer_standstill import STANDSTILL_NS
+from checkers.checks.service.consumer_standstill import STALL_THRESHOLD_NS
 from checkers.checks.service.follower_catch_up import longest_without_commit
 from checkers.checks.service.owed_progress import (
     participants,
@@ -48,7 +48,7 @@ class Stall:
 def fault_of_stall(facts: Facts, stall: Stall) -> str | None:
     """Return the id of the first fault that was in force when a stall began, unless the service had stopped before."""
     for fault in facts.cluster_windows:
-        had_stopped_before = stall.onset < fault.inject_begin - STANDSTILL_NS
+        had_stopped_before = stall.onset < fault.inject_begin - STALL_THRESHOLD_NS
         if fault.inject_begin <= stall.begin <= fault.heal_end and not had_stopped_before:
             return fault.id
     return None

@@ -15,7 +15,7 @@ from typing import Final
 
 import numpy as np
 
-from checkers.checks.service.consumer_standstill import STANDSTILL_NS
+from checkers.checks.service.consumer_standstill import STALL_THRESHOLD_NS
 from checkers.facts.bound_queues import delivering_queues
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
@@ -69,7 +69,7 @@ class Readers:
         has_members = self.consumer_group and not self.history.meta.abilities.consumers_read_in_order
         if not has_members:
             return Members()
-        topics = {split_queue(self.history.queues[queue])[0] for queue in np.unique(self.queue).tolist()}
+        topics = {split_queue(self.history.queues[queue]).topic for queue in np.unique(self.queue).tolist()}
         return members_of(self.history, member_threads(self.history.meta, self.consumer_group, topics))
 
     def waited(self, low: int, high: int, window: int) -> tuple[int, int]:
@@ -100,7 +100,7 @@ class Readers:
         have, since the waiting messages may be meant for any one of them."""
         asking_ns = min(self._members.asking_ns(begin, end))
         in_vain_ns = min(self._members.in_vain_ns(begin, end))
-        return asking_ns > allowed_ns or (asking_ns >= STANDSTILL_NS and in_vain_ns > allowed_ns)
+        return asking_ns > allowed_ns or (asking_ns >= STALL_THRESHOLD_NS and in_vain_ns > allowed_ns)
 
     def _available_since(self, queues: Int, undelivered: Mask, earliest: int) -> Int:
         """Return for each of `queues` since when, from `earliest` on, it held an undelivered message; else NEVER."""
@@ -157,7 +157,7 @@ def _may_still_exist(facts: Facts) -> Mask:
     sends = facts.history.sends
     last_fault = max((window.heal_end for window in facts.cluster_windows), default=-1)
     may_exist = np.ones(len(sends), dtype=bool)
-    may_exist[lost.lost] = may_exist[lost.vanished] = False
+    may_exist[lost.never_read_sends] = may_exist[lost.read_then_lost_sends] = False
     possibly_lost = lost.undecided
     sent_at = facts.history.events.time[sends.invoked[possibly_lost]]
     may_exist[possibly_lost] = sent_at > last_fault
@@ -227,8 +227,8 @@ def _owed_sends(
     Lost messages are left out, and so are those that a consumer group has skipped: other checks report both.
     """
     history = facts.history
-    was_stored = facts.promised & (_may_still_exist(facts) | was_delivered)
-    rows = np.flatnonzero(was_stored & is_group_queue[queue_of_send] & (history.sends.sentinel == 0))
+    was_stored = facts.is_acknowledged_by_send & (_may_still_exist(facts) | was_delivered)
+    rows = np.flatnonzero(was_stored & is_group_queue[queue_of_send] & history.sends.is_from_workload)
     if consumer_group:
         rows = rows[subscribed_sends(history, consumer_group)[rows]]
         was_passed = passed_by_consumers(history, queue_of_send, rows, consumer_group) < NEVER

@@ -92,12 +92,12 @@ def _report_missing_faults(facts: Facts, findings: Findings) -> None:
 
 def _is_effective(fault: Window) -> bool:
     """Tell whether a fault is proven to have been injected, had an effect, and has a known outcome."""
-    return fault.injected.holds and not fault.no_effect and not fault.has_unknown_outcome
+    return fault.is_injection_proven and not fault.no_effect and not fault.has_unknown_outcome
 
 
 def _report_sends_while_idle(facts: Facts, findings: Findings, step: Window) -> None:
     """Report an idle step that counts as proven, and during which the producers went on."""
-    if step.injected.holds and len(invoked := sends_during_idle_step(facts.history, step)):
+    if step.is_injection_proven and len(invoked := sends_during_idle_step(facts.history, step)):
         since = seconds_text(step.inject_end)
         text = f"{step.title} ({step.id}) counts as proven from {since} on, but {len(invoked)} sends began during it"
         ops = tuple(sorted({*step.ops, int(invoked[0])}))
@@ -120,7 +120,7 @@ def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> No
     is_removable = facts.retention.by_commands.hidden.get(fault.id)  # for each message
     if is_removable is None:
         return
-    is_acknowledged = facts.logs.promised
+    is_acknowledged = facts.logs.is_acknowledged_by_value
     count = int(np.count_nonzero(is_acknowledged & is_removable))
     if count:
         text = (
@@ -146,7 +146,7 @@ def _proven_by_kind(facts: Facts) -> Counter[str]:
     counts = Counter(roll.kind for roll in rolls(facts.history) if roll.is_complete or _is_skipped(facts, roll))
     for fault in (*facts.windows, *facts.idle.steps):
         is_part_of_rolling_restart = bool(fault.roll)
-        if fault.injected.holds and fault.has_hit and not is_part_of_rolling_restart:
+        if fault.is_injection_proven and fault.has_hit and not is_part_of_rolling_restart:
             counts.update({fault.kind, fault.family})  # a set, since the two may be equal
     return counts
 
@@ -188,7 +188,7 @@ def _judge_injection(facts: Facts, findings: Findings, fault: Window) -> None:
     if fault.is_command and fault.injected is Proof.FALSE:
         text = f"{fault.title} at {seconds_text(fault.inject_begin)}{failure_text(fault)}"
         findings.found(_undecided_fault("unproven-injection", text, fault))
-    elif not fault.injected.holds:
+    elif not fault.is_injection_proven:
         _report_unproven(findings, fault, "unproven-injection", "injection", fault.injected, fault.inject_begin)
     elif not fault.has_hit:
         text = f"{fault.title} ({fault.id}) at {seconds_text(fault.inject_begin)} hit nothing"
@@ -200,7 +200,7 @@ def _judge_injection(facts: Facts, findings: Findings, fault: Window) -> None:
 
 def _judge_healing(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a fault whose healing is not proven. One that acted only on nodes that are gone needs no healing."""
-    if fault.healed.holds or (fault.healed is Proof.MISSING and fault.gone_with(facts.drain.excluded)):
+    if fault.is_healing_proven or (fault.healed is Proof.MISSING and fault.gone_with(facts.drain.excluded)):
         return
     if fault.healed is Proof.MISSING and not fault.heal_seen:
         text = f"{fault.kind} ({fault.id}) on {', '.join(fault.targets) or 'all'} was never healed"
@@ -239,7 +239,7 @@ def _report_unproven(findings: Findings, fault: Window, kind: str, operation: st
 def _report_contradiction(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a fault that counts as proven although the history contradicts it, for example because a killed node went
     on answering."""
-    if not fault.injected.holds:
+    if not fault.is_injection_proven:
         return
     contradiction = _contradiction(facts, fault)
     if contradiction is not None:
@@ -279,7 +279,7 @@ def _any_hit_working_consumer(facts: Facts, faults: Sequence[Window]) -> bool:
 def _report_missed_data(facts: Facts, findings: Findings, fault: Window) -> None:
     """Report a disk fault as undecided unless the run shows that the broker keeps its data in `node.store`, the only
     folder that such a fault hits."""
-    if not fault.injected.holds or not fault.has(*LOSES_DATA, *HARMS_STORE):
+    if not fault.is_injection_proven or not fault.has(*LOSES_DATA, *HARMS_STORE):
         return
     reason, evidence = _why_data_was_missed(facts, fault.targets)
     if reason:
@@ -322,7 +322,7 @@ def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
     if not brokers:
         return f"reached no data: node.store of {names_text(nodes)} is empty at the end"
     how = f" ({stores['how']})" if stores.get("how") else ""
-    stored = "messages" if meta.traits.model is None else "values"
+    stored = "messages" if meta.traits.sends_messages else "values"
     return f"reached no data: the {stored} are not in node.store of {names_text(nodes)}{how}"
 
 
@@ -351,14 +351,16 @@ def _contradiction(facts: Facts, fault: Window) -> tuple[str, tuple[int, ...]] |
         return f"{name} answered a question that was asked at {seconds_text(asked)}, {circumstances}", events
 
     if answers := answers_while_down(facts, fault):
-        answer = min(answers, key=lambda status: status.asked)
-        return answered(answer.node, answer.asked, "without having been started again", answer.index)
+        answer = min(answers, key=lambda status: status.asked_at)
+        return answered(answer.node, answer.asked_at, "without having been started again", answer.index)
     if served := answers_to_clients(facts, fault):
         invoked, returned, node = served[0]
         return answered(node, facts.history.time_of(invoked), "by a client", invoked, returned)
     if across := answers_across_cut(facts, fault):
-        route = min(across, key=lambda answer: answer.asked)
-        return answered(route.ns, route.asked, f"from {route.source}, from which it is cut off", route.index)
+        route = min(across, key=lambda answer: answer.asked_at)
+        return answered(
+            route.name_server, route.asked_at, f"from {route.source}, from which it is cut off", route.index
+        )
     if (index := _event_of_stopped_client(facts, fault)) is not None:
         return f"a client that it hit was at work at {seconds_text(facts.history.time_of(index))}", (index,)
     return None

@@ -23,7 +23,7 @@ from checkers.facts.group_changes import added_at, is_removed
 from checkers.facts.registrations import registered_at
 from checkers.facts.served_writes import FaultSuccesses
 from checkers.facts.serving_conditions import exits, merge_spans, restarts
-from checkers.facts.subscriptions import gate_for, queues_of_topic
+from checkers.facts.subscriptions import queues_of_topic, required_sends
 from checkers.history.builder import RULE_DENSE, RULE_KNOWN_RUN, RULE_ONE_OPEN, RULE_PAIRED, RULE_RETIRED, RULE_UNIQUE
 from checkers.history.calls import CALL, calls_of_load
 from checkers.history.columns import DRAIN, FAIL, INFO, INVOKE, NEVER, OK, TYPES, History, Int, Mask, Reads, mask_of
@@ -73,7 +73,7 @@ def unknown_operations(history: History) -> list[str]:
     is_client_event = history.events.process >= 0
     event_counts = np.bincount(history.events.f[is_client_event], minlength=len(history.functions))
     performed = [name for name, count in zip(history.functions, event_counts, strict=True) if count]
-    sends_messages = history.meta.traits.model is None
+    sends_messages = history.meta.traits.sends_messages
     known = OPERATIONS if sends_messages else {CALL}
     return [name for name in performed if name not in known]
 
@@ -182,7 +182,7 @@ def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
     invoked, outcome, _ = operations(history)
     completions = history.events.partner[invoked]
     ended_at = np.where(completions >= 0, history.events.time[completions], NEVER)
-    is_send = np.isin(invoked, history.sends.invoked[history.sends.sentinel == 0])
+    is_send = np.isin(invoked, history.sends.invoked[history.sends.is_from_workload])
     is_undisturbed = _is_outside_faults(facts, invoked, ended_at, is_send)
     if not history.meta.abilities.has_positions:
         is_undisturbed &= ~np.isin(invoked, _repeated_drains(history.reads))
@@ -208,7 +208,7 @@ def _began_after_first_acknowledgement(facts: Facts, invoked: Int) -> Mask:
     """Mark the invocation events that came after the run's first acknowledgement of a send. Earlier operations may
     have waited for connections and routes."""
     time = facts.history.events.time
-    acknowledgements = facts.history.sends.returned[facts.promised]
+    acknowledgements = facts.history.sends.returned[facts.is_acknowledged_by_send]
     is_later: Mask = time[invoked] > time[acknowledgements].min(initial=NEVER)
     return is_later
 
@@ -270,7 +270,7 @@ def _check_activity(facts: Facts, findings: Findings) -> None:
         if not met:
             findings.found(Anomaly(IDLE, Severity.UNDECIDED, message))
 
-    if facts.history.meta.traits.model is None:
+    if facts.history.meta.traits.sends_messages:
         _message_gates(facts, gate)
     else:
         _call_gates(facts, gate)
@@ -296,7 +296,7 @@ def _fault_gates(facts: Facts, gate: _Gate) -> None:
     """Require as many proven faults of each kind as the plan asked for."""
     proven_counts: dict[str, int] = {}
     for window in (*facts.windows, *facts.idle.steps):
-        if window.injected.holds:
+        if window.is_injection_proven:
             for name in {window.kind, window.family}:
                 proven_counts[name] = proven_counts.get(name, 0) + 1
     for fault, wanted in sorted(wanted_faults(facts.history).items()):
@@ -327,7 +327,7 @@ def _check_load_marks(facts: Facts, findings: Findings) -> None:
         text = f"the history does not mark {' and '.join(missing)}, so nobody knows what belongs to the load"
         findings.doubt(text, ReasonKind.NOT_READ_BACK if missing == ["load-end"] else ReasonKind.UNDECIDED)
         return
-    sent_at = facts.history.events.time[sends.invoked[sends.sentinel == 0]]
+    sent_at = facts.history.events.time[sends.invoked[sends.is_from_workload]]
     is_outside = (sent_at < span.load_begin - EARLY_NS) | (sent_at > span.load_end)
     if is_outside.any():
         findings.doubt(f"{np.count_nonzero(is_outside)} sends began outside the load as the history marks it")
@@ -339,7 +339,7 @@ def _check_final_silence(facts: Facts, sent_at: Int, findings: Findings) -> None
     Planned idle time does not count."""
     meta = facts.history.meta
     last_sent_at = int(sent_at.max(initial=0))
-    silent_ns = facts.idle.loaded_ns(last_sent_at, facts.span.load_end)
+    silent_ns = facts.idle.non_idle_ns(last_sent_at, facts.span.load_end)
     expects_sends = len(sent_at) > 0 and meta.gate_values().send_ok > 0
     if expects_sends and silent_ns > 2 * meta.operation_timeout_ns + SILENT_NS:
         findings.doubt(f"nobody sent anything in the last {silent_ns / 1e9:.1f} s of the load")
@@ -383,7 +383,7 @@ def send_groups(facts: Facts) -> Int:
     """Return for each send the number of its broker group in the sorted list of configured groups (-1: none)."""
     names = sorted(facts.history.meta.groups)
     number_by_name = {name: number for number, name in enumerate(names)}
-    group_name_by_queue = [split_queue(queue)[1] for queue in facts.history.queues]
+    group_name_by_queue = [split_queue(queue).group for queue in facts.history.queues]
     group_number_by_queue = np.array([number_by_name.get(group, -1) for group in group_name_by_queue], dtype=np.int64)
     if not len(group_number_by_queue):
         return np.full(len(facts.send_queue), -1, dtype=np.int64)
@@ -418,7 +418,7 @@ def _message_gates(facts: Facts, gate: _Gate) -> None:
     the faults. `gate` reports each figure that is too low."""
     history = facts.history
     gates = history.meta.gate_values()
-    is_acknowledged = facts.promised & (history.sends.sentinel == 0)
+    is_acknowledged = facts.is_acknowledged_by_send & history.sends.is_from_workload
     total = int(np.count_nonzero(is_acknowledged))
     gate(
         "send_ok",
@@ -444,7 +444,7 @@ def _group_gates(facts: Facts, is_acknowledged: Mask, gate: _Gate) -> None:
     group_of_send = send_groups(facts)
     for number, name in enumerate(sorted(meta.groups)):
         count = int(np.count_nonzero(is_acknowledged & (group_of_send == number)))
-        required = gate_for(meta, name, min(1, meta.gate_values().send_ok))
+        required = required_sends(meta, name, min(1, meta.gate_values().send_ok))
         message = f"no send to {name} was {meta.words.acknowledged}, so the run shows nothing of it"
         gate(f"send_ok {name}", count, required, message=message)
 
@@ -486,7 +486,7 @@ def _warm_up_gate(facts: Facts, group: str, sent_at: Int, gate: _Gate) -> None:
         first_fault = warm_up_end(facts)
         count = int(np.count_nonzero(sent_at < first_fault))
         period = "in all" if first_fault == NEVER else "before the first fault"
-    required = gate_for(meta, group, meta.gate_values().warm_send_ok)
+    required = required_sends(meta, group, meta.gate_values().warm_send_ok)
     message = f"{period} only {count} sends to {group} were {meta.words.acknowledged}; {required:g} are needed"
     gate(f"warm_send_ok {group}", count, required, message=message)
 
@@ -495,7 +495,7 @@ def _recovery_gate(facts: Facts, group: str, sent_at: Int, last_fault_end: int, 
     """Require that enough of a group's acknowledged sends, which began at `sent_at`, came after the last fault."""
     meta = facts.history.meta
     count = int(np.count_nonzero((sent_at > last_fault_end) & (sent_at <= facts.span.load_end)))
-    required = gate_for(meta, group, meta.gate_values().recovered_send_ok)
+    required = required_sends(meta, group, meta.gate_values().recovered_send_ok)
     message = (
         f"after the last fault was over only {count} sends to {group} were {meta.words.acknowledged}; "
         f"{required:g} are needed"
@@ -508,7 +508,7 @@ def _call_gates(facts: Facts, gate: _Gate) -> None:
     after the faults. `gate` reports each count that is too low."""
     history = facts.history
     gates = history.meta.gate_values()
-    successful_writes = history.sends.invoked[facts.promised]
+    successful_writes = history.sends.invoked[facts.is_acknowledged_by_send]
     _require(gate, "send_ok", len(successful_writes), gates.send_ok, "writes succeeded")
     if reads := _read_calls(history):
         completions = history.events.partner[reads]  # -1 for a read that never ended
@@ -561,7 +561,7 @@ def _attempt_gates(facts: Facts, gate: _Gate) -> None:
     gates = meta.gate_values()
     waits = ClientWaits(facts)
     read_times = facts.history.events.time[_read_calls(facts.history)]
-    noun = "sends" if meta.traits.model is None else "operations"
+    noun = "sends" if meta.traits.sends_messages else "operations"
     for fault in _faults_under_load(facts):
         attempts = waits.under_way(fault)
         if attempts < gates.attempts_per_fault:

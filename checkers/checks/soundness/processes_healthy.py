@@ -9,7 +9,7 @@ from typing import Any, Final
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.soundness.crash_excuses import crash_excuse
-from checkers.facts.commands import ONSET_NS
+from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes, is_repaired
 from checkers.facts.crash_texts import excuse_text, vanished_text
 from checkers.facts.facts import Facts
@@ -101,7 +101,7 @@ def _exit_anomaly(facts: Facts, node: str, event: Event, has_machine_fault: bool
     kind, severity, cause = _classify_exit(facts, node, event, has_machine_fault)
     ending = f"signal {fields['signal']}" if fields.get("signal") else f"code {fields.get('code')}"
     text = f"{node} (pid {fields.get('pid')}) ended by {ending} at {seconds_text(event.time)}, {cause}"
-    return Anomaly(kind, severity, text, node, ops=(event.index,), core=(event.index,))
+    return Anomaly(kind, severity, text, scope=node, ops=(event.index,), core=(event.index,))
 
 
 def _classify_exit(facts: Facts, node: str, event: Event, is_harmed: bool) -> tuple[str, Severity, str]:
@@ -126,7 +126,9 @@ def _log_line_anomaly(event: Event) -> Anomaly:
     severity = SEVERITIES.get(str(fields.get("severity", "")).lower(), Severity.UNDECIDED)
     line = str(fields.get("line", ""))[:300]
     text = f"{fields.get('node')} logged at {seconds_text(event.time)}: {line} (pattern {fields.get('pattern')!r})"
-    return Anomaly("log-pattern", severity, text, str(fields.get("node", "*")), ops=(event.index,), core=(event.index,))
+    return Anomaly(
+        "log-pattern", severity, text, scope=str(fields.get("node", "*")), ops=(event.index,), core=(event.index,)
+    )
 
 
 def _excuses_of_starts(facts: Facts, outcomes: Sequence[CrashOutcome]) -> dict[int, str]:
@@ -145,7 +147,7 @@ def _vanished(facts: Facts, outcome: CrashOutcome) -> Anomaly:
     ops = (outcome.index,)
     text = f"{vanished_text([outcome], facts.history.meta.words)} {excuse_text(outcome)}".rstrip()
     return Anomaly(
-        str(outcome.finding), severity, text, outcome.crash.node, ops=ops, core=ops, fault=outcome.crash.fault
+        str(outcome.finding), severity, text, scope=outcome.crash.node, ops=ops, core=ops, fault=outcome.crash.fault
     )
 
 
@@ -162,7 +164,7 @@ def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
         severity = Severity.UNDECIDED  # even with an excuse, since nobody can read what the node has kept
     ops = (failure.index,)
     text = f"{failure.sentence} {failure.quotation} {excuse}".rstrip()
-    return Anomaly(FAILED_START, severity, text, failure.node, ops=ops, core=ops, fault=failure.fault or None)
+    return Anomaly(FAILED_START, severity, text, scope=failure.node, ops=ops, core=ops, fault=failure.fault or None)
 
 
 def _recent_fault(facts: Facts, time: int) -> str:
@@ -182,7 +184,7 @@ def _recent_fault(facts: Facts, time: int) -> str:
 def _recent_command(facts: Facts, time: int) -> str:
     """Return the last command that may have asked a node to shut down at an instant; empty if there is none."""
     commands = (window for window in reversed(facts.windows) if window.is_command)
-    return next((one.title for one in commands if one.inject_begin <= time <= one.inject_end + ONSET_NS), "")
+    return next((one.title for one in commands if one.inject_begin <= time <= one.inject_end + MAX_EFFECT_DELAY_NS), "")
 
 
 def _is_explained(facts: Facts, node: str, time: int, effects: tuple[Effect, ...]) -> bool:
@@ -191,7 +193,7 @@ def _is_explained(facts: Facts, node: str, time: int, effects: tuple[Effect, ...
     A permanent fault is over when it is done: a node that was promoted must not exit an hour later.
     """
     return any(
-        window.has(*effects) and window.injected.holds and node in window.targets
+        window.has(*effects) and window.is_injection_proven and node in window.targets
         and window.inject_begin <= time <= (window.inject_end if window.permanent else window.heal_end)
         for window in facts.windows
     )  # fmt: skip

@@ -67,7 +67,7 @@ def read(
     of check C0, but do not keep a queue from being decided.
     """
     builder, lines = _events(source, reader)
-    has_calls = builder.meta.traits.model is not None
+    has_calls = not builder.meta.traits.sends_messages
     if model not in MODELS and not has_calls:
         models = " or ".join(MODELS)
         raise source.error(
@@ -92,7 +92,7 @@ def why_no_logs(history: History) -> str:
     """Return why the queues of a run cannot be judged as logs; empty if they can."""
     meta = history.meta
     sends = history.sends
-    if meta.brokers_store_copies or (meta.client_resends and _has_copies(history)):
+    if meta.brokers_enqueue_later or (meta.client_resends and _has_copies(history)):
         return "a message of this run may be stored more than once, unlike one of a log"
     if not (sends.offset >= 0).any() and ((sends.type == OK).any() or not len(history.entries.offset)):
         return f"the answers to sends have no {meta.words.position}"

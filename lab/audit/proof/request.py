@@ -14,7 +14,7 @@ from lab.batch.suite import Execution
 from lab.errors import PlanError, report_write_errors
 from lab.findings.finding import Finding
 from lab.plans.plan import OWN_MONITOR
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.rocketmq.deployment.cluster import DeployedCluster, write_cluster
 from lab.systems.rocketmq.deployment.lab_clusters import lab_clusters
 
@@ -79,7 +79,7 @@ def _run_proof(cluster: DeployedCluster, request: ProofRequest) -> tuple[list[Ro
         request.folder / "plans",
         request.runs_folder,
         request.execution,
-        show_for(),
+        progress_display(),
         power=can_cut_power,
         system=request.system,
         release=request.release,

@@ -22,7 +22,7 @@ from lab.plans.aging_table import AgingSigns
 from lab.plans.mistakes import OPTIONS
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
-from lab.systems.registry import product_of
+from lab.systems.registry import tested_product
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.catalogue import kind_of
 from nemesis.consumer_lever import DEPLOY
@@ -85,7 +85,7 @@ class _Draft:
 
     @property
     def claims(self) -> Claims:
-        return product_of(self.checked.plan).claims(self.checked.plan)
+        return tested_product(self.checked.plan).claims(self.checked.plan)
 
     def is_free(self, settings: Mapping[str, str]) -> bool:
         """Return whether the user has set none of these settings."""
@@ -130,7 +130,7 @@ class LoadMaker:
         plan = plain.checked.plan
         loads = []
         left_out = {}
-        names = dict.fromkeys((*WORKLOADS, *product_of(plan).own_workloads(plan)))
+        names = dict.fromkeys((*WORKLOADS, *tested_product(plan).own_workloads(plan)))
         names.pop(plan.load.workload, None)
         for name in names:
             try:
@@ -151,7 +151,7 @@ class LoadMaker:
         return SearchLoad(
             base=replace(plan, versions={}),
             envelope=self._envelope_of(plan),
-            signs=product_of(plan).aging_signs(plan) if plan.load.sends_messages else {},
+            signs=tested_product(plan).aging_signs(plan) if plan.load.sends_messages else {},
             has_retries=bool(retry_settings) and not draft.checked.settings.lacking(retry_settings),
             tolerates_consumer_faults=has_safe_consumers and not plan.load.traits.in_transactions,
         )
@@ -159,7 +159,7 @@ class LoadMaker:
     def _with_workload(self, plain: _Draft, name: str) -> _Draft:
         """Return the load with another workload. Raises PlanError with the reason why the search does not draw it."""
         plan = plain.checked.plan
-        product = product_of(plan)
+        product = tested_product(plan)
         if "workload" in plain.tables.get("load", {}):
             raise PlanError("another workload was asked for")
         unmet = product.unmet_needs(plan)
@@ -221,7 +221,7 @@ class LoadMaker:
             return self._with_keys(draft, "load", HOLDING)
         plan = draft.checked.plan
         load = draft.tables["load"]
-        claims = product_of(plan).stated_claims(plan, draft.checked.settings)
+        claims = tested_product(plan).stated_claims(plan, draft.checked.settings)
         slower = backlog_load(claims, plan.load.consumers, load.get("rate", RATE), plan.load.message_bytes)
         slowed = _Draft({**draft.tables, "load": {**load, **slower}}, draft.checked)
         return self._with_keys(slowed, "drain", BACKLOG_DRAIN)
@@ -268,7 +268,7 @@ def _disclaimer(draft: _Draft) -> str:
     plan = draft.checked.plan
     if plan.load.traits.in_transactions and draft.claims.transactions == "not-atomic":
         return "this cluster does not promise atomic transactions"
-    product = product_of(plan)
+    product = tested_product(plan)
     workload = product.workload(plan)
     file = product.system_file(plan)
     if workload is None or file is None:

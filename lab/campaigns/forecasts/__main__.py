@@ -14,7 +14,7 @@ from lab.campaigns.forecasts.draws import Draw, draw_of
 from lab.campaigns.forecasts.score import exit_code_of, report_lines
 from lab.campaigns.forecasts.trials import comparisons_of
 from lab.errors import ExitCode, LabError
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.fetching import fetching
 
 
@@ -57,10 +57,10 @@ def _listed(draw: Draw) -> str:
 
 def _compare(draws: Sequence[Draw], out: Path, execution: Execution) -> ExitCode:
     """Run the draws and print the report. Raises PlanError and SetupError."""
-    with fetching(show_for()):
+    with fetching(progress_display()):
         fetch_servers([draw.configuration() for draw in {draw.system: draw for draw in draws}.values()], None)
     with sigterm_as_interrupt():
-        comparisons = comparisons_of(draws, out, execution, show_for())
+        comparisons = comparisons_of(draws, out, execution, progress_display())
     click.echo("\n".join(report_lines(comparisons)))
     if missing := len(draws) - len(comparisons):
         click.echo(f"interrupted with {missing} draws to go; the same command without --fresh continues", err=True)

@@ -14,7 +14,7 @@ from lab.commands.defect_runs.agenda import FILE, results_of
 from lab.commands.defect_runs.defects import selected_defects
 from lab.commands.defect_runs.results import exit_code_of, report_lines
 from lab.errors import ExitCode, LabError, PlanError
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.fetching import fetching
 from lab.systems.interface.known_losses import KnownLoss
 
@@ -56,7 +56,7 @@ def _commands_text(defect: KnownLoss) -> str:
 
 def _run(defects: Sequence[KnownLoss], out: Path, execution: Execution, *, is_whole_table: bool) -> ExitCode:
     """Carry out the runs and print the report. Raises PlanError and SetupError."""
-    show = show_for()
+    show = progress_display()
     with sigterm_as_interrupt(), fetching(show):
         results = results_of(defects, out, execution, show, is_whole_table=is_whole_table)
     click.echo("\n".join(report_lines(results)))

@@ -16,7 +16,7 @@ from lab.commands.defect_runs.defects import selected_defects, systems_of
 from lab.commands.defect_runs.prepared_runs import run_on_build
 from lab.commands.defect_runs.results import DefectResult
 from lab.errors import ExitCode, PlanError, SetupError
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.fetching import fetching
 from lab.systems.interface.known_loss_texts import effect_sentence
 from lab.systems.interface.known_losses import KnownLoss
@@ -77,7 +77,7 @@ def check_build(selection: Selection, jobs: int | None, out: Path, to: Path) -> 
     untried = [DefectResult(defect, (), ()) for defect in selection.defects]
     # If this process is killed, a pipeline must not find the results of an earlier build.
     _write_junit(BuildReport(untried, selection.ruled_out, selection.accepted), to)
-    show = show_for()
+    show = progress_display()
     with sigterm_as_interrupt(), fetching(show):
         results = results_on_build(selection.defects, selection.build, out, execution, show)
     report = BuildReport(results, selection.ruled_out, selection.accepted)

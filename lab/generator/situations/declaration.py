@@ -30,7 +30,7 @@ class LoadNeed(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Outset:
+class InitialGroup:
     """A healthy group just before an episode, with its system's envelope and the load."""
 
     envelope: Envelope
@@ -49,7 +49,7 @@ class Situation:
     title: str  # a clause
     exposes: str  # the mistakes that it shows, for the manual
     conditions: tuple[Callable[[Envelope], str], ...]  # each returns why a system does not get it, or ""
-    steps: Callable[[Outset], list[FaultStep]]
+    steps: Callable[[InitialGroup], list[FaultStep]]
     has_occurred: Callable[[Timeline], bool]
     needs: frozenset[LoadNeed] = frozenset()
     optional_needs: frozenset[LoadNeed] = frozenset()  # those of `needs` that only make it expose more mistakes
@@ -71,7 +71,7 @@ class Situation:
         """Return the distinct kinds of faults in this situation's steps, as entries of ``nemesis.faults``. The steps
         are generated for placeholder nodes."""
         followers = tuple(f"follower-{number}" for number in range(1, envelope.claims.replicas))
-        steps = self.steps(Outset(envelope, Load(), "leader", followers, "spare"))
+        steps = self.steps(InitialGroup(envelope, Load(), "leader", followers, "spare"))
         return tuple(dict.fromkeys(_nemesis_entry(step.kind) for step in steps))
 
 

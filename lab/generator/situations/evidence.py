@@ -12,7 +12,7 @@ from lab.generator.situations.declaration import COMPACTED_BYTES
 from lab.generator.situations.timeline import ProvenFault, Span, Timeline
 from lab.plans.duration import NS_PER_S
 
-AT_ONCE_NS: Final = 2 * NS_PER_S
+MAX_IMMEDIATE_GAP_NS: Final = 2 * NS_PER_S
 """Two events that are at most this far apart follow each other at once."""
 _ABSENCES: Final = (*SILENCES, Effect.CUTS_NETWORK)
 
@@ -49,7 +49,7 @@ def stale_returns_first(timeline: Timeline) -> bool:
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
         for absence in timeline.faults_with(*_ABSENCES):
             stale = timeline.taken_away(absence) - {leader}
-            just_after_return = absence.end + AT_ONCE_NS // 2
+            just_after_return = absence.end + MAX_IMMEDIATE_GAP_NS // 2
             running = timeline.replicas - timeline.down_at(just_after_return)
             only_stale_run = bool(running) and running <= stale
             if only_stale_run and _has_missed_sends(timeline, absence, crash):
@@ -75,7 +75,7 @@ def voters_restart(timeline: Timeline) -> bool:
             hits_all_others = timeline.taken_away(crash) == timeline.replicas - {leader}
             if not (hits_all_others and cut.is_active_at(crash.begin)):
                 continue
-            elections = timeline.takeovers_in(crash.begin - AT_ONCE_NS, crash.active)
+            elections = timeline.takeovers_in(crash.begin - MAX_IMMEDIATE_GAP_NS, crash.active)
             if crash.awaited_election or any(takeover.node != leader for takeover in elections):
                 return True
     return False
@@ -89,7 +89,7 @@ def all_lose_power(timeline: Timeline) -> bool:
 def all_killed(timeline: Timeline) -> bool:
     """Return whether one fault ended all replicas right after an acknowledgement."""
     crashes = [fault for fault in timeline.faults_with(Effect.ENDS_PROCESS) if timeline.replicas <= fault.targets]
-    return any(timeline.acknowledged_in(crash.begin - AT_ONCE_NS, crash.active) for crash in crashes)
+    return any(timeline.acknowledged_in(crash.begin - MAX_IMMEDIATE_GAP_NS, crash.active) for crash in crashes)
 
 
 def caught_up_replica_leads(timeline: Timeline) -> bool:
@@ -201,7 +201,7 @@ def _lags_before_failover(timeline: Timeline) -> list[Span]:
     network_faults = timeline.faults_with(Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK)
     lags = []
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
-        if timeline.leader_at(crash.end + AT_ONCE_NS) == leader:
+        if timeline.leader_at(crash.end + MAX_IMMEDIATE_GAP_NS) == leader:
             continue
         active = [fault for fault in network_faults if fault.is_active_at(crash.begin)]
         lags += [Span(fault.active, crash.begin) for fault in active if leader in timeline.taken_away(fault)]

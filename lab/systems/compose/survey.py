@@ -27,7 +27,7 @@ from lab.errors import ExitCode, LabError, PlanError, SetupError
 from lab.infrastructure import NodeSpec
 from lab.interpreter import python_command
 from lab.plans.plan import BROKER, HELPER
-from lab.show import show_for
+from lab.show import progress_display
 from lab.systems.compose.drivers.interface import Driver, NotReadyError, UnsupportedError
 from lab.systems.compose.findings import Findings, cached_findings, remember
 from lab.systems.compose.needed_services import is_excluded, is_job, is_needed, is_tool, starts_server
@@ -58,7 +58,7 @@ def surveyed(project: Project) -> Findings:
     """Announce the images of a project, survey it, and return the findings. Raises
     PlanError and SetupError."""
     require_runtime()
-    with contextlib.closing(show_for()) as show:
+    with contextlib.closing(progress_display()) as show:
         for line in (*project.announcement(), "starting the services once, to find out what they are"):
             show.line(line)
     command = python_command(__name__, str(project.path))

@@ -202,7 +202,7 @@ class FileConsumer:
                 if not await self._handle(member, delivery, clock):
                     break
             if deliveries is None:
-                await clock.rest(FAILURE_PAUSE_S)
+                await clock.sleep_unless_stopped(FAILURE_PAUSE_S)
             else:
                 await rest_after_round(self._load, clock, len(deliveries), began_ns)
         if self.process.membership.leaving.is_set():
@@ -238,7 +238,7 @@ class FileConsumer:
     async def _stay_away(self, clock: LoadClock) -> None:
         await self._close_member()
         self._has_left.set()
-        while self._shall_suspend and await clock.rest(FAILURE_PAUSE_S):
+        while self._shall_suspend and await clock.sleep_unless_stopped(FAILURE_PAUSE_S):
             pass
 
     def _new_member(self) -> Member:

@@ -37,7 +37,7 @@ def dump(node, start, digests=(7, 8, 9), problem=None):
 def test_only_a_difference_of_terms_is_explained(third, finding, group, is_explained):
     dumps = (dump("a", 1), dump("b", 1), third)
     facts = replace(gather(failover().end().history()), replicas=Replicas(dumps, {"g": dumps}, ()))
-    violation = Anomaly(finding, Severity.VIOLATION, "", group)
+    violation = Anomaly(finding, Severity.VIOLATION, "", scope=group)
     record = Record(CheckCode.REPLICAS_AGREE, "", Validity.INVALID, anomalies=(violation,))
     matches = [(trace, [Recognized("moved", ())]) for trace in term_traces(facts, lambda node: ())]
     unexplained = unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)

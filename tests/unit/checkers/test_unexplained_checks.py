@@ -23,7 +23,7 @@ def test_one_replica_that_lacks_a_further_message_is_another_failure(further_gap
     gaps = ([], lost, lost + further_gaps)
     dumps = tuple(SimpleNamespace(value=np.delete(facts.history.sends.value, rows)) for rows in gaps)
     facts = replace(facts, replicas=Replicas(dumps, {group: dumps}, ()))
-    difference = Anomaly("different-content", Severity.VIOLATION, "", group)
+    difference = Anomaly("different-content", Severity.VIOLATION, "", scope=group)
     record = Record(CheckCode.REPLICAS_AGREE, "", Validity.INVALID, anomalies=(difference,))
     trace = LossTrace(outcome=LOST, cause="", first_sent=0, last_ack=0, messages=len(lost), rows=lost)
     verdict = SimpleNamespace(causes=(), records=(record,))
@@ -45,7 +45,7 @@ def test_a_defect_that_shifts_positions_explains_later_wrong_offsets_in_its_grou
     lost = facts.lost.lost.tolist()
     times = facts.history.events.time
     queue = facts.queue_name(int(facts.send_queue[lost[0]]))
-    backwards = Anomaly("nonmonotonic-poll", Severity.VIOLATION, "", queue, ops=(len(times) - 1,))
+    backwards = Anomaly("nonmonotonic-poll", Severity.VIOLATION, "", scope=queue, ops=(len(times) - 1,))
     record = Record(CheckCode.READ_AS_WRITTEN, "", Validity.INVALID, anomalies=(replace(backwards, **changes),))
     cut = TracedFault(frozenset(), (), times[0] + 1, times[-1])
     trace = LossTrace(outcome=LOST, cause="", first_sent=0, last_ack=0, rows=lost, faults=(cut,))

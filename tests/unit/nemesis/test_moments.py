@@ -9,7 +9,7 @@ from nemesis.catalogue import CatalogueError, parse
 from nemesis.fault import Verified
 from nemesis.log_pattern import LogPattern
 from nemesis.targets import names_clients
-from nemesis.waiting import resolve_moments
+from nemesis.waiting import await_election_target
 from nemesis.world import Election, Moment, NodeState, Sighting
 from tests.unit.nemesis.fake_world import FakeWorld
 from tests.unit.nemesis.fault_runs import run
@@ -263,5 +263,5 @@ def test_a_target_waits_for_the_election_of_each_group_that_it_names():
             return Election(f"{group}-1", group, 2)
 
     world = dataclasses.replace(FakeWorld().world, elections=EachGroupElects())
-    target, _ = asyncio.run(resolve_moments("broker-a/elected+broker-b/elected", world))
+    target, _ = asyncio.run(await_election_target("broker-a/elected+broker-b/elected", world))
     assert target == "broker-a-1+broker-b-1"

@@ -76,7 +76,7 @@ class Consumer:
                     return
             await self._commit_due(load_clock)
             if failed:
-                await load_clock.rest(FAILURE_PAUSE_S)
+                await load_clock.sleep_unless_stopped(FAILURE_PAUSE_S)
             else:
                 await rest_after_round(load, load_clock, message_count, began_ns)
         if self.process.membership.leaving.is_set():

@@ -51,7 +51,7 @@ def clients_of(plan: Plan, endpoints: str, say: Callable[[str], None]) -> Client
 async def _stay_reachable(process: RocketMQProcess, queue: Queue, clocks: Clocks) -> None:
     """Let a producer answer check-backs from the end of the load to the end of the drain."""
     await clocks.load.stopped.wait()
-    while await clocks.consuming.rest(process.context.plan.load.operation_timeout.s):
+    while await clocks.consuming.sleep_unless_stopped(process.context.plan.load.operation_timeout.s):
         await process.stay_reachable(queue)
 
 

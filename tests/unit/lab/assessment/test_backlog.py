@@ -60,11 +60,11 @@ def test_the_backlog_stays_below_a_limit_that_slow_consumers_would_reach(claims,
 def test_a_lagging_consumer_waits_for_a_new_message_and_catches_up_with_an_old_one(now_s, work_s):
     rests = []
 
-    async def rest(seconds):
+    async def sleep_unless_stopped(seconds):
         rests.append(seconds)
 
     context = SimpleNamespace(plan=limited_plan(limits=[Limit("length", messages=200)]))
     process = SimpleNamespace(context=context, group="g", invoke=lambda *_, **__: None, complete=lambda *_, **__: None)
-    clock = SimpleNamespace(now=lambda: int(now_s * 10**9), rest=rest)
+    clock = SimpleNamespace(now=lambda: int(now_s * 10**9), sleep_unless_stopped=sleep_unless_stopped)
     asyncio.run(handle(process, clock, "q", [[0, "run/0/10"]]))  # it is due at 3.2 s
     assert rests == [pytest.approx(work_s)]

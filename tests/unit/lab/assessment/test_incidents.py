@@ -135,7 +135,7 @@ class FullDisk:
     def now(self):
         return int(self.seconds * 1e9)
 
-    async def rest(self, seconds):
+    async def sleep_unless_stopped(self, seconds):
         self.seconds += seconds
         return True
 

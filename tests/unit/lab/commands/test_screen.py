@@ -18,7 +18,7 @@ from lab.commands.cli import main
 from lab.commands.result_screen import COLUMNS, ROWS, Screen, render_screen
 from lab.plans.planfile import build_plan
 from lab.recording.rundir import RunDir
-from lab.show import Live, Plain, colours, show_for
+from lab.show import Live, Plain, colours, progress_display
 from lab.systems.rocketmq.description import weakened
 from lab.systems.rocketmq.in_sync_guarantee import in_sync_guarantee
 from lab.systems.rocketmq.setting_values import values_of
@@ -164,7 +164,7 @@ def test_colour_and_live_lines_are_for_terminals(
     for name, value in setting.items():
         monkeypatch.setenv(name, value)
     assert colours(out) is coloured
-    show = show_for(out)
+    show = progress_display(out)
     show.close()
     assert type(show) is (Live if live else Plain)
 

@@ -11,7 +11,7 @@ from lab.batch.smaller_plans import around, smaller, written_out
 from lab.errors import PlanError
 from lab.generator.chained_episodes import episodes_of, numbered, with_episodes
 from lab.generator.situations.catalogue import BY_ID, SITUATIONS
-from lab.generator.situations.declaration import Outset
+from lab.generator.situations.declaration import InitialGroup
 from lab.generator.situations.plans import next_situations
 from lab.generator.situations.timeline import ProvenFault, Span, Takeover, Timeline
 from lab.generator.tolerated_faults import envelope_for, with_operations
@@ -39,7 +39,7 @@ def called_for(claims):
 
 def steps_of(situation, claims):
     followers = tuple(f"broker-a-{number}" for number in range(1, claims.replicas))
-    return situation.steps(Outset(envelope_of(claims), PLAN.load, "broker-a-0", followers, "broker-a-3"))
+    return situation.steps(InitialGroup(envelope_of(claims), PLAN.load, "broker-a-0", followers, "broker-a-3"))
 
 
 def recorded_plan(situations, claims):

@@ -21,7 +21,7 @@ class Load:
     def acknowledged(self):
         return self.before + int(max(0, self.seconds - 2) * self.rate)
 
-    async def rest(self, seconds):
+    async def sleep_unless_stopped(self, seconds):
         self.seconds += seconds
         return True
 

@@ -47,10 +47,10 @@ class VirtualClock:
     def now(self):
         return self.ns
 
-    async def rest(self, seconds):
-        return await self.until(self.ns + int(seconds * 1e9))
+    async def sleep_unless_stopped(self, seconds):
+        return await self.wait_until_unless_stopped(self.ns + int(seconds * 1e9))
 
-    async def until(self, ns):
+    async def wait_until_unless_stopped(self, ns):
         self.ns = max(self.ns, ns)
         return True
 
@@ -81,7 +81,7 @@ def test_the_load_goes_on_until_a_group_that_producers_avoid_has_enough_acknowle
         counts = {"lab/broker-a/0": clock.ns // 10**9, "lab/broker-b/0": clock.ns // 10**7}
         return [SimpleNamespace(acknowledged=counts, received=counts, fail=0, info=0, weak=0)]
 
-    monkeypatch.setattr("lab.run.present_state.PresentState.is_level", lambda _: True)
+    monkeypatch.setattr("lab.run.present_state.PresentState.are_replicas_caught_up", lambda _: True)
     cluster = SimpleNamespace(
         plan=build_plan({"load": {"routing": AS_JAVA}}, "test"),
         roles=SimpleNamespace(used_groups=lambda: groups),

@@ -18,7 +18,7 @@ def test_a_cancellation_just_after_the_stop_is_not_lost(turns: int) -> None:
         load_clock = LoadClock(time.monotonic_ns())
 
         async def main() -> None:
-            await load_clock.until(HOUR_NS)
+            await load_clock.wait_until_unless_stopped(HOUR_NS)
             await asyncio.Event().wait()  # the drain, which only a cancellation ends
 
         task = asyncio.get_running_loop().create_task(main())

@@ -17,7 +17,7 @@ class Clock:
     def now(self):
         return self.now_ns
 
-    async def rest(self, seconds):
+    async def sleep_unless_stopped(self, seconds):
         self.rests.append(seconds)
 
 

@@ -42,7 +42,7 @@ class Producing(PopProducing):
 
     async def keep_reachable(self, clock: LoadClock) -> None:
         """Replace the producer regularly until the clock is stopped, so that brokers can always ask one."""
-        while await clock.rest(RENEW_S):
+        while await clock.sleep_unless_stopped(RENEW_S):
             await self.start()
 
     def check(self, message: Any) -> Any:

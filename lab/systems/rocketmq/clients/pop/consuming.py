@@ -52,7 +52,7 @@ class PopConsuming(ABC):
                 await self._has_goal.wait()
             await self._connect()
             for message in await self._receive(clock):
-                if self._load.handling_s and not await clock.rest(self._load.handling_s):
+                if self._load.handling_s and not await clock.sleep_unless_stopped(self._load.handling_s):
                     break
                 may_be_left = 1 <= message.delivery_attempt <= self._load.reconsume_times
                 is_left = may_be_left and self._rng.random() < self._load.reconsume_share

@@ -80,7 +80,7 @@ class OwnProducing(PopProducing):
 
     async def keep_reachable(self, clock: LoadClock) -> None:
         """Ask for the route until the clock is stopped: a new master hears of this producer only then."""
-        while await clock.rest(self._load.operation_timeout.s):
+        while await clock.sleep_unless_stopped(self._load.operation_timeout.s):
             self._producer.client.queries.refresh_broker(self._queue.group, self._queue.topic)
 
     async def _answer(self, check: Command) -> None:

@@ -60,7 +60,7 @@ class InstantClock(LoadClock):
     def now(self):
         return self.begin
 
-    async def until(self, at_ns):
+    async def wait_until_unless_stopped(self, at_ns):
         self.begin = at_ns
         return True
 
