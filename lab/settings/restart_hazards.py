@@ -24,12 +24,18 @@ def hazards_between(before: Resolved, after: Resolved) -> dict[str, RestartHazar
 
 
 def restart_warning(values: Resolved, changes: Mapping[str, str]) -> str:
-    """Return a clause that warns against deploying these changes by a restart; empty if that is harmless."""
-    warnings = []
-    for key, text in changes.items():
-        _role, name = role_and_key(key)
-        setting = values.declared[name]
-        hazard = setting.restart_hazard
-        if hazard is not None and setting.is_same(text, hazard.value) and not values.has(setting.name, text):
-            warnings.append(hazard.warning)
-    return "; ".join(warnings)
+    """Return a clause that warns against deploying these ``changes`` of settings by a restart; empty if that is
+    harmless. ``values`` are the cluster's present settings."""
+    hazards = [_hazard_of_change(values, key, new_value) for key, new_value in changes.items()]
+    return "; ".join(hazard.warning for hazard in hazards if hazard is not None)
+
+
+def _hazard_of_change(present_settings: Resolved, key: str, new_value: str) -> RestartHazard | None:
+    """Return a setting's hazard if ``new_value`` is its dangerous value, and the cluster does not have that yet."""
+    _role, name = role_and_key(key)
+    definition = present_settings.declared[name]
+    hazard = definition.restart_hazard
+    if hazard is None or not definition.is_same(new_value, hazard.value):
+        return None
+    is_set_already = present_settings.has(definition.name, new_value)
+    return None if is_set_already else hazard

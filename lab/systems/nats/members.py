@@ -20,14 +20,19 @@ SETTLING_S: Final = 0.5  # until the servers have usually applied a removal, or 
 
 
 async def add(leader: Node, node: Node, topic: str) -> None:
-    """Raise the number of replicas. NATS chooses the server, so the new one must be the only one without."""
-    config, servers = stream_and_servers(leader, topic)
-    if servers > config["num_replicas"] + 1:
+    """Give a new server a replica of the stream, by raising the number of replicas. Raises RuntimeError.
+
+    NATS chooses where the replica goes, so all other servers must have one already.
+    """
+    config, server_count = stream_and_servers(leader, topic)
+    servers_without_replica = server_count - config["num_replicas"]
+    if servers_without_replica > 1:
         raise RuntimeError(ON_ALL_SERVERS)
-    if node.name not in status_of(leader, topic).members:
-        if servers <= config["num_replicas"]:
-            raise RuntimeError(f"{node.name} has not joined the cluster")
-        await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": servers}, REQUEST_S)
+    if node.name in status_of(leader, topic).members:  # an earlier call has succeeded
+        return
+    if servers_without_replica < 1:
+        raise RuntimeError(f"{node.name} has not joined the cluster")
+    await request(leader, f"STREAM.UPDATE.{topic}", config | {"num_replicas": server_count}, REQUEST_S)
 
 
 async def remove(leader: Node, node: Node, topic: str) -> None:
@@ -35,23 +40,39 @@ async def remove(leader: Node, node: Node, topic: str) -> None:
 
     Raises RuntimeError if it cannot finish yet. The lab then calls it again, and finished steps are skipped.
     """
-    config, servers = stream_and_servers(leader, topic)
-    replicas = config["num_replicas"]
-    if servers > replicas:
-        raise RuntimeError(ON_ALL_SERVERS)
-    if not leader.settings.members_change:
-        raise RuntimeError("only the system account may remove a server, and only a cluster with spares has one")
-    if leader.name == node.name:
-        await request(leader, f"STREAM.LEADER.STEPDOWN.{topic}", {}, REQUEST_S)
-        raise RuntimeError(f"{node.name} was the leader")
-    is_still_in_cluster = servers == replicas
+    config, server_count = stream_and_servers(leader, topic)
+    _refuse_unsupported_removal(leader, server_count, replica_count=config["num_replicas"])
+    await _step_down_if_leaving(leader, node, topic)
+    is_still_in_cluster = server_count == config["num_replicas"]  # afterwards there is one server less
     if is_still_in_cluster:
-        await _move_metadata_leader_away(leader, node)
-        await request(leader, "SERVER.REMOVE", {"peer": node.name}, REQUEST_S, **SYSTEM_LOGIN)
-        await asyncio.sleep(SETTLING_S)
-    if status_of(leader, topic).members:  # it names none as soon as a replica is missing
+        await _remove_server(leader, node)
+    has_all_replicas = bool(status_of(leader, topic).members)  # the status lists none as soon as one is missing
+    if has_all_replicas:
         raise RuntimeError(f"{node.name} is removed from the cluster, but the stream still has a replica on it")
     await _lower_replicas(leader, node, topic, config)
+
+
+def _refuse_unsupported_removal(leader: Node, server_count: int, replica_count: int) -> None:
+    """Raise RuntimeError if some server has no replica of the stream, or the cluster has no system account."""
+    if server_count > replica_count:
+        raise RuntimeError(ON_ALL_SERVERS)
+    has_system_account = leader.settings.members_change  # it is set up only for plans that change members
+    if not has_system_account:
+        raise RuntimeError("only the system account may remove a server, and only a cluster with spares has one")
+
+
+async def _step_down_if_leaving(leader: Node, leaving: Node, topic: str) -> None:
+    """If the leaving server leads the stream, make it step down, and raise RuntimeError for a retry elsewhere."""
+    if leader.name == leaving.name:
+        await request(leader, f"STREAM.LEADER.STEPDOWN.{topic}", {}, REQUEST_S)
+        raise RuntimeError(f"{leaving.name} was the leader")
+
+
+async def _remove_server(leader: Node, leaving: Node) -> None:
+    """Remove a server from the JetStream cluster, and give the others a moment to apply that."""
+    await _move_metadata_leader_away(leader, leaving)
+    await request(leader, "SERVER.REMOVE", {"peer": leaving.name}, REQUEST_S, **SYSTEM_LOGIN)
+    await asyncio.sleep(SETTLING_S)
 
 
 async def _lower_replicas(leader: Node, node: Node, topic: str, config: dict[str, Any]) -> None:

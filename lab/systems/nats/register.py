@@ -52,9 +52,10 @@ class Register:
     topic = STREAM
 
     def __init__(self) -> None:
-        # The clients of one host share what they know. Otherwise almost every comparison would fail.
+        """Set up what the clients of one host share. Without that, almost every compare-and-set would fail."""
+        # By key: the last two values that were written. None stands for a key that does not exist yet.
         self._latest_values: dict[str, deque[int | None]] = defaultdict(lambda: deque([None], maxlen=2))
-        self._revisions: Revisions = {None: 0}
+        self._revision_by_value: Revisions = {None: 0}  # NATS gives a missing key the revision 0
 
     def disclaimer(self, settings: Settings) -> str:
         """Return why NATS does not promise linearizability for the chosen kind of reads; empty without reads."""
@@ -63,7 +64,9 @@ class Register:
         return DISCLAIMERS[settings[READS]]
 
     async def create(self, node: Node, topic: str) -> None:
-        config = stream_config(node.settings.resolved(DECLARED)) | BUCKET
+        """Create the key-value bucket: a stream with the plan's settings, and the fixed options in `BUCKET`."""
+        settings_with_defaults = node.settings.resolved(DECLARED)
+        config = stream_config(settings_with_defaults) | BUCKET
         await request(node, f"STREAM.CREATE.{topic}", config, timeout_s=2)
 
     def operations(self, process: Process) -> Generator[Operation, Outcome, None]:
@@ -90,7 +93,7 @@ class Register:
                 latest.append(value)
 
     async def client(self, node: Node) -> "Client":
-        return Client(await connect(node), node.settings[READS], self._revisions)
+        return Client(await connect(node), node.settings[READS], self._revision_by_value)
 
 
 class Client:
@@ -99,7 +102,7 @@ class Client:
     def __init__(self, connection: Connection, reads: str, revisions: Revisions) -> None:
         self._connection = connection
         self._read_mode = reads
-        self._revisions = revisions
+        self._revision_by_value = revisions
 
     async def invoke(self, operation: Operation, timeout_s: float) -> int | None:
         """Carry out a read, write or compare-and-set. Return a read's value; remember the revision of a written one."""
@@ -107,10 +110,12 @@ class Client:
         if operation.name == "read":
             return await self._read(subject, timeout_s)
         if operation.name == "write":
-            self._revisions[operation.value] = await self._put(subject, operation.value, None, timeout_s)
+            self._revision_by_value[operation.value] = await self._put(subject, operation.value, None, timeout_s)
         else:
             expected, value = operation.value
-            self._revisions[value] = await self._put(subject, value, self._revisions[expected], timeout_s)
+            self._revision_by_value[value] = await self._put(
+                subject, value, self._revision_by_value[expected], timeout_s
+            )
         return None
 
     async def close(self) -> None:

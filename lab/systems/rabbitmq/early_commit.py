@@ -25,12 +25,12 @@ class _Leadership:
     """The time from the election of a queue's leader until it stepped down."""
 
     node: str
-    process: str  # Erlang's id of the queue's process
+    erlang_pid: str  # of the queue's process
     queue: str  # as the log names it
     term: int
     begin: int
     end: int
-    applied: int  # the index of the last entry that it has committed
+    commit_index: int
     last_line: LogEntry
 
 
@@ -62,12 +62,12 @@ def _leaderships(trace: LossTrace) -> Iterator[_Leadership]:
                 begin, term = elections.pop(process)
                 yield _Leadership(
                     node=node,
-                    process=process,
+                    erlang_pid=process,
                     queue=match["queue"],
                     term=term,
                     begin=begin,
                     end=time,
-                    applied=int(match["applied"]),
+                    commit_index=int(match["applied"]),
                     last_line=entry,
                 )
 
@@ -100,7 +100,7 @@ def _vote_for_shorter_log(trace: LossTrace, leadership: _Leadership, since: int)
     for voted_at, vote, vote_line in _follower_lines(trace, leadership, vote_pattern):
         if voted_at <= since:
             continue
-        lacks_committed_entries = int(vote["index"]) < leadership.applied
+        lacks_committed_entries = int(vote["index"]) < leadership.commit_index
         faults_between = [fault for fault in trace.faults if since <= fault.begin <= voted_at]
         are_logs_intact = all(fault.effects.isdisjoint(_MAY_SHORTEN_LOG) for fault in faults_between)
         if lacks_committed_entries and are_logs_intact:
@@ -120,21 +120,24 @@ def _follower_lines(
 
 
 def _line_with_match_index(trace: LossTrace, leadership: _Leadership) -> LogEntry | None:
-    """Return the line of the leader's crash report in which a follower is said to have all committed entries.
+    """Return a log line that shows that a deposed leader believed a follower to have all committed entries.
 
-    The process crashes when its successor asks it to drop them. Only this line tells the defect from a leader that
-    does not wait for its followers at all.
+    Its Erlang process crashes after stepping down, and logs Raft's `match_index` of each follower. A leader that did
+    not wait for its followers at all would have no such line.
     """
-    pattern = re.compile(rf"{re.escape(leadership.process)} .*\bmatch_index => (\d+)")
+    pattern = re.compile(rf"{re.escape(leadership.erlang_pid)} .*\bmatch_index => (\d+)")
     for time, match, entry in trace.logged(leadership.node, pattern):
-        if time >= leadership.end and int(match[1]) >= leadership.applied:
+        if time >= leadership.end and int(match[1]) >= leadership.commit_index:
             return entry
     return None
 
 
 def _cannot_rejoin(trace: LossTrace, leadership: _Leadership) -> bool:
-    """Return whether the former leader, after the last fault, still refused to replace its last committed entry."""
-    refusal = f"{leadership.queue}: term mismatch - follower had entry at {leadership.applied} "
+    """Return whether a former leader still logged a conflict at its commit index after the last acknowledgement.
+
+    It never replaces a committed entry, and so cannot follow the new leader.
+    """
+    refusal = f"{leadership.queue}: term mismatch - follower had entry at {leadership.commit_index} "
     lines = trace.logged(leadership.node, re.compile(re.escape(refusal)))
     return any(time > trace.last_ack for time, _, _ in lines)
 

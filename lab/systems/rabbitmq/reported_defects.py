@@ -28,23 +28,25 @@ def _journal_overlooked(trace: LossTrace) -> Sequence[LogEntry] | None:
             continue
         rebuilt_at, entry = rebuilds[0]
         earlier_crashes = [crash for crash in trace.crashes if crash.node == node and crash.time <= rebuilt_at]
-        if _had_only_journal(earlier_crashes):
+        if _had_bodies_indexed_only_by_journal(earlier_crashes):
             return [entry]
     return None
 
 
 def _should_be_on_disk(trace: LossTrace) -> bool:
     """Return whether the settings promise that the messages were written, and no fault can have taken the files."""
-    harms = {*TAKES_STORE, *HARMS_STORE}
-    if not trace.claims.synced:
-        harms.add(Effect.LOSES_UNSYNCED)
-    return trace.claims.written and all(fault.effects.isdisjoint(harms) for fault in trace.faults)
+    is_written_before_ack = trace.claims.written
+    is_fsynced_before_ack = trace.claims.synced
+    destructive_effects = {*TAKES_STORE, *HARMS_STORE}  # they delete or damage a store
+    if not is_fsynced_before_ack:
+        destructive_effects.add(Effect.LOSES_UNSYNCED)
+    return is_written_before_ack and all(fault.effects.isdisjoint(destructive_effects) for fault in trace.faults)
 
 
-def _had_only_journal(crashes: Sequence[TracedCrash]) -> bool:
-    """Return whether the files that were listed after these crashes include a used journal, and no segment file.
+def _had_bodies_indexed_only_by_journal(crashes: Sequence[TracedCrash]) -> bool:
+    """Return whether these crashes left bodies in the message store whose queue index has a journal, but no segment.
 
-    An empty message store rules the defect out: the journal then holds the bodies, too.
+    With an empty message store, the journal holds the bodies itself, so that a rebuild of the store loses nothing.
     """
     sizes: dict[str, int] = {}
     for crash in crashes:

@@ -3,7 +3,7 @@
 import dataclasses
 import graphlib
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from lab.plans.plan import BROKER
@@ -20,6 +20,9 @@ ALL_FILES: Final = "**/*"
 SWITCHES: Final = {"positions": True, "resends": False, "partitioned": False, "leaders": True, "other_settings": False}
 LATER_SWITCHES: Final = ("partitioned", "leaders", "other_settings")
 """A file for an earlier release may have a table, a list or a method under these names."""
+_OVERRIDABLE_TARGETS: Final = {"producer", "producers", "consumer", "consumers", "cluster"}
+"""If a role has one of these names, faults mean that role by it."""
+_RESERVED_FAULT_TARGETS: Final = {*TARGET_WORDS, REPLICA, "monitor", "partition", "site"} - _OVERRIDABLE_TARGETS
 DURATION_MAX_S: Final = 86_400
 NODES_MAX: Final = 64
 ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)[a-z][a-z0-9]*(?:[-_][a-z][a-z0-9]*)*")
@@ -28,9 +31,12 @@ ROLE_NAME: Final = re.compile(r"(?=.{1,20}$)(?!(?:site|client|monitor|isolate)-)
 def switch_value(attribute: Attributes, name: str) -> Any:
     """Return a boolean attribute of the user's class ``System``, or its default. The default also applies if an older
     file uses the name of a newer switch for something else, such as a method."""
-    value = attribute(name, SWITCHES[name])
-    has_other_purpose = name in LATER_SWITCHES and not isinstance(value, str | int)
-    return SWITCHES[name] if has_other_purpose else value
+    default = SWITCHES[name]
+    value = attribute(name, default)  # like getattr on that class
+    is_meant_as_switch = isinstance(value, str | int)  # a bool, or a mistake such as "yes" that is reported later
+    if name in LATER_SWITCHES and not is_meant_as_switch:
+        return default
+    return value
 
 
 def attribute_needs(attribute: Attributes) -> list[tuple[str, str]]:
@@ -55,32 +61,56 @@ def attribute_needs(attribute: Attributes) -> list[tuple[str, str]]:
 
 
 def role_needs(roles: list[Role]) -> list[str]:
-    """Check the names, counts and start order of a system's roles. Return for each mistake what is needed instead."""
-    names = [role.name for role in roles]
-    mistakes = []
-    for role in roles:
-        if not isinstance(role.name, str) or not ROLE_NAME.fullmatch(role.name):
-            return [f"up to 20 lower-case letters, digits and hyphens as the name of a role, not {short(role.name)}"]
-        if _is_reserved(role.name, is_first_role=role is roles[0]) or names.count(role.name) > 1:
-            mistakes.append(f"another name than {role.name!r} for a role, since that means something else in faults")
-        if type(role.count) is not int or not 0 <= role.count <= NODES_MAX:
-            mistakes.append(f"a count from 0 to {NODES_MAX} for the role {role.name}, not {number_text(role.count)}")
-        if not isinstance(role.after, list | tuple | set) or not all(name in names for name in role.after):
-            return [f"a list of its roles as `after` of the role {role.name}"]
-    try:
-        graphlib.TopologicalSorter({role.name: role.after for role in roles}).prepare()
-    except graphlib.CycleError:
+    """Validate a system's roles. Return for each mistake a phrase that completes "The system needs ...".
+
+    A malformed name or `after` is reported alone, since the other checks rely on these.
+    """
+    malformed = _first_malformed_field(roles)
+    if malformed:
+        return [malformed]
+    mistakes = [mistake for role in roles for mistake in _name_and_count_mistakes(role, roles)]
+    if _has_circular_start_order(roles):
         mistakes.append("roles that do not wait for each other in a circle")
     return mistakes
 
 
+def _first_malformed_field(roles: list[Role]) -> str:
+    """Return what is expected in place of the first malformed `name` or `after` of a role; empty if none is."""
+    names = [role.name for role in roles]
+    for role in roles:
+        has_valid_name = isinstance(role.name, str) and ROLE_NAME.fullmatch(role.name)
+        if not has_valid_name:
+            return f"up to 20 lower-case letters, digits and hyphens as the name of a role, not {short(role.name)}"
+        lists_known_roles = isinstance(role.after, list | tuple | set) and all(name in names for name in role.after)
+        if not lists_known_roles:
+            return f"a list of its roles as `after` of the role {role.name}"
+    return ""
+
+
+def _name_and_count_mistakes(role: Role, all_roles: list[Role]) -> Iterator[str]:
+    """Yield what is expected instead if a role's name is reserved or used twice, or its count of nodes is invalid."""
+    is_duplicate = sum(other.name == role.name for other in all_roles) > 1
+    if _is_reserved(role.name, is_first_role=role is all_roles[0]) or is_duplicate:
+        yield f"another name than {role.name!r} for a role, since that means something else in faults"
+    has_valid_count = type(role.count) is int and 0 <= role.count <= NODES_MAX
+    if not has_valid_count:
+        yield f"a count from 0 to {NODES_MAX} for the role {role.name}, not {number_text(role.count)}"
+
+
+def _has_circular_start_order(roles: list[Role]) -> bool:
+    """Return whether some roles shall each start after the other."""
+    try:
+        graphlib.TopologicalSorter({role.name: role.after for role in roles}).prepare()
+    except graphlib.CycleError:
+        return True
+    return False
+
+
 def _is_reserved(name: str, *, is_first_role: bool) -> bool:
     """Return whether a role cannot have this name, because it means something else as the target of a fault."""
-    usual_name = BROKER if is_first_role else PROXY
-    overridable_names = ("producer", "producers", "consumer", "consumers", "cluster")  # in a fault, the role wins
-    if name == usual_name or name in overridable_names:
-        return False
-    return name in {*TARGET_WORDS, REPLICA, "monitor", "partition", "site"}
+    # The first role stores the messages, so "broker" means just that role. Any other one may be the proxy.
+    fitting_name = BROKER if is_first_role else PROXY
+    return name in _RESERVED_FAULT_TARGETS and name != fitting_name
 
 
 def is_duration(value: object) -> bool:

@@ -18,6 +18,7 @@ from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 CopyLines = Mapping[str, re.Pattern[str] | None]
 """By internal topic: what a slave logs when it has copied the progress. That of timers is copied silently."""
 
+_MATCH_WITHOUT_LOG_LINES: Final = ()
 _DELAY_TOPIC: Final = "SCHEDULE_TOPIC_XXXX"
 _OF_DELAYS: Final[CopyLines] = {
     _DELAY_TOPIC: re.compile("Update slave delay offset from master"),
@@ -32,7 +33,8 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
     """Recognize the defect in which a lagging slave copies its master's delivery progress and then takes over, so that
     messages stay in an internal topic.
 
-    Return the slave's log line about the copy, or no lines if that topic logs none. Return None for any other loss.
+    ``copy_lines`` has by internal topic the pattern that a slave logs at the copy, or None if it logs nothing.
+    Return the log lines that show the defect, or None for any other loss.
     """
     internal_topics = _internal_topics(trace)
     if len(internal_topics) != 1:
@@ -41,9 +43,17 @@ def progress_ahead_of_log(copy_lines: CopyLines, trace: LossTrace) -> Sequence[L
     if topic not in copy_lines:
         return None
     copy_pattern = copy_lines[topic]
+    if copy_pattern is None:
+        return _MATCH_WITHOUT_LOG_LINES if any(_promotions_during_lag(trace)) else None
+    return _last_copy_before_promotion(trace, copy_pattern)
+
+
+def _last_copy_before_promotion(trace: LossTrace, copy_pattern: re.Pattern[str]) -> Sequence[LogEntry] | None:
+    """Return the last matching line that a lagging slave logged between the first lost send and its promotion.
+
+    For messages that consumers never handled, only a slave that has their waiting retries counts.
+    """
     for node, promoted_at in _promotions_during_lag(trace):
-        if copy_pattern is None:
-            return ()
         if trace.outcome == NEVER_HANDLED and not _took_over_waiting_retries(trace, node, promoted_at):
             continue
         lines = [line for time, _, line in trace.logged(node, copy_pattern) if trace.first_sent <= time <= promoted_at]
@@ -63,19 +73,32 @@ def retries_not_copied(trace: LossTrace) -> Sequence[LogEntry] | None:
 
     Return an empty sequence for a match, since no log line shows it, and otherwise None.
     """
-    if trace.outcome != NEVER_HANDLED or trace.cause != REFUSED:
+    if not _were_rejected_and_never_retried(trace):
         return None
     for node, promoted_at in _promotions_during_lag(trace):
-        if trace.last_ack <= promoted_at and _records_per_message(trace, node) == {1}:  # only the originals
-            return ()
+        if _took_over_only_originals(trace, node, promoted_at):
+            return _MATCH_WITHOUT_LOG_LINES
     return None
 
 
+def _were_rejected_and_never_retried(trace: LossTrace) -> bool:
+    """Return whether consumers refused the traced messages, and never handled them later."""
+    return trace.outcome == NEVER_HANDLED and trace.cause == REFUSED
+
+
+def _took_over_only_originals(trace: LossTrace, node: str, promoted_at: int) -> bool:
+    """Return whether a slave was promoted after the traced messages were acknowledged, and has exactly one record of
+    each. A retry would be a second record."""
+    return trace.last_ack <= promoted_at and _records_per_message(trace, node) == {1}
+
+
 def _internal_topics(trace: LossTrace) -> frozenset[str]:
-    """Return the topics in which the messages or their retries have remained. A retry waits for a delay level."""
-    if trace.outcome == NEVER_HANDLED and trace.cause == REFUSED:
-        return trace.stored_in & {_DELAY_TOPIC}
-    return trace.stored_in if trace.outcome == LOST and trace.cause == HELD_BACK else frozenset()
+    """Return the broker's internal topics in which the missing messages of a trace, or their retries, are stuck."""
+    if _were_rejected_and_never_retried(trace):
+        return trace.stored_in & {_DELAY_TOPIC}  # where retries wait
+    # Delayed and transactional messages are stored only in internal topics until the broker releases them.
+    were_never_released = trace.outcome == LOST and trace.cause == HELD_BACK
+    return trace.stored_in if were_never_released else frozenset()
 
 
 def _records_per_message(trace: LossTrace, node: str) -> set[int]:

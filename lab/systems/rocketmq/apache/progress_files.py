@@ -10,7 +10,7 @@ import shutil
 from pathlib import Path
 from typing import Final
 
-_FILES: Final = ("config/delayOffset.json*", "config/timercheck", "config/timermetrics*", "timerwheel")
+_DELAY_AND_TIMER_FILES: Final = ("config/delayOffset.json*", "config/timercheck", "config/timermetrics*", "timerwheel")
 _TIMER_LOG: Final = "timerlog"
 _OFFSET_FILES: Final = "config/consumerOffset.json*"
 _TRANSACTION_OFFSETS: Final = re.compile(r'(@CID_RMQ_SYS_TRANS"\s*:\s*)\{[^}]*\}')
@@ -18,12 +18,20 @@ _TRANSACTION_OFFSETS: Final = re.compile(r'(@CID_RMQ_SYS_TRANS"\s*:\s*)\{[^}]*\}
 
 
 def reset_progress(store: Path) -> None:
-    """Delete the progress, also from the backup files, which a broker reads in place of missing ones. The offsets of
-    consumer groups stay. Raises OSError."""
-    for pattern in _FILES:
+    """Make a stopped broker forget which delayed messages and transactions it has dealt with. Raises OSError.
+
+    This includes the backup files, which a broker reads in place of missing ones.
+    """
+    for pattern in _DELAY_AND_TIMER_FILES:
         for path in store.glob(pattern):
             path.unlink()
     if (store / _TIMER_LOG).exists():
         shutil.rmtree(store / _TIMER_LOG)
     for path in store.glob(_OFFSET_FILES):
-        path.write_text(_TRANSACTION_OFFSETS.sub(r"\1{}", path.read_text(encoding="utf-8")), encoding="utf-8")
+        _clear_transaction_offsets(path)
+
+
+def _clear_transaction_offsets(offset_file: Path) -> None:
+    """Replace the offsets of the internal consumer group for transactions by "{}". Those of other groups stay."""
+    text = offset_file.read_text(encoding="utf-8")
+    offset_file.write_text(_TRANSACTION_OFFSETS.sub(r"\1{}", text), encoding="utf-8")

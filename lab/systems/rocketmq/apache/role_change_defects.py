@@ -28,26 +28,31 @@ class _Line(NamedTuple):
 
 
 def stale_master_address(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Return the log lines that show that a group did not recover because slaves were connected to another broker than
-    their master; otherwise None.
+    """Recognize a group that did not recover because slaves were connected to another broker than their master.
 
-    The group must have had one master, and all its other members must have been in that master's in-sync set.
+    Each member must be either in sync or wrongly connected. Return the log lines of the first such slave as an example;
+    None for any other failure.
     """
     if trace.not_ready_at is None:
         return None
     until = trace.not_ready_at
-    in_sync_count = _in_sync_count(trace, until)
+    in_sync_count = _in_sync_count_of_only_master(trace, until)
     if in_sync_count is None:
         return None
-    lines_by_node = [_wrong_connection(trace, node, until) for node in trace.logs]
-    wrong_connections = [lines for lines in lines_by_node if lines]
+    wrong_connections = _wrong_connections(trace, until)
     member_count = len(trace.logs)
     if wrong_connections and in_sync_count + len(wrong_connections) == member_count:
         return wrong_connections[0]
     return None
 
 
-def _in_sync_count(trace: LossTrace, until: int) -> int | None:
+def _wrong_connections(trace: LossTrace, at: int) -> list[Sequence[LogEntry]]:
+    """Return the log lines of each slave that was connected to another host than its master at this time."""
+    lines_per_node = [_lines_of_wrong_connection(trace, node, at) for node in trace.logs]
+    return [lines for lines in lines_per_node if lines]
+
+
+def _in_sync_count_of_only_master(trace: LossTrace, until: int) -> int | None:
     """Return the size of the last in-sync set that the master logged before the time `until`; None if it logged none,
     or if there was not exactly one master."""
     masters = [node for node in trace.logs if _was_master(trace, node, until)]
@@ -99,7 +104,7 @@ def _was_master(trace: LossTrace, node: str, until: int) -> bool:
     return change is not None and change.match["role"] == "master"
 
 
-def _wrong_connection(trace: LossTrace, node: str, until: int) -> Sequence[LogEntry]:
+def _lines_of_wrong_connection(trace: LossTrace, node: str, until: int) -> Sequence[LogEntry]:
     """Return the lines in which a slave learned its master and then connected to another host, if that connection was
     still open at the given time; otherwise an empty sequence."""
     role = _last_line(trace, node, _BECAME_SLAVE, until)

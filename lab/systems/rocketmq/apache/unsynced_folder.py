@@ -12,7 +12,7 @@ from checkers.node_logs.traces import LOST, LossTrace, StoredCopy, TracedFault
 from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency
 
-_CAUSES: Final = (UNKNOWN, "came-back-empty")
+_UNEXPLAINED_OR_EMPTY_RESTART: Final = (UNKNOWN, "came-back-empty")
 _LOG_FOLDER: Final = "commitlog"
 _LOG_FILE: Final = re.compile(rf"{_LOG_FOLDER}/(?P<file>\d{{20}})")
 _FILE_LOADED: Final = re.compile(rf"load \S*/{_LOG_FILE.pattern} OK")
@@ -22,16 +22,16 @@ _RECOVERY: Final = re.compile(f"{_FILE_LOADED.pattern}|{_NO_FILES.pattern}")
 
 @dataclass(frozen=True, slots=True)
 class _LostFiles:
-    """The log offsets of the files that one power cut has removed. `line` is from the next start, at `restarted`."""
+    """The log offsets of the files that one power cut has removed. `line` is from the next start, at `restarted_at`."""
 
     ranges: Sequence[range]
     is_whole_log: bool
-    restarted: int
+    restarted_at: int
     line: LogEntry
 
     def held(self, copy: StoredCopy) -> bool:
         """Return whether a message was in these files. A slave has its copy at the same offset as the master."""
-        return copy.sent < self.restarted and any(copy.log_offset in offsets for offsets in self.ranges)
+        return copy.sent < self.restarted_at and any(copy.log_offset in offsets for offsets in self.ranges)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,20 +44,28 @@ class _RecoveryLine:
 def unsynced_log_folder(trace: LossTrace) -> Sequence[LogEntry] | None:
     """Recognize messages that were lost because a power cut removed their master's files of the commit log.
 
-    Either the whole log was removed, or a slave's copies show that each message was in a removed file. Return the log
-    lines of the master's restarts as evidence; None for any other loss.
+    Return the log lines of the master's restarts as evidence; None for any other loss.
     """
-    if trace.outcome != LOST or trace.cause not in _CAUSES or len(trace.acknowledgers) != 1:
+    if trace.outcome != LOST or trace.cause not in _UNEXPLAINED_OR_EMPTY_RESTART or len(trace.acknowledgers) != 1:
         return None
     (master,) = trace.acknowledgers
-    if master in trace.copies:  # it still has some of the messages
+    nodes_that_still_have_some = trace.copies.keys()
+    if master in nodes_that_still_have_some:
         return None
-    losses = list(_lost_files(trace, master))
-    for lost in losses:
-        if lost.is_whole_log and trace.last_ack < lost.restarted:
-            return [lost.line]
-    if any(_were_all_in_lost_files(copies, trace.messages, losses) for copies in trace.copies.values()):
-        return [lost.line for lost in losses]
+    return _lines_of_explaining_removals(trace, removals=list(_lost_files(trace, master)))
+
+
+def _lines_of_explaining_removals(trace: LossTrace, removals: Sequence[_LostFiles]) -> Sequence[LogEntry] | None:
+    """Return the log lines of the ``removals`` of a master's files, if they explain all lost messages; or None.
+
+    Either the whole log was removed after the last send, or a slave's copies show that each was in a removed file.
+    """
+    for removal in removals:
+        if removal.is_whole_log and trace.last_ack < removal.restarted_at:
+            return [removal.line]
+    for copies_of_slave in trace.copies.values():
+        if _were_all_in_lost_files(copies_of_slave, trace.messages, removals):
+            return [removal.line for removal in removals]
     return None
 
 
@@ -81,16 +89,27 @@ def _files_lost_by(cut: TracedFault, trace: LossTrace, node: str) -> _LostFiles 
     node did not start again. Log files have one size, and are named by their first offset."""
     lost_paths = cut.lost_names.get(node, ())
     lost_offsets = [int(match["file"]) for match in map(_LOG_FILE.fullmatch, lost_paths) if match]
-    if not lost_offsets and _LOG_FOLDER not in lost_paths:
+    has_lost_whole_folder = _LOG_FOLDER in lost_paths
+    if not lost_offsets and not has_lost_whole_folder:
         return None
     recovery = _recovery_lines(trace, node, since=cut.begin)
     if not recovery:
         return None
+    first = recovery[0]
+    has_found_no_file = first.file_offset is None
+    ranges = _offset_ranges(lost_offsets, recovery)
+    return _LostFiles(ranges, is_whole_log=has_found_no_file, restarted_at=first.time, line=first.entry)
+
+
+def _offset_ranges(lost_offsets: Sequence[int], recovery: Sequence[_RecoveryLine]) -> list[range]:
+    """Return the range of log offsets of each lost file, given its first offset.
+
+    Every file, lost or loaded in the ``recovery``, begins at a multiple of the file size. So the greatest common
+    divisor of their first offsets is taken as that size.
+    """
     loaded_offsets = [line.file_offset for line in recovery if line.file_offset is not None]
     file_size = math.gcd(*lost_offsets, *loaded_offsets)
-    ranges = [range(offset, offset + file_size) for offset in lost_offsets]
-    first = recovery[0]
-    return _LostFiles(ranges, is_whole_log=first.file_offset is None, restarted=first.time, line=first.entry)
+    return [range(offset, offset + file_size) for offset in lost_offsets]
 
 
 def _recovery_lines(trace: LossTrace, node: str, since: int) -> list[_RecoveryLine]:

@@ -26,6 +26,7 @@ from lab.workloads.pacing import due_operations
 from lab.workloads.sending import count_send
 from lab.workloads.values import body_of, value_in, value_of
 
+_COMMITTED: Final = Mark.PROMISED  # a committed message is one that must be delivered
 ROLLBACK_SHARE: Final = 0.1
 SILENT_SHARE: Final = 0.1
 """The share of transactions whose producer says nothing, so that the broker has to ask."""
@@ -66,7 +67,7 @@ class LocalTransactions:
         not ended. Any thread may call this."""
         value = value_in(body) or ""
         answer = "unknown"
-        if self._state.has(Mark.PROMISED, value):
+        if self._state.has(_COMMITTED, value):
             answer = "commit"
         elif self._state.has(Mark.ROLLED_BACK, value):
             answer = "rollback"
@@ -110,10 +111,10 @@ class LocalTransactions:
         """Roll back the local transactions that a killed worker may have left open in these operations, as an
         application's database would. Otherwise no producer could ever answer their check-backs."""
         for op in ops:
-            value = value_of(self._context.run, thread, op.counter)
-            is_decided = self._state.has(Mark.PROMISED, value) or self._state.has(Mark.ROLLED_BACK, value)
+            message_id = value_of(self._context.run, thread, op.counter)
+            is_decided = self._state.has(_COMMITTED, message_id) or self._state.has(Mark.ROLLED_BACK, message_id)
             if not is_decided:
-                self._state.add(Mark.ROLLED_BACK, value)
+                self._state.add(Mark.ROLLED_BACK, message_id)
 
     async def _transact(
         self, calls: TransactionCalls, queue: Queue, value: str, *, commits: bool, is_silent: bool
@@ -121,15 +122,16 @@ class LocalTransactions:
         """Run one transaction, and return its outcome for the history: send the half message, wait, decide locally, and
         tell the broker. With `is_silent` the broker is not told, and has to ask."""
         body = body_of(value, self._load.message_bytes, noise=self._load.bodies == NOISE)
-        begun = await calls.begin(queue, body)
-        if isinstance(begun, Completion):  # the half message has failed
+        transaction = await calls.begin(queue, body)
+        if isinstance(transaction, Completion):  # the half message has failed, and this is the outcome
             self._state.add(Mark.ROLLED_BACK, value)
-            return begun
+            return transaction
         await asyncio.sleep(self._load.transaction_time.s)
-        self._state.add(Mark.PROMISED if commits else Mark.ROLLED_BACK, value)
+        self._state.add(_COMMITTED if commits else Mark.ROLLED_BACK, value)
         if not is_silent:
             try:
-                await begun.end(commits)
-            except Exception as error:
+                await transaction.end(commits)
+            except Exception as error:  # the local decision stands, and the broker will ask for it
                 self._context.journal.write(LAB, "info", "end-failed", {"value": value, **calls.error_of(error)})
-        return begun.committed if commits else Completion("ok")
+        outcome_of_commit = transaction.committed
+        return outcome_of_commit if commits else Completion("ok")  # an intended rollback is a success

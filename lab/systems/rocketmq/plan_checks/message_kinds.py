@@ -72,11 +72,14 @@ def _workloads_that_need(need: ClientNeed) -> str:
 
 
 def with_message_kind_needs(plan: Plan) -> Plan:
-    """Return the plan with frequent check-backs if it has transactions, and with the time that orderly consumers
-    need."""
+    """Return the plan with more time for orderly push consumers, or else with frequent check-backs of transactions."""
     if plan.load.traits.is_ordered and plan.load.pushes:
-        return replace(plan, drain=replace(plan.drain, consume_within=max(plan.drain.consume_within, LOCK_EXPIRY)))
-    return replace(plan, broker={**CHECK_BACKS, **plan.broker}) if plan.load.traits.in_transactions else plan
+        # Such a consumer locks its queues. If it dies, its successor must wait until the lock expires.
+        longer_drain = replace(plan.drain, consume_within=max(plan.drain.consume_within, LOCK_EXPIRY))
+        return replace(plan, drain=longer_drain)
+    if plan.load.traits.in_transactions:
+        return replace(plan, broker={**CHECK_BACKS, **plan.broker})
+    return plan
 
 
 def release_within_s(plan: Plan) -> int:
@@ -84,8 +87,16 @@ def release_within_s(plan: Plan) -> int:
     readable."""
     load = plan.load
     if not load.traits.in_transactions:
-        return RELEASE_S + load.declared.longest_delay_s
-    given = (values_of(plan).get(key, "") for key in ("transactionCheckInterval", "transactionTimeOut"))
-    round_s = sum(int(text) for text in given if text.isdecimal()) / 1000
+        return RELEASE_S + load.declared.longest_delay_s  # a fixed allowance beyond the workload's delay
     # One round may find no producer, the next one asks, and a third one notes the answer.
-    return RELEASE_S + math.ceil(3 * round_s + load.route_poll.s)
+    return RELEASE_S + math.ceil(3 * _check_back_round_s(plan) + load.route_poll.s)
+
+
+def _check_back_round_s(plan: Plan) -> float:
+    """Return how long a broker may take to ask about an open transaction: its timeout, and then the next check.
+
+    A setting that the plan leaves out counts as 0, since `RELEASE_S` allows for the default timeout.
+    """
+    broker_settings = values_of(plan)
+    times_ms = [broker_settings.get(key, "") for key in ("transactionCheckInterval", "transactionTimeOut")]
+    return sum(int(time_ms) for time_ms in times_ms if time_ms.isdecimal()) / 1000

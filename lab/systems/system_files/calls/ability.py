@@ -26,12 +26,17 @@ class FileCalls:
         brokers: Callable[[], Sequence[Node]],
         enter: Callable[[], None],
     ) -> None:
+        """Prepare the calls of a key-value ``workload`` that the user's system ``file`` defines.
+
+        ``brokers`` returns the nodes to call. ``enter`` moves the calling thread into a client host's network
+        namespace.
+        """
         self.workload = workload
         self.settings = file.workload_settings(plan)
-        self.traits = workload.traits(self.settings)
+        self.traits = workload.traits(self.settings)  # what the checks must know, such as its consistency model
         self._timeout_s = plan.load.operation_timeout.s
         self._brokers = brokers
-        self._enter = enter
+        self._enter_client_network = enter
 
     def clients(self) -> ClientsFactory:
         """Return what makes the clients of each host."""
@@ -40,7 +45,7 @@ class FileCalls:
     def connection(self, name: str) -> NodeConnection:
         """Return a new client of a broker on a client host. The caller has to close it."""
         node = next(node for node in self._nodes() if node.name == name)
-        return NodeConnection(self.workload, node, self._enter)
+        return NodeConnection(self.workload, node, self._enter_client_network)
 
     async def call(self, node: str, operation: Operation) -> Outcome:
         """Carry out one operation through a new connection to a node, and return its outcome."""

@@ -41,16 +41,40 @@ class _Pauses:
             else:
                 yield turn
 
+    def begin(self, pause: Pause, now_ns: int) -> None:
+        """Leave out the present turn, and all further ones until the pause is over."""
+        self.until_ns = now_ns + int(pause.seconds * 1e9)
+        self.turns += 1
+
+
+class _BrokerChoice:
+    """The broker that one client thread calls."""
+
+    def __init__(self, nodes: Sequence[Node], thread_number: int) -> None:
+        self._nodes = nodes
+        self._thread_number = thread_number
+        self._broker: Node | None = None
+        self._expires_ns = 0
+
+    def at(self, now_ns: int) -> Node:
+        """Return the thread's broker. It is chosen anew every `MEMBERS_NS`, since brokers may join or leave."""
+        if self._broker is None or now_ns >= self._expires_ns:
+            brokers_by_preference = present_brokers(self._nodes, self._thread_number)
+            self._broker = brokers_by_preference[0]
+            self._expires_ns = now_ns + MEMBERS_NS
+        return self._broker
+
 
 class CallClients(Clients):
     """Gives the threads to the brokers in turn. If the workload has reads, every second client of a broker only reads:
     a client that writes to an isolated node spends its time waiting, and would miss that node's stale answers."""
 
     def __init__(self, host: Host, workload: FileWorkload, nodes: Sequence[Node]) -> None:
+        """Give each client thread of a host a process, in Jepsen's sense, that makes and records its calls."""
         super().__init__(host)
         self._workload = workload
         self._nodes = nodes
-        served: set[str] = set()
+        served: set[str] = set()  # shared by all: the names of the operations that have worked at least once
         self._processes = {thread: CallProcess(self.context, thread, workload, served) for thread in self.threads}
 
     def process(self, thread: Thread) -> ClientProcess:
@@ -86,30 +110,28 @@ class CallClients(Clients):
         pauses = _Pauses()
         schedule = pauses.remaining(send_schedule(context.plan, context.seed, thread, self._overtime_ns))
         operations: Operations | None = None
-        next_node_choice_ns = 0
+        broker_choice = _BrokerChoice(self._nodes, thread.number)
         async for turn in due_operations(clocks.load, schedule, context.tally):
-            if turn.at_ns >= next_node_choice_ns:  # brokers may have been added or removed
-                node = present_brokers(self._nodes, thread.number)[0]
-                next_node_choice_ns = turn.at_ns + MEMBERS_NS
+            node = broker_choice.at(turn.at_ns)
             if operations is None:
                 operations = self._operations(process, clocks, unique_numbers)
             step = operations.next_step()
             if step is None:
                 return
             if isinstance(step, Pause):
-                pauses.until_ns = clocks.load.now() + int(step.seconds * 1e9)
-                pauses.turns += 1
+                pauses.begin(step, clocks.load.now())  # the schedule now skips the turns within it
                 continue
             reply = await process.call(node, step, intended=clocks.zero_ns + turn.at_ns, paused=pauses.turns or None)
             pauses.turns = 0
-            operations.outcome = Outcome(reply.is_ok, reply.result)
+            operations.outcome = Outcome(reply.is_ok, reply.result)  # the generator gets it at its next step
             if reply.completion.unknown:
                 operations = None
 
     def _unique_numbers(self, thread: Thread, clocks: Clocks) -> Iterator[int]:
         """Return endless numbers that no other thread gets: with 3 threads, the first one gets 1, 4, 7 and so on.
 
-        A restarted worker begins above the numbers of the killed one, which took less than one in a microsecond.
+        A restarted worker skips one number for each microsecond of the load before it joined. The killed worker cannot
+        have used that many.
         """
         thread_count = self.context.threads
         joined_us = clocks.load.joined_ns // 1000
@@ -131,25 +153,47 @@ class CallClients(Clients):
         return Operations(self._workload, logical_process)
 
 
+class _FinalReader:
+    """Makes the final reads, and remembers which have not succeeded at any node."""
+
+    def __init__(self, process: CallProcess, reads: FinalReads) -> None:
+        self._process = process
+        self._reads = reads
+        self.unread = set(range(len(reads.operations)))  # indexes of the reads that have not succeeded yet
+        self.last_error = ""
+
+    async def read_at(self, node: Node, indexes: Sequence[int]) -> bool:
+        """Make the reads with these indexes at one node. Return False if the deadline has passed."""
+        for index in indexes:
+            if self._process.context.journal.monotonic() >= self._reads.deadline_ns:
+                return False
+            has_responded = await self._read_one(node, index)
+            if not has_responded:
+                break  # a silent node must not use up the time of the others
+        return True
+
+    async def _read_one(self, node: Node, index: int) -> bool:
+        """Make one read, and note its success or its error. Return whether the node responded, even with an error."""
+        reply = await self._process.call(node, self._reads.operations[index], round_number=self._reads.round)
+        if reply.is_ok:
+            self.unread.discard(index)
+            return True
+        self.last_error = reply.completion.extras["error"]["text"]
+        return reply.is_served or reply.completion.is_refusal
+
+
 async def _read_all(process: CallProcess, nodes: Sequence[Node], reads: FinalReads) -> Unread:
-    """Make the final reads through each node, and repeat unanswered ones until the deadline. Return how many no node
-    has answered, with the last error."""
-    unread = set(range(len(reads.operations)))
-    error = ""
-    while unread and nodes:
-        wanted = sorted(unread)
+    """Make the final reads through each node, and repeat those that have failed at all nodes until the deadline.
+
+    Return how many have never succeeded, with the last error.
+    """
+    reader = _FinalReader(process, reads)
+    while reader.unread and nodes:
+        indexes = sorted(reader.unread)  # every node gets all of them, so that their results can be compared
         for node in nodes:
-            for index in wanted:
-                if process.context.journal.monotonic() >= reads.deadline_ns:
-                    return Unread(len(unread), error)
-                reply = await process.call(node, reads.operations[index], round_number=reads.round)
-                if reply.is_ok:
-                    unread.discard(index)
-                    continue
-                error = reply.completion.extras["error"]["text"]
-                has_answered = reply.is_served or reply.completion.is_refusal
-                if not has_answered:
-                    break  # a silent node must not use up the time of the others
-        if unread:
+            has_time_left = await reader.read_at(node, indexes)
+            if not has_time_left:
+                return Unread(len(reader.unread), reader.last_error)
+        if reader.unread:
             await asyncio.sleep(RETRY_PAUSE_S)
-    return Unread(len(unread), error)
+    return Unread(len(reader.unread), reader.last_error)
