@@ -17,7 +17,8 @@ from lab.programs.hosted_programs import HostedPrograms
 from lab.programs.program_service import ProgramCounts, ProgramService
 from lab.programs.program_targets import with_connected
 from lab.recording.journal import Journal
-from lab.run.fault_scheduler import FaultRecorder, FaultScheduler, make_fault
+from lab.run.fault_progress import FaultRecorder
+from lab.run.fault_scheduler import FaultScheduler, make_fault
 from lab.run.testcluster import TestCluster
 from lab.workloads.load_clock import LoadClock
 from nemesis.effects import Effect

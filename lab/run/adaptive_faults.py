@@ -28,7 +28,8 @@ from lab.generator.target_choice import Aim, AimedFault, Aiming, Step
 from lab.plans.plan import FaultStep, Nemesis, Plan
 from lab.plans.topology import Group
 from lab.recording.randomness import random_stream
-from lab.run.fault_scheduler import Course, FaultScheduler
+from lab.run.fault_progress import Course
+from lab.run.fault_scheduler import FaultScheduler
 from lab.run.node_watch import USUAL_LOG_FILES
 from lab.run.overtime import COUNT_LAG_S, LONGEST_S, needed_sends
 from lab.run.present_state import PresentState

@@ -2,22 +2,19 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, field, replace
-from pathlib import Path
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from functools import partial
 from typing import Final, NamedTuple, Protocol
 
-from checkers.facts.restarts import ROLL
 from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_tables
 from lab.generator.faults import FaultPlan, with_leader
-from lab.plans.fault_tables import ELECTION, LONGEST_HEALING, REACTIONS, SENDS, USUAL_SENDS
-from lab.recording.event import LAB, NEMESIS, encode_line
-from lab.recording.journal import Journal
+from lab.plans.fault_tables import ELECTION, REACTIONS, SENDS, USUAL_SENDS
+from lab.run.fault_progress import Course, FaultRecorder
 from lab.workloads.load_clock import LoadClock
 from nemesis import catalogue
 from nemesis.effects import Effect, Effects, Need
-from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, Record, Verified, start_value
+from nemesis.fault import CHANGES_MEMBERS, Action, Fault, FaultRun, Record, Verified
 from nemesis.roll import Roll, Surroundings
 from nemesis.world import World
 
@@ -61,90 +58,10 @@ class Service(Protocol):
 
 def restarts_nodes(effects: Effects) -> bool:
     """Tell whether the healing of a fault may start nodes again on the stores that they had."""
-    may_end = effects.has(Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.FAILS_DISK, Effect.SLOWS_DISK)
-    return may_end and not effects.has(Effect.LOSES_STORE)
-
-
-class FaultRecorder:
-    """Records each injection and each healing of a fault: two events in the journal, and a record in faults.jsonl."""
-
-    def __init__(self, journal: Journal, path: Path) -> None:
-        self._journal = journal
-        self._path = path
-        self.unproven: list[Record] = []
-        self.records: list[Record] = []
-
-    async def run_and_record(
-        self, incident: FaultRun, action: Action, notes: Mapping[str, object] | None = None
-    ) -> Record:
-        """Carry out one half of a fault, its injection or its healing, and return the record of it.
-
-        The journal gets one event before and one after it, and faults.jsonl gets the record. ``notes`` are added to the
-        record's evidence.
-        """
-        # Each fault has a process of its own in the history, because faults may overlap.
-        process = f"{NEMESIS}/{incident.id}"
-        kind = incident.fault.kind
-        begin = start_value(incident.id, action, kind, incident.fault.asked)
-        self._journal.write(process, "info", kind, begin)
-        record = await (incident.inject() if action is Action.INJECT else incident.heal())
-        record = replace(record, evidence={**record.evidence, **(notes or {})})
-        self._journal.write(process, "info", kind, record.value())
-        with self._path.open("ab") as out:
-            out.write(encode_line(record.value()) + b"\n")
-        self.records.append(record)
-        if record.verified is not Verified.TRUE and not record.skipped:
-            self.unproven.append(record)
-        return record
-
-    def roll(self, record: Record) -> None:
-        """Record the outcome of a rolling restart as an event of the lab. Only its single restarts count as faults."""
-        head = {"id": record.id, "kind": record.kind, "asked": record.asked}
-        outcome = {"verified": record.verified.value, "skipped": record.skipped}
-        self._journal.write(LAB, "info", ROLL, {**head, **outcome, **record.evidence})
-
-
-@dataclass(slots=True)
-class Stage:
-    """A point in the progress of a fault for which others may wait, with its time on the load's clock."""
-
-    reached: asyncio.Event = field(default_factory=asyncio.Event)
-    at_ns: int = 0
-
-    def reach(self, at_ns: int) -> None:
-        """Note that the fault has reached this stage at ``at_ns``, and wake the waiters. Only the first call counts."""
-        if not self.reached.is_set():
-            self.at_ns = at_ns
-            self.reached.set()
-
-    async def then(self, delay_ns: int, load_clock: LoadClock) -> bool:
-        """Wait until ``delay_ns`` after the fault has reached this stage; return False if the load has stopped."""
-        await self.reached.wait()
-        return await load_clock.wait_until_unless_stopped(self.at_ns + delay_ns)
-
-
-@dataclass(slots=True)
-class Course:
-    """How far one fault of the plan has come."""
-
-    is_postponed: bool = False  # it was due, and had to wait for a late healing
-    is_abandoned: bool = False  # it is a roll that has stopped, or was to come after one
-    unblocked: Stage = field(default_factory=Stage)  # its time has come, and no earlier fault holds it back
-    begun: Stage = field(default_factory=Stage)
-    healing: Stage = field(default_factory=Stage)
-    over: Stage = field(default_factory=Stage)
-
-    async def await_healing(self) -> None:
-        """Wait until the fault is over, or its healing has lasted for `LONGEST_HEALING`."""
-        await self.healing.reached.wait()
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LONGEST_HEALING.s):
-                await self.over.reached.wait()
-
-    def end(self, at_ns: int) -> None:
-        """Mark all stages of this fault as reached, so that no other fault waits for it any longer."""
-        for stage in (self.unblocked, self.begun, self.healing, self.over):
-            stage.reach(at_ns)
+    # A node may exit by itself when its disk fails or hangs.
+    ways_to_end = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS, Effect.FAILS_DISK, Effect.SLOWS_DISK)
+    may_end_nodes = any(effects.has(effect) for effect in ways_to_end)
+    return may_end_nodes and not effects.has(Effect.LOSES_STORE)
 
 
 class _EpisodeLeader(NamedTuple):
@@ -152,6 +69,14 @@ class _EpisodeLeader(NamedTuple):
 
     planned: str = ""
     actual: str = ""
+
+
+class _Injection(NamedTuple):
+    """What is known of a fault once it is injected."""
+
+    record: Record
+    at_ns: int  # on the load's clock
+    leaders_before: frozenset[tuple[str, str]]  # pairs of a group and its leader
 
 
 class FaultScheduler:
@@ -171,6 +96,12 @@ class FaultScheduler:
         service: Service | None = None,
         may_begin: Callable[[FaultPlan], Awaitable[bool]] | None = None,
     ) -> None:
+        """Prepare to inject the planned ``faults`` into the cluster (``world``). All hooks are optional.
+
+        ``may_begin`` can veto a due fault, ``service`` waits for the cluster's state, ``make`` builds a fault from its
+        plan, and ``say`` prints a line. ``after_healing`` is called when a fault is over, and ``after_permanent`` after
+        one that is never healed.
+        """
         self._may_begin = may_begin
         self._faults = faults
         self._service = service
@@ -181,7 +112,7 @@ class FaultScheduler:
         self._after_healing = after_healing
         self._print_line: Callable[[str], None] = lambda line: None if say is None else say(visible_line(line))
         self._open: list[FaultRun] = []
-        self._open_roll_steps: list[FaultRun] = []  # of rolls, which heal them by themselves
+        self._open_roll_steps: list[FaultRun] = []  # nodes that a rolling restart has stopped and will start again
         self._is_stopped: Callable[[], bool] = lambda: False
         self._progress_by_id = {fault.id: Course() for fault in faults}
         self._episode_leader = _EpisodeLeader()
@@ -252,26 +183,31 @@ class FaultScheduler:
         A rolling restart returns only at its end, and calls ``on_step`` whenever it has stopped a node.
         """
         if not fault.effects.has(Effect.STOPS_LOAD):
-            self.has_begun = True
+            self.has_begun = True  # a mere pause of the load does not count as a fault
         fault_run = FaultRun(fault.id, self._make(fault), self._world)
         if isinstance(fault_run.fault, Roll):
             return await self._roll(fault_run, fault_run.fault, notes, on_step)
+        record = await self._inject_and_print(fault_run, notes, title=f"{fault.id} {fault.spec}")
+        if fault_run.fault.permanent and not record.skipped:
+            await self._finish_permanent_fault(record)
+        return record
+
+    async def _inject_and_print(self, fault_run: FaultRun, notes: Mapping[str, object] | None, *, title: str) -> Record:
+        """Inject a fault and print the result. It stays open for a later healing, unless it is permanent or skipped."""
         if not fault_run.fault.permanent:
             self._open.append(fault_run)
-        begin_ns = self._world.now_ns()  # the beginning of the fault in reports; its proof takes longer
+        begin_ns = self._world.now_ns()
         record = await self._recorder.run_and_record(fault_run, Action.INJECT, notes)
         if record.skipped:
             self._open = [other for other in self._open if other is not fault_run]
-            self._print_line(
-                f"{fault.id} {fault.spec} at {begin_ns / 1e9:.1f} s: skipped ({record.evidence['reason']})"
-            )
-            return record
-        self._print_line(f"{fault.id} {fault.spec} at {begin_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
-        if fault_run.fault.permanent:
-            self._note_healing(record)
-            if self._after_permanent is not None:
-                await self._after_permanent(record)
+        self._print_line(f"{title} at {begin_ns / 1e9:.1f} s: {_injection_text(record)}")
         return record
+
+    async def _finish_permanent_fault(self, record: Record) -> None:
+        """Call the hooks for the end of a fault. One that is never healed is over as soon as it is injected."""
+        self._note_healing(record)
+        if self._after_permanent is not None:
+            await self._after_permanent(record)
 
     async def _roll(
         self, fault_run: FaultRun, roll: Roll, notes: Mapping[str, object] | None, on_step: Callable[[Record], object]
@@ -281,30 +217,39 @@ class FaultScheduler:
         Each restart is recorded as a fault of its own, the first one with the ``notes``. ``on_step`` is called whenever
         a node was stopped.
         """
-        pending_notes = notes
-
-        async def run_step(step: FaultRun, action: Action) -> Record:
-            """Stop (inject) or start (heal) a node of the rolling restart; print and return the record."""
-            nonlocal pending_notes
-            title = f"{step.id} {step.fault.kind}:{step.fault.asked}"
-            if action is Action.INJECT:
-                self._open_roll_steps.append(step)
-                step_notes = pending_notes
-                pending_notes = None  # only the first restart gets them
-                record = await self._recorder.run_and_record(step, action, step_notes)
-                on_step(record)
-            else:
-                record = await self._recorder.run_and_record(step, action)
-                self._open_roll_steps.remove(step)
-                self._note_healing(record)
-            self._print_line(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
-            return record
-
-        roll.surroundings = Surroundings(run_step, self._has_open_faults, lambda: self._is_stopped())
+        roll.surroundings = Surroundings(
+            run_and_record=partial(self._run_roll_step, unused_notes=iter([notes]), on_stop=on_step),
+            has_other_faults=self._has_open_faults,
+            is_stopped=lambda: self._is_stopped(),  # looked up late, since `while_loaded` replaces it
+        )
         record = await fault_run.inject()
         self._recorder.roll(record)
         if record.verified is not Verified.TRUE:
             self._print_line(f"{fault_run.id} {roll.kind}:{roll.asked} stops: {record.evidence.get('reason')}")
+        return record
+
+    async def _run_roll_step(
+        self,
+        step: FaultRun,
+        action: Action,
+        *,
+        unused_notes: Iterator[Mapping[str, object] | None],
+        on_stop: Callable[[Record], object],
+    ) -> Record:
+        """Stop (inject) or start (heal) one node of a rolling restart; print and return the record.
+
+        The record of a stop gets the next of the ``unused_notes``, if any are left.
+        """
+        title = f"{step.id} {step.fault.kind}:{step.fault.asked}"
+        if action is Action.INJECT:
+            self._open_roll_steps.append(step)
+            record = await self._recorder.run_and_record(step, action, next(unused_notes, None))
+            on_stop(record)
+        else:
+            record = await self._recorder.run_and_record(step, action)
+            self._open_roll_steps.remove(step)
+            self._note_healing(record)
+        self._print_line(f"{title} at {record.t_done_ns / 1e9:.1f} s: {record.done} ({_proof_text(record)})")
         return record
 
     async def heal_now(self, fault_id: str, notes: Mapping[str, object] | None = None) -> Record | None:
@@ -357,15 +302,24 @@ class FaultScheduler:
         Return False if it must be left out, because the load has stopped or its predecessor was abandoned.
         """
         if fault.after:
-            predecessor = self._progress_by_id[fault.after]
-            await predecessor.over.reached.wait()
-            self._progress_by_id[fault.id].is_abandoned = predecessor.is_abandoned
-            if predecessor.is_abandoned:
-                return False
-            return await predecessor.over.then(fault.delay_ns, load_clock)
+            return await self._await_predecessor(fault, load_clock)
         if fault.during:
-            return await self._progress_by_id[fault.during].begun.then(fault.delay_ns, load_clock)
+            enclosing_fault = self._progress_by_id[fault.during]
+            await enclosing_fault.begun.reached.wait()
+            return await load_clock.wait_until_unless_stopped(enclosing_fault.begun.at_ns + fault.delay_ns)
         return await load_clock.wait_until_unless_stopped(zero_ns + fault.at_ns)
+
+    async def _await_predecessor(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
+        """Wait until the fault named by ``fault.after`` is over, plus the planned delay; False if the load stops.
+
+        If that predecessor was abandoned, abandon this fault too, and return False.
+        """
+        predecessor = self._progress_by_id[fault.after]
+        await predecessor.over.reached.wait()
+        self._progress_by_id[fault.id].is_abandoned = predecessor.is_abandoned
+        if predecessor.is_abandoned:
+            return False
+        return await load_clock.wait_until_unless_stopped(predecessor.over.at_ns + fault.delay_ns)
 
     async def _await_blocking_faults(self, fault: FaultPlan, load_clock: LoadClock) -> bool:
         """Postpone a fault until the late faults that block it are over; return False if the load has stopped.
@@ -395,121 +349,147 @@ class FaultScheduler:
 
     def _blocking_faults(self, fault: FaultPlan) -> list[Course]:
         """Return the progress of the unfinished faults that must be over before this one may begin."""
-        blocking = []
-        for earlier in self._faults:
-            progress = self._progress_by_id[earlier.id]
-            if progress.over.reached.is_set():
-                continue
-            needs_outcome = progress.unblocked.reached.is_set() and _needs_outcome_of(fault, earlier)
-            if needs_outcome or _needs_healing_of(fault, earlier, has_begun=progress.begun.reached.is_set()):
-                blocking.append(progress)
-        return blocking
+        return [self._progress_by_id[other.id] for other in self._faults if self._must_wait_for(fault, other)]
+
+    def _must_wait_for(self, fault: FaultPlan, other: FaultPlan) -> bool:
+        """Return whether ``other`` is unfinished, and ``fault`` depends on its change of members or on its healing."""
+        progress = self._progress_by_id[other.id]
+        if progress.over.reached.is_set():
+            return False
+        is_under_way = progress.unblocked.reached.is_set()
+        if is_under_way and _needs_member_change_of(fault, other):
+            return True
+        return _needs_healing_of(fault, other, is_earlier_injected=progress.begun.reached.is_set())
 
     async def _await_cluster(self, fault: FaultPlan, load_clock: LoadClock) -> Mapping[str, object]:
-        """Wait until the cluster has recovered or serves, if the fault asks for that; return what was seen.
-
-        An episode is a series of faults that was written for a certain leader. Its first fault looks up the actual
-        leader. If the cluster does not recover for an episode, all later faults are left out.
-        """
-        service = self._service
-        notes: dict[str, object] = {}
-        if service is None or self._has_given_up:
-            return notes
+        """Wait until the cluster has recovered or serves, if the fault asks for that; return each wait's result."""
+        if self._service is None or self._has_given_up:
+            return {}
+        results: dict[str, object] = {}
         if fault.await_recovery:
-            notes["recovered"] = await service.recovery(load_clock)
-            is_in_episode = bool(fault.episode_leader or self._episode_leader.planned)
-            if is_in_episode and not notes["recovered"]:
-                self._has_given_up = True
-                self._print_line(f"{fault.id} and all later faults are left out, since the cluster has not recovered")
-                return notes
+            results["recovered"] = await self._service.recovery(load_clock)
+            if not results["recovered"] and self._is_in_episode(fault):
+                self._give_up_from(fault)
+                return results
         if fault.await_service_ns is not None:
-            is_first = not self._has_open_faults()
-            notes["service"] = await service.before_fault(load_clock, fault.await_service_ns, is_first=is_first)
+            is_only_fault = not self._has_open_faults()
+            results["service"] = await self._service.before_fault(
+                load_clock, fault.await_service_ns, is_first=is_only_fault
+            )
+        self._note_episode_leader(fault, self._service)
+        return results
+
+    def _is_in_episode(self, fault: FaultPlan) -> bool:
+        """Return whether a fault begins or continues an episode: a series of faults written for a certain leader."""
+        return bool(fault.episode_leader or self._episode_leader.planned)
+
+    def _give_up_from(self, fault: FaultPlan) -> None:
+        """Leave out this fault and all later ones, and print why."""
+        self._has_given_up = True
+        self._print_line(f"{fault.id} and all later faults are left out, since the cluster has not recovered")
+
+    def _note_episode_leader(self, fault: FaultPlan, service: Service) -> None:
+        """If a fault begins a series that assumes a certain leader, remember which node really leads that group."""
         if fault.episode_leader:
             actual_leader = service.leader_beside(fault.episode_leader)
-            self._episode_leader = _EpisodeLeader(fault.episode_leader, actual_leader)
-        return notes
+            self._episode_leader = _EpisodeLeader(planned=fault.episode_leader, actual=actual_leader)
 
     async def _inject_and_heal(self, fault: FaultPlan, load_clock: LoadClock) -> None:
         """Wait until the cluster is ready for a fault, inject it, and heal it when its end is due."""
-        service = self._service
-        notes = await self._await_cluster(fault, load_clock)
-        has_waited = bool(notes)
-        if self._has_given_up or (has_waited and load_clock.stopped.is_set()):
+        wait_results = await self._await_cluster(fault, load_clock)
+        was_stopped_while_waiting = bool(wait_results) and load_clock.stopped.is_set()
+        if self._has_given_up or was_stopped_while_waiting:
             return
         # If another node leads than the plan assumes, the two swap their names in the fault.
         (fault,) = with_leader((fault,), self._episode_leader.planned, self._episode_leader.actual)
-        leaders_before = service.leaders() if service is not None and fault.until else frozenset()
+        injection = await self._inject_planned(fault, wait_results, load_clock)
+        self._note_injection(fault, injection, load_clock)
+        is_active = fault.id in self.open
+        if is_active and fault.has_end:
+            await self._heal_when_due(fault, injection, load_clock)
+
+    async def _inject_planned(self, fault: FaultPlan, notes: Mapping[str, object], load_clock: LoadClock) -> _Injection:
+        """Inject a fault. If a condition ends it (`until`), first note the leaders, so that a failover can be seen."""
+        leaders_before = self._service.leaders() if self._service is not None and fault.until else frozenset()
+        begun = self._progress_by_id[fault.id].begun
+        # A rolling restart counts as begun from its first step on.
+        record = await self.inject_now(fault, notes, on_step=lambda step: begun.reach(self.done_ns(step, load_clock)))
+        return _Injection(record, at_ns=self.done_ns(record, load_clock), leaders_before=leaders_before)
+
+    def _note_injection(self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock) -> None:
+        """Mark a fault as begun, for the faults that wait for it. Mark a failed restart as abandoned, too."""
         progress = self._progress_by_id[fault.id]
-        record = await self.inject_now(fault, notes, lambda step: progress.begun.reach(self.done_ns(step, load_clock)))
-        injected_ns = self.done_ns(record, load_clock)
-        # After a slow proof, the steps of an episode would otherwise all be due at once.
+        # In a series of faults (episode), delays count from now. After a slow proof, all would else be due at once.
         is_in_episode = bool(self._episode_leader.planned)
-        progress.begun.reach(load_clock.now() if is_in_episode else injected_ns)
-        has_failed = not record.skipped and record.verified is not Verified.TRUE
+        progress.begun.reach(load_clock.now() if is_in_episode else injection.at_ns)
+        has_failed = not injection.record.skipped and injection.record.verified is not Verified.TRUE
         progress.is_abandoned = fault.effects.has(Effect.RESTARTS_PROCESS) and has_failed
-        if fault.id in self.open and fault.has_end:
-            await self._heal_when_due(fault, record, leaders_before, injected_ns, load_clock)
 
-    async def _heal_when_due(
-        self,
-        fault: FaultPlan,
-        record: Record,
-        leaders: frozenset[tuple[str, str]],
-        since_ns: int,
-        load_clock: LoadClock,
-    ) -> None:
-        """Wait for the end of an injected fault and heal it, unless the load stops first.
+    async def _heal_when_due(self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock) -> None:
+        """Wait for the end of an injected fault and heal it, unless the load stops first."""
+        deadline_ns = await self._await_outlasted_faults(fault, injection, load_clock)
+        notes = await self._await_end(fault, injection, deadline_ns, load_clock)
+        if load_clock.stopped.is_set():
+            return
+        self._progress_by_id[fault.id].healing.reach(load_clock.now())  # wakes the faults that wait for this healing
+        await self.heal_now(fault.id, notes)
+        has_only_paused_load = fault.effects.has(Effect.STOPS_LOAD)
+        if self._service is not None and not has_only_paused_load:
+            await self._service.after_fault(injection.record)
 
-        Its duration counts from ``since_ns``, or from the healing of the faults that it must outlast. ``record`` is
-        that of its injection, and ``leaders`` has each (group, leader) from before it.
+    async def _await_outlasted_faults(
+        self, fault: FaultPlan, injection: _Injection, load_clock: LoadClock
+    ) -> int | None:
+        """Wait for the healing of the faults that this one must outlast. Return its own deadline, if it has one.
+
+        Its whole planned duration counts from that healing, or else from its injection, however late that was.
         """
-        service = self._service
-        progress = self._progress_by_id[fault.id]
         for other_id in fault.outlasts:
             await self._progress_by_id[other_id].await_healing()
-            since_ns = load_clock.now()
-        # A fault that had to wait for its condition lasts as long as planned, too; a shorter one would show nothing.
-        end_ns = None if fault.heal_ns is None else since_ns + fault.heal_ns - fault.at_ns
-        notes = await self._await_end(fault, record, leaders, end_ns, load_clock)
-        if not load_clock.stopped.is_set():
-            progress.healing.reach(load_clock.now())
-            await self.heal_now(fault.id, notes)
-            if service is not None and not fault.effects.has(Effect.STOPS_LOAD):
-                await service.after_fault(record)
+        if fault.heal_ns is None:
+            return None
+        planned_duration_ns = fault.heal_ns - fault.at_ns
+        start_ns = load_clock.now() if fault.outlasts else injection.at_ns
+        return start_ns + planned_duration_ns
 
     async def _await_end(
-        self,
-        fault: FaultPlan,
-        record: Record,
-        leaders: frozenset[tuple[str, str]],
-        end_ns: int | None,
-        load_clock: LoadClock,
+        self, fault: FaultPlan, injection: _Injection, deadline_ns: int | None, load_clock: LoadClock
     ) -> Mapping[str, object] | None:
-        """Wait until a fault is to be healed, at the latest until ``end_ns``; return the notes for its healing.
+        """Wait for a fault's deadline, or for what its `until` names: another fault, or a reaction of the cluster.
 
-        The fault's `until` is the id of another fault that must begin, or a reaction of the cluster such as an
-        election. ``record`` is that of the injection, and ``leaders`` has each (group, leader) from before it.
+        Return the reaction that was seen, if one was awaited.
         """
         ends_at_other_fault = bool(fault.until) and fault.until not in REACTIONS
         if ends_at_other_fault:
-            timeout_s = None if end_ns is None else (end_ns - load_clock.now()) / 1e9
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(timeout_s):
-                    await self._progress_by_id[fault.until].begun.reached.wait()
-            return None
-        if end_ns is None:  # it has only outlasted other faults
-            return None
-        if fault.until in (ELECTION, SENDS) and self._service is not None:
-            sends = (fault.sends or USUAL_SENDS) if fault.until == SENDS else 0
-            return {"reaction": await self._service.takeover(load_clock, sends, record, leaders, end_ns)}
-        if fault.until and self._service is not None:
-            return {"reaction": await self._service.reaction(load_clock, fault.until, record, leaders, end_ns)}
-        await load_clock.wait_until_unless_stopped(end_ns)
+            await self._await_beginning_of(fault.until, deadline_ns, load_clock)
+        elif deadline_ns is not None:
+            if fault.until and self._service is not None:
+                return {"reaction": await _await_reaction(self._service, fault, injection, deadline_ns, load_clock)}
+            await load_clock.wait_until_unless_stopped(deadline_ns)
         return None
 
+    async def _await_beginning_of(self, fault_id: str, deadline_ns: int | None, load_clock: LoadClock) -> None:
+        """Wait until the fault with this id has begun, at most until the deadline if there is one."""
+        timeout_s = None if deadline_ns is None else (deadline_ns - load_clock.now()) / 1e9
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s):
+                await self._progress_by_id[fault_id].begun.reached.wait()
 
-def _needs_outcome_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
+
+async def _await_reaction(
+    service: Service, fault: FaultPlan, injection: _Injection, deadline_ns: int, clock: LoadClock
+) -> Mapping[str, object]:
+    """Wait for the cluster's reaction that ``fault.until`` names, and return what was seen.
+
+    `ELECTION` waits for a new leader to take over, and `SENDS` for some acknowledged sends after that.
+    """
+    if fault.until not in (ELECTION, SENDS):
+        return await service.reaction(clock, fault.until, injection.record, injection.leaders_before, deadline_ns)
+    awaited_sends = (fault.sends or USUAL_SENDS) if fault.until == SENDS else 0
+    return await service.takeover(clock, awaited_sends, injection.record, injection.leaders_before, deadline_ns)
+
+
+def _needs_member_change_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
     """Return whether ``fault`` removes a member or a group, and so must wait for ``earlier``, a permanent change of
     members that may stay half done. Faults planned less than `OVERLAP_NS` apart are meant to overlap."""
     removes = fault.effects.has(Effect.REMOVES_MEMBER, Effect.REMOVES_GROUP)
@@ -517,18 +497,20 @@ def _needs_outcome_of(fault: FaultPlan, earlier: FaultPlan) -> bool:
     return removes and is_lasting_change and earlier.at_ns + OVERLAP_NS <= fault.at_ns
 
 
-def _needs_healing_of(fault: FaultPlan, earlier: FaultPlan, *, has_begun: bool) -> bool:
-    """Return whether ``fault`` must wait for the late healing of ``earlier``, which was planned to be over by then.
-
-    It must if ``earlier`` changes the members, or if it was injected (``has_begun``) and has stopped nodes while
-    ``fault`` needs a running target.
-    """
-    is_healed_before = earlier.heal_ns is not None and earlier.at_ns < earlier.heal_ns <= fault.at_ns
-    if earlier.outlasts or not is_healed_before:  # a fault that outlasts others has no fixed end
+def _needs_healing_of(fault: FaultPlan, earlier: FaultPlan, *, is_earlier_injected: bool) -> bool:
+    """Return whether ``fault`` must wait for the overdue healing of ``earlier``: because that one changes the members,
+    or may have stopped a node that ``fault`` needs."""
+    if not _is_planned_to_end_by(earlier, fault.at_ns):  # the plan lets them overlap
         return False
-    has_stopped_nodes = restarts_nodes(earlier.effects) and has_begun
-    changes_members = earlier.effects.has(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
-    return changes_members or (has_stopped_nodes and fault.effects.has(Need.RUNNING_TARGET))
+    if earlier.effects.has(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER):
+        return True
+    may_nodes_be_down = is_earlier_injected and restarts_nodes(earlier.effects)  # until its healing restarts them
+    return may_nodes_be_down and fault.effects.has(Need.RUNNING_TARGET)
+
+
+def _is_planned_to_end_by(fault: FaultPlan, time_ns: int) -> bool:
+    """Return whether the plan heals a fault by this time. One that must outlast other faults has no fixed end."""
+    return not fault.outlasts and fault.heal_ns is not None and fault.at_ns < fault.heal_ns <= time_ns
 
 
 def make_fault(fault: FaultPlan) -> Fault:
@@ -539,6 +521,13 @@ def make_fault(fault: FaultPlan) -> Fault:
 def _spec_text(fault: Fault) -> str:
     """Return a fault as plans write it, such as ``kill:leader``."""
     return f"{fault.kind}:{fault.asked}" if fault.asked else fault.kind
+
+
+def _injection_text(record: Record) -> str:
+    """Return for the screen what an injection did and whether that is proven, or why it was skipped."""
+    if record.skipped:
+        return f"skipped ({record.evidence['reason']})"
+    return f"{record.done} ({_proof_text(record)})"
 
 
 def _proof_text(record: Record) -> str:

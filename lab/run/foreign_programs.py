@@ -19,39 +19,60 @@ def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
     Without ``watched`` (for a cluster that is only started), monitoring and client are left out, since they will not
     run.
     """
-    return [visible_line(sentence) for sentence in _sentences(plan, watched=watched)]
+    return [visible_line(sentence) for sentence in _sentences(plan, is_full_run=watched)]
 
 
 def render_before_batch(plan: Plan) -> list[str]:
     """Return sentences about the programs, ports and compose services that a plan brings along. A batch prints them
     once, since nobody sees the output of its runs. Raises PlanError and SetupError."""
-    about_services = check_plan(plan).about_services if tested_product(plan).survey is not None else ()
-    return [*render_foreign_programs(plan), *about_services]
+    is_compose_file = tested_product(plan).survey is not None
+    # Only the check of the plan reads a compose file's services.
+    service_sentences = check_plan(plan).about_services if is_compose_file else ()
+    return [*render_foreign_programs(plan), *service_sentences]
 
 
-def _sentences(plan: Plan, *, watched: bool) -> Iterator[str]:
+def _sentences(plan: Plan, *, is_full_run: bool) -> Iterator[str]:
     """Yield a sentence for each command, file of code and open port that a plan brings along.
 
-    Passwords are masked, unless the mask could hide a shell command. Monitoring and client count only if the cluster is
-    ``watched``, as in a run.
+    Only a full run has monitoring and clients; a cluster that is merely started has none.
+    """
+    if is_full_run:
+        yield from _monitor_sentences(plan)
+    yield from _step_sentences(plan)
+    if is_full_run and plan.monitor.webhook:
+        yield f"the plan accepts alerts from other machines at {plan.monitor.webhook}"
+    for program in tested_product(plan).foreign_programs(plan):
+        yield f"the plan runs {program}"
+    yield from _load_sentences(plan, starts_clients=is_full_run)
+
+
+def _monitor_sentences(plan: Plan) -> Iterator[str]:
+    """Yield a sentence about the plan's monitoring command, unless it has none or uses the lab's built-in one.
+
+    Passwords are masked, unless the mask could hide a shell command.
     """
     monitor = plan.monitor
-    load = plan.load
-    if watched and monitor.command not in ("", OWN_MONITOR):
+    if monitor.command not in ("", OWN_MONITOR):
         frequency = "once, and it stays" if monitor.stays else f"every {monitor.every}"
         command_text = monitor.command if _has_inner_command(monitor.command) else masked_text(monitor.command)
         yield f"the plan runs a command of its own, {frequency}: {command_text}"
+
+
+def _step_sentences(plan: Plan) -> Iterator[str]:
+    """Yield a sentence for each step that runs a command. Passwords are masked, unless that could hide shell code."""
     for step in plan.fault:
         if step.run is not None:
-            hides_code = any(_has_inner_command(argument) for argument in step.run)
-            command_text = shlex.join(step.run if hides_code else masked_program_arguments(step.run))
+            has_shell_code = any(_has_inner_command(argument) for argument in step.run)
+            command_text = shlex.join(step.run if has_shell_code else masked_program_arguments(step.run))
             yield f"the plan runs a command of its own, as a step: {command_text}"
-    if watched and monitor.webhook:
-        yield f"the plan accepts alerts from other machines at {monitor.webhook}"
-    yield from (f"the plan runs {program}" for program in tested_product(plan).foreign_programs(plan))
+
+
+def _load_sentences(plan: Plan, *, starts_clients: bool) -> Iterator[str]:
+    """Yield a sentence for the user's workload file, and one for a Java client that comes from a folder."""
+    load = plan.load
     if load.has_workload_file:
         yield f"the plan runs the code in the workload file {load.workload}"
-    if watched and load.client == "java" and load.client_version and names_folder(load.client_version):
+    if starts_clients and load.client == "java" and load.client_version and names_folder(load.client_version):
         yield f"the plan runs the client in the folder {load.client_version}"
 
 

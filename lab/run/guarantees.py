@@ -11,17 +11,21 @@ class SendGuarantees:
     """Calls ``on_change`` before a guarantee gets weaker, so that no answer is recorded as stronger than it is."""
 
     def __init__(self, system: System) -> None:
+        """Begin with the system's full guarantees. A group gets a maximum of copies only when it loses members.
+
+        Set ``on_change`` to be told the new guarantees, by broker address.
+        """
         self._system = system
-        self._copies_at_most: dict[str, int] = {}
+        self._max_copies_by_group: dict[str, int] = {}
         self.on_change: Callable[[Mapping[str, Guarantee]], None] | None = None
 
     def by_address(self) -> dict[str, Guarantee]:
         """Return what each broker guarantees before it acknowledges, by its address."""
-        return self._system.guarantees(self._copies_at_most)
+        return self._system.guarantees(self._max_copies_by_group)
 
     def weaken(self, group: Group, copies: int) -> None:
         """Record that this group has lost members, and guarantees at most so many copies from now on."""
-        self._copies_at_most[group.name] = min(copies, self._copies_at_most.get(group.name, copies))
+        self._max_copies_by_group[group.name] = min(copies, self._max_copies_by_group.get(group.name, copies))
         self.changed()
 
     def changed(self) -> None:

@@ -23,37 +23,49 @@ class HeldMessages:
         within_s: float,
         note: Callable[[str, dict[str, object]], None],
     ) -> None:
-        self._ask = ask
-        self._within_s = within_s
-        self._note = note
-        self._last_healthy: dict[str, float] = {}
-        self._holding_since: dict[str, float] = {}
+        """``ask`` describes the delayed or uncommitted messages that a leader still holds back, given its status.
+
+        A healthy leader must publish them ``within_s`` seconds. ``note`` records an event in the history.
+        """
+        self._describe_held_messages = ask
+        self._release_limit_s = within_s
+        self._record_event = note
+        self._last_healthy_by_group: dict[str, float] = {}
+        self._healthy_since_by_group: dict[str, float] = {}
 
     async def reasons(self, group: str, views: Views, others: Sequence[str], now: float) -> tuple[str, ...]:
-        """Return a description of the delayed or uncommitted messages that a group's leaders have not yet published.
-
-        Also track since when these are the only reason why the group is not ready. ``others`` are its other reasons;
-        they reset that time only if they last longer than `REPLICATION_S`.
-        """
+        """Describe the delayed or uncommitted messages that a group's leaders have not yet published, and update the
+        group's timer for their release. ``others`` are the other reasons why the group is not ready."""
         held: list[str] = []
         for view in views.values():
             if view.leads:
-                held += await self._ask(view)
-        if held and not others:
-            self._holding_since.setdefault(group, now)
-            self._last_healthy[group] = now
-        elif not held or now - self._last_healthy.get(group, now) > REPLICATION_S:
-            self._holding_since.pop(group, None)
+                held += await self._describe_held_messages(view)
+        if held:
+            self._track_health(group, now, is_healthy=not others)
+        else:
+            self._healthy_since_by_group.pop(group, None)
         return tuple(held)
 
+    def _track_health(self, group: str, now: float, *, is_healthy: bool) -> None:
+        """Track since when a group is healthy. Interruptions of up to `REPLICATION_S` are ignored."""
+        if is_healthy:
+            self._healthy_since_by_group.setdefault(group, now)
+            self._last_healthy_by_group[group] = now
+            return
+        unhealthy_s = now - self._last_healthy_by_group.get(group, now)
+        if unhealthy_s > REPLICATION_S:
+            self._healthy_since_by_group.pop(group, None)
+
     def may_release(self, deadline: float, now: float) -> bool:
-        """Return whether to keep waiting for delayed or uncommitted messages: some group became healthy before the
-        deadline, and its time to publish them is not over."""
-        return any(since <= deadline and now < since + self._within_s for since in self._holding_since.values())
+        """Return whether some group may yet release its delayed or uncommitted messages: it became healthy by the
+        ``deadline``, and its time limit for the release is not over."""
+        return any(
+            since <= deadline and now < since + self._release_limit_s for since in self._healthy_since_by_group.values()
+        )
 
     def record_overdue(self, now: float) -> None:
         """End a wait, and record each group that was healthy and has held messages back for too long."""
-        for group, since in self._holding_since.items():
-            if now - since >= self._within_s:
-                self._note(STILL_HELD, {"group": group, "waited_s": round(now - since, 1)})
-        self._holding_since.clear()
+        for group, since in self._healthy_since_by_group.items():
+            if now - since >= self._release_limit_s:
+                self._record_event(STILL_HELD, {"group": group, "waited_s": round(now - since, 1)})
+        self._healthy_since_by_group.clear()

@@ -70,13 +70,17 @@ class HoldingsWatch:
     def _lost_holdings(self, node: str, topic: str, before: Holdings, now: Holdings) -> Iterator[Vanished]:
         """Yield the topic, or else the consumer group, if a node had it `before` and has lost it since. A recreated
         topic counts."""
-        is_recreated = now.topic_creations > before.topic_creations
-        if before.has_topic and (is_recreated or not now.has_topic):
+        has_lost_topic = not now.has_topic or now.topic_creations > before.topic_creations
+        if before.has_topic and has_lost_topic:
             yield Vanished(node=node, missing=Missing.TOPIC, name=topic, is_recreated=now.has_topic)
-        elif before.has_group and now.has_group is False:
-            for subscription in routes_of(self._cluster.plan.load).subscriptions:
-                if subscription.topic == topic:
-                    yield Vanished(node=node, missing=Missing.GROUP, name=subscription.group)
+        elif before.has_group and now.has_group is False:  # None would mean that the node does not tell
+            for group in self._consumer_groups_of(topic):  # the node gives one answer for all of them
+                yield Vanished(node=node, missing=Missing.GROUP, name=group)
+
+    def _consumer_groups_of(self, topic: str) -> list[str]:
+        """Return the load's consumer groups that subscribe to a topic."""
+        subscriptions = routes_of(self._cluster.plan.load).subscriptions
+        return [subscription.group for subscription in subscriptions if subscription.topic == topic]
 
     async def _ask_holdings(self, node: str, topic: str) -> Holdings | None:
         """Ask a broker whether it has the topic and the consumer group; None if it does not tell, or the system

@@ -78,18 +78,26 @@ class HostCommands:
             raise LeverError(str(error)) from None
         host = self._host(command, target_node)
         with OutputPipe(OUTPUT_BYTES) as output:
-            spec = NodeSpec(
-                name=f"command@{next(self._numbers)}",
-                host=host,
-                argv=(executable, *call.argv[1:]),
-                port=0,
-                folder=self._folder,
-                env={**os.environ, **call.variables, "PATH": self.search_path()},
-                whole_env=True,
-                is_program=True,
-                output_fd=output.write_fd,
-            )
+            spec = self._process_spec(call, executable, host, output.write_fd)
             ended = await self._run_process(spec, step_id, command.timeout_s)
+        return self._masked_result(call, host, ended, output)
+
+    def _process_spec(self, call: Invocation, executable: str, host: str, output_fd: int) -> NodeSpec:
+        """Describe a command's process for the supervisor, which starts it as it starts nodes."""
+        return NodeSpec(
+            name=f"command@{next(self._numbers)}",
+            host=host,
+            argv=(executable, *call.argv[1:]),
+            port=0,  # it serves none
+            folder=self._folder,
+            env={**os.environ, **call.variables, "PATH": self.search_path()},
+            whole_env=True,  # nothing is added to `env`
+            is_program=True,  # its exit is no failure of a node
+            output_fd=output_fd,
+        )
+
+    def _masked_result(self, call: Invocation, host: str, ended: NodeExit | None, output: OutputPipe) -> CommandResult:
+        """Return a command's result with all secrets masked. ``ended`` is None if it was killed at its time limit."""
         secrets = self._secrets(call)
         return CommandResult(
             argv=tuple(masked_program_arguments(call.argv, secrets)),

@@ -169,14 +169,21 @@ def _matches(folder: Path, patterns: Sequence[LogPattern], files: Sequence[str])
     """Yield each line of a node's logs that contains a pattern, with that pattern; at most `PATTERN_LINES_MAX` lines
     for each. ``files`` are glob patterns for the logs in ``folder``."""
     match_counts: Counter[str] = Counter()
-    paths = [path for file_glob in files for path in sorted(folder.glob(file_glob))]
+    for log in _open_logs(folder, files):
+        for line in log:
+            for pattern in patterns:
+                if pattern.needle in line and match_counts[pattern.name] < PATTERN_LINES_MAX:
+                    match_counts[pattern.name] += 1
+                    # If the line begins a traceback, this reads on to its exception, and the loop skips the frames.
+                    yield pattern, _with_exception(line.strip(), following_lines=log)
+
+
+def _open_logs(folder: Path, file_globs: Sequence[str]) -> Iterator[Iterator[str]]:
+    """Open each matching file of a folder in turn, and yield it as an iterator over its lines."""
+    paths = [path for file_glob in file_globs for path in sorted(folder.glob(file_glob))]
     for path in paths:
-        with path.open(encoding="utf-8", errors="replace") as lines:
-            for line in lines:
-                for pattern in patterns:
-                    if pattern.needle in line and match_counts[pattern.name] < PATTERN_LINES_MAX:
-                        match_counts[pattern.name] += 1
-                        yield pattern, _with_exception(line.strip(), lines)
+        with path.open(encoding="utf-8", errors="replace") as log:
+            yield log
 
 
 def _with_exception(line: str, following_lines: Iterator[str]) -> str:

@@ -20,19 +20,29 @@ class _File(NamedTuple):
 
 
 def left_files(store: Path, near: str = "") -> tuple[tuple[str, int], ...]:
-    """Return the path and the size of a few files in a crashed node's store, in the order of their paths.
+    """Return the path and the size of a few files in a crashed node's store, sorted by path.
 
-    With ``near``, the path in the store of an operation's file, they are its neighbours by name in the same folder.
-    Otherwise, and if that folder has no file, they are those that were changed last.
+    These are the neighbours of the file ``near``, if there are any, or else the newest files.
     """
-    neighbours = sorted(_files_below(store, PurePath(near).parent, is_deep=False)) if near else []
-    if neighbours:
-        near_index = sum(file.path < near for file in neighbours)
-        first_index = max(0, min(near_index - FILES_KEPT // 2, len(neighbours) - FILES_KEPT))
-        kept = neighbours[first_index : first_index + FILES_KEPT]
-    else:
-        kept = sorted(_files_below(store, PurePath(), is_deep=True), key=lambda file: file.changed_ns)[-FILES_KEPT:]
-    return tuple(sorted((file.path, file.size) for file in kept))
+    neighbours = _neighbours_by_name(store, near) if near else []
+    files = neighbours or _newest_files(store)
+    return tuple(sorted((file.path, file.size) for file in files))
+
+
+def _neighbours_by_name(store: Path, path: str) -> list[_File]:
+    """Return up to `FILES_KEPT` files from the sorted listing of a path's folder, centred on that path if possible."""
+    listing = sorted(_files_below(store, PurePath(path).parent, is_deep=False))
+    files_before = sum(file.path < path for file in listing)
+    centred_start = files_before - FILES_KEPT // 2
+    latest_start = len(listing) - FILES_KEPT
+    start = max(0, min(centred_start, latest_start))
+    return listing[start : start + FILES_KEPT]
+
+
+def _newest_files(store: Path) -> list[_File]:
+    """Return the `FILES_KEPT` files of a store that were changed last."""
+    files = _files_below(store, PurePath(), is_deep=True)
+    return sorted(files, key=lambda file: file.changed_ns)[-FILES_KEPT:]
 
 
 def _files_below(store: Path, folder: PurePath, *, is_deep: bool) -> Iterator[_File]:

@@ -9,8 +9,6 @@ from lab.run.testcluster import TestCluster
 from lab.systems.interface.contract import Views
 from nemesis import world
 
-_CONDITION_BY_ANSWER: Final = {True: Condition.UP, False: Condition.SILENT, None: Condition.RUNNING}
-"""By whether the node has answered its newest question."""
 _CONDITION_OF_STOPPED: Final = {
     world.NodeState.PAUSED: Condition.PAUSED,
     world.NodeState.DEAD: Condition.DOWN,
@@ -21,12 +19,23 @@ _CONDITION_OF_STOPPED: Final = {
 def live_table(cluster: TestCluster) -> list[str]:
     """Return the lines of a table with the condition, the role, the log end and the isolation of each node."""
     started = [node for node in cluster.topology.nodes if cluster.supervisor.state(node) is not world.NodeState.ABSENT]
-    state = ClusterState({node: _node_state(cluster, node) for node in started}, Links(cuts_between_living(cluster)))
-    reported_ends = {node: log_end(cluster.roles.last.get(node, {})) for node in started}
-    ends = {node: end for node, end in reported_ends.items() if end is not None}
-    terms = cluster.system.declaration.words
-    table_terms = Words(leader=terms.leader, follower=terms.follower, term=terms.term, queue=terms.queue)
-    return node_table(state, ends, cluster.topology.clients, table_terms)
+    node_states = {node: NodeState(_condition(cluster, node), _reported_roles(cluster, node)) for node in started}
+    links = Links(cuts_between_living(cluster))
+    log_ends = _reported_log_ends(cluster, started)
+    return node_table(ClusterState(node_states, links), log_ends, cluster.topology.clients, _vocabulary(cluster))
+
+
+def _reported_log_ends(cluster: TestCluster, nodes: list[str]) -> dict[str, int]:
+    """Return the log end of each node whose last status has one."""
+    last_status_by_node = cluster.roles.last
+    ends = {node: log_end(last_status_by_node.get(node, {})) for node in nodes}
+    return {node: end for node, end in ends.items() if end is not None}
+
+
+def _vocabulary(cluster: TestCluster) -> Words:
+    """Return the system's own words, such as "master" for a leader, in the type that the checkers' tables take."""
+    words = cluster.system.declaration.words
+    return Words(leader=words.leader, follower=words.follower, term=words.term, queue=words.queue)
 
 
 def cuts_between_living(cluster: TestCluster) -> Cuts:
@@ -37,7 +46,10 @@ def cuts_between_living(cluster: TestCluster) -> Cuts:
 
 
 def log_end(views: Views) -> int | None:
-    """Return the sum of a node's log ends in all its groups; None unless it has reported each."""
+    """Return the sum of a node's log ends, given its status in each group (``views``); None if one is unknown.
+
+    A system without log positions reports the amount of data that it holds, which then stands for the end.
+    """
     if not views:
         return None
     total = 0
@@ -49,13 +61,25 @@ def log_end(views: Views) -> int | None:
     return total
 
 
-def _node_state(cluster: TestCluster, node: str) -> NodeState:
-    """Return a node's condition and its role in each group, from the state of its process and its last answer."""
-    condition_if_running = _CONDITION_BY_ANSWER[cluster.roles.has_answered.get(node)]
-    groups_with_roles = {group.name for group in cluster.topology.groups} if cluster.system.has_leaders else set()
-    roles = tuple(
-        Role(group, LEADER if view.leads else FOLLOWER, view.term)
-        for group, view in cluster.roles.last.get(node, {}).items()
-        if group in groups_with_roles
+def _condition(cluster: TestCluster, node: str) -> Condition:
+    """Return whether a node is stopped in some way, or else whether it has answered its last status request."""
+    process_state = cluster.supervisor.state(node)
+    if process_state in _CONDITION_OF_STOPPED:
+        return _CONDITION_OF_STOPPED[process_state]
+    has_answered = cluster.roles.has_answered.get(node)
+    if has_answered is None:  # it was never asked
+        return Condition.RUNNING
+    return Condition.UP if has_answered else Condition.SILENT
+
+
+def _reported_roles(cluster: TestCluster, node: str) -> tuple[Role, ...]:
+    """Return the role that a node last reported in each replica group; none in a system without leaders."""
+    if not cluster.system.has_leaders:
+        return ()
+    replica_groups = {group.name for group in cluster.topology.groups}
+    status_by_group = cluster.roles.last.get(node, {})
+    return tuple(
+        Role(group, LEADER if status.leads else FOLLOWER, status.term)
+        for group, status in status_by_group.items()
+        if group in replica_groups
     )
-    return NodeState(_CONDITION_OF_STOPPED.get(cluster.supervisor.state(node), condition_if_running), roles)

@@ -4,8 +4,9 @@ A plan, a program or a person decides which faults come and when the load ends. 
 """
 
 import dataclasses
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 from lab.errors import SetupError
@@ -84,6 +85,17 @@ def _watches_positions(plan: Plan) -> bool:
     return plan.drain.stop_at_violation and not has_commands and not plan.load.traits.in_transactions
 
 
+def _progress_line(cluster: TestCluster, time_limit_ns: int | None) -> ProgressLine:
+    """Return a status line that uses the words of the cluster's system and workload."""
+    system = cluster.system.declaration
+    return ProgressLine(
+        time_limit_ns,
+        leader=system.words.leader,
+        is_claimed=system.leaders_are_claimed,
+        workload=cluster.plan.load.declared,
+    )
+
+
 class LoadPhase:
     """The load of one run. Call `await_clients`, then `begin`, and in the end `drain_run`.
 
@@ -114,26 +126,27 @@ class LoadPhase:
         self.waits = Waits(cluster.clock)
         self.holdings = HoldingsWatch(cluster, recording.record.note, self.waits)
         self.clock = LoadClock(0, cluster.clock)
-        self.gates: Mapping[str, float] = {}  # those of the meta event
+        self.gates: Mapping[str, float] = {}  # the minimum counts of operations that a verdict needs
         self.scheduler: FaultScheduler | None = None  # from `begin` on
         self.limits: RecoveryLimits | None = None  # likewise
         self._is_recovering = False  # all faults are over, and the load goes on only to show the recovery
         self.refusals = RefusalWatch(pool.progress.values, cluster.clock.monotonic, cluster.plan.load.declared.unit)
         self._on_refusal = on_refusal
         self._positions: PositionWatch | None = None
-        self._line = ProgressLine(
-            time_limit_ns,
-            declaration.words.leader,
-            is_claimed=declaration.leaders_are_claimed,
-            workload=cluster.plan.load.declared,
-        )
+        self._status_line = _progress_line(cluster, time_limit_ns)
         self._overtime = Overtime(
-            self.acknowledged, cluster.clock.monotonic_ns, declaration.recover_s if is_open_ended else None
+            self.acknowledged,
+            now_ns=cluster.clock.monotonic_ns,
+            recover_s=declaration.recover_s if is_open_ended else None,
         )
-        cluster.client_pids = pool.pids
-        cluster.roles.client_state = pool.state
-        cluster.roles.client_received = pool.received_on
-        cluster.guarantees.on_change = self._send_guarantees
+        self._connect_cluster_to_workers()
+
+    def _connect_cluster_to_workers(self) -> None:
+        """Let the cluster look up the state of the client workers, and tell them when its guarantees change."""
+        self.cluster.client_pids = self.pool.pids
+        self.cluster.roles.client_state = self.pool.state
+        self.cluster.roles.client_received = self.pool.received_on
+        self.cluster.guarantees.on_change = self._send_guarantees
 
     def acknowledged(self) -> int:
         """Return how many sends were acknowledged so far."""
@@ -178,24 +191,33 @@ class LoadPhase:
     def world(self) -> World:
         """Return the object through which faults act on the cluster, extended so that they can also hit and pause the
         lab's clients."""
-        cluster = self.cluster
         plan = self.cluster.plan
-        world = cluster.world(self.recording.journal.now)
-        keyed_workload = cluster.system.abilities.calls
-        read_operations = () if keyed_workload is None else keyed_workload.traits.reads
-        sends = JournalSends([cluster.folder.journal(host) for host in self.pool.hosts], read_operations)
-        processes = NodesAndWorkers(world.processes, self.pool)
-        world = dataclasses.replace(
+        world = self._with_clients(self.cluster.world(now_ns=self.recording.journal.now))
+        world.ledger.skips_missed = plan.nemesis.skip_missed  # whether to skip faults whose trigger never comes
+        planted_bugs = [LeverFlaw(flaw) for flaw in plan.lever_flaws]  # for tests of the lab itself
+        return with_flawed_levers(world, planted_bugs)
+
+    def _with_clients(self, world: World) -> World:
+        """Return a copy of the faults' access to the cluster, through which they also watch and control the clients."""
+        load = self.cluster.plan.load
+        return dataclasses.replace(
             world,
-            processes=processes,
-            sends=sends,
+            processes=NodesAndWorkers(world.processes, self.pool),
+            sends=JournalSends(self._client_journals(), reads=self._read_operations()),
             producers=WorkerProducers(self.pool),
-            consumers=WorkerConsumers(self.pool, self.threads, plan.load),
+            consumers=WorkerConsumers(self.pool, self.threads, load),
             topic_watch=self.observers.extents,
-            clients_stay_connected=not plan.load.sends_messages,
+            clients_stay_connected=not load.sends_messages,  # key-value clients must reach isolated nodes, too
         )
-        world.ledger.skips_missed = plan.nemesis.skip_missed
-        return with_flawed_levers(world, [LeverFlaw(flaw) for flaw in plan.lever_flaws])
+
+    def _client_journals(self) -> list[Path]:
+        """Return the files in which the client workers record their operations."""
+        return [self.cluster.folder.journal(host) for host in self.pool.hosts]
+
+    def _read_operations(self) -> Collection[str]:
+        """Return the names of a key-value workload's read operations; none for a workload with messages."""
+        key_value_workload = self.cluster.system.abilities.calls
+        return () if key_value_workload is None else key_value_workload.traits.reads
 
     def first_leader(self) -> str:
         """Return the node that leads the first group by the last answers; empty if there is none."""
@@ -209,24 +231,30 @@ class LoadPhase:
         """
         begin_ns = self.cluster.clock.monotonic_ns() + BEGIN_DELAY_NS
         self.scheduler = scheduler
-        self.limits = RecoveryLimits(self.cluster, self.recording.journal.now, lambda: scheduler.healed_ns)
         self.clock = LoadClock(begin_ns, self.cluster.clock)
+        self._watch_for_reasons_to_stop(scheduler)
+        self.recording.record.phase("load-begin")  # written before the first operation, however slow the machine is
+        begins_paused = is_idle and not self.cluster.plan.aging.is_wanted
+        self.pool.send(Begin(begin_ns, self.cluster.guarantees.by_address(), is_idle=begins_paused))
+        self.observers.start_polling()
+
+    def _watch_for_reasons_to_stop(self, scheduler: FaultScheduler) -> None:
+        """Set up what may end the load early: an overdue recovery, two messages at one offset, or a failed worker."""
+        self.limits = RecoveryLimits(
+            self.cluster, now_ns=self.recording.journal.now, healed_ns=lambda: scheduler.healed_ns
+        )
         if _watches_positions(self.cluster.plan):
-            self._positions = PositionWatch([self.cluster.folder.journal(host) for host in self.pool.hosts])
+            self._positions = PositionWatch(self._client_journals())
         self.pool.on_progress = self._handle_progress
         self.pool.on_trouble = self.stop  # without all clients of the plan the run cannot be judged
-        self.recording.record.phase("load-begin")  # written before the first operation, however slow the machine is
-        is_idle = is_idle and not self.cluster.plan.aging.is_wanted
-        self.pool.send(Begin(begin_ns, self.cluster.guarantees.by_address(), is_idle=is_idle))
-        self.observers.start_polling()
 
     async def age_stores(self) -> None:
         """Wait until the load has filled the brokers' stores as far as the plan's table [aging] asks; return at once if
         it asks for nothing."""
         if self.cluster.plan.aging.is_wanted:
-            self._line.is_aging = True
+            self._status_line.is_aging = True
             await age_stores(self.cluster, self.clock, self.acknowledged, self.waits, self.recording.record, self.show)
-            self._line.is_aging = False
+            self._status_line.is_aging = False
 
     # --- for the scheduler of faults
 
@@ -236,12 +264,15 @@ class LoadPhase:
         self.observers.settings.note_end(record)
 
     async def replace_destroyed(self, record: Record) -> None:
-        """After a permanent fault, start an empty slave in place of each destroyed node whose group has a master."""
+        """Start an empty slave in place of each destroyed node whose group has a master, after the plan's delay.
+
+        ``record`` is that of a permanent fault, which must be proven. Nodes of open faults are left to their healing.
+        """
         if record.verified is not Verified.TRUE:
             return
         await self.clock.sleep_unless_stopped(self.cluster.plan.cluster.replace_after.s)
         open_fault_ids = () if self.scheduler is None else self.scheduler.open
-        for replacement in await self.cluster.operator.replace_destroyed(open_fault_ids):
+        for replacement in await self.cluster.operator.replace_destroyed(returning=open_fault_ids):
             self.report_operator(replacement)
 
     def report_operator(self, done: str) -> None:
@@ -262,9 +293,11 @@ class LoadPhase:
     async def await_gates(self) -> None:
         """Wait until as many sends were acknowledged after the last healing as a verdict needs, or the time for that is
         over. Return at once if no group can get a leader any more."""
-        if all(lost_leader(self.cluster, self.cluster.roles, group) for group in self.cluster.topology.groups):
-            return
-        await self._overtime.wait(self.clock, self.gates, len(self.cluster.topology.groups), self.waits)
+        groups = self.cluster.topology.groups
+        are_all_leaderless_for_good = all(lost_leader(self.cluster, self.cluster.roles, group) for group in groups)
+        if not are_all_leaderless_for_good:
+            # The gates are the minimum counts of sends, and `waits` shows the wait in the status line.
+            await self._overtime.wait(self.clock, gates=self.gates, groups=len(groups), waits=self.waits)
 
     async def run_overtime(
         self, faults: Awaitable[object], await_recovery: Callable[[LoadClock], Awaitable[object]] | None = None
@@ -273,15 +306,20 @@ class LoadPhase:
 
         If all faults are healed, it also waits until the cluster has recovered, or a group has not done so in its time.
         """
-        self._line.is_overtime = True
+        self._status_line.is_overtime = True
         await faults
-        if self.scheduler is not None and not self.scheduler.open:
-            self._is_recovering = True
-            if await_recovery is not None:
-                await await_recovery(self.clock)
-            await self.await_gates()
+        are_all_healed = self.scheduler is not None and not self.scheduler.open
+        if are_all_healed:
+            await self._await_final_recovery(await_recovery)
         self.stop()
-        self._line.is_overtime = False
+        self._status_line.is_overtime = False
+
+    async def _await_final_recovery(self, await_service: Callable[[LoadClock], Awaitable[object]] | None) -> None:
+        """Wait until the cluster serves again, and then for the minimum of sends (gates) that a verdict needs."""
+        self._is_recovering = True  # for the rest of the load: a group that takes too long now stops it
+        if await_service is not None:
+            await await_service(self.clock)
+        await self.await_gates()
 
     # --- inside
 
@@ -329,7 +367,7 @@ class LoadPhase:
         statuses = self.recording.present_statuses()
         leaders = leaders_of(cluster.topology.groups, statuses, cluster.supervisor.running_pids())
         faults = () if self.scheduler is None else self.scheduler.open_specs
-        line = self._line.render(self.clock.now(), self.pool.progress.values(), leaders, faults)
+        line = self._status_line.render(self.clock.now(), self.pool.progress.values(), leaders, faults)
         line = " · ".join(filter(None, (self.waits.render(), line)))
         if isinstance(self.show, Live):
             self.show.progress(line, live_table(cluster))

@@ -61,7 +61,11 @@ class LocalInfrastructure:
         may: Collection[str] = (),
         log_files: Callable[[], Sequence[str]] = tuple,
     ) -> None:
-        """Create the hosts, as network namespaces; `open` creates the other parts. Raises SetupError."""
+        """Create the hosts, as network namespaces. The parts that are None here are made by `open`. Raises SetupError.
+
+        ``may`` names features to prepare even if the plan needs none, such as "fuse". ``log_files`` returns the glob
+        patterns of a node's logs; by default none.
+        """
         self.clock: Clock = MACHINE_CLOCK
         self._plan = plan
         self._topology = topology
@@ -72,11 +76,7 @@ class LocalInfrastructure:
         self._with_limits = LIMITS in may or has_effect(plan, Need.RESOURCE_LIMITS)
         self._manifest = Manifest(folder.manifest)
         self._manifest.will_create(Kind.FOLDER, folder.nodes)  # removed after a killed run; the recording stays
-        try:
-            self.hosts = Hosts.build(topology.hosts, fast_heal=plan.cluster.tcp == FAST_HEAL, lines=plan.cluster.lines)
-        except NamespaceError as error:
-            self._manifest.finish()
-            raise SetupError(f"this machine cannot make hosts: {error}") from None
+        self.hosts = self._create_hosts()
         self.interfaces: world.NetworkInterfaces = HostInterfaces(self.hosts)
         self.power: world.Disks | None = None
         self.failing_disks: world.FailingDisks | None = None
@@ -84,12 +84,21 @@ class LocalInfrastructure:
         self.limits: Limits | None = None
         self.machines: Machines | None = None
         self.files: FileGate | None = None
-        self._file_gate: FileGate | None = None  # `files`, or one that only watches for syncfs(2)
+        self._syscall_watcher: FileGate | None = None  # `files`, or one that only watches for syncfs(2)
         self._parent_thread: ParentThread | None = None
         self._supervisor: Supervisor | None = None
         self._network: LabNetwork | None = None
         self._stores: StoreDisks | None = None  # None: the nodes store their data in the run's folder
         self._sampler: Sampler | None = None
+
+    def _create_hosts(self) -> Hosts:
+        """Create a network namespace for each host, with the plan's options for TCP and links. Raises SetupError."""
+        options = self._plan.cluster
+        try:
+            return Hosts.build(self._topology.hosts, fast_heal=options.tcp == FAST_HEAL, lines=options.lines)
+        except NamespaceError as error:
+            self._manifest.finish()  # nothing is left to clean up
+            raise SetupError(f"this machine cannot make hosts: {error}") from None
 
     @property
     def processes(self) -> Supervisor:
@@ -114,22 +123,34 @@ class LocalInfrastructure:
 
         ``on_exit`` is called at the end of each node's process. Raises SetupError.
         """
-        self._parent_thread = ParentThread()
-        supervisor = self._supervisor = Supervisor(
-            self.hosts, self._parent_thread, manifest=self._manifest, on_exit=on_exit, with_limits=self._with_limits
-        )
-        if (timer_slack := self._plan.cluster.timer_slack) is not None:
-            supervisor.timer_slack_ns = timer_slack.ns
+        self._parent_thread = ParentThread()  # starts all nodes, and owns their mounts
+        supervisor = self._open_supervisor(self._parent_thread, on_exit)
         self.corruption: world.Corruption = Corruption(supervisor)
         await self._open_network()
         self._prepare_for_faults(supervisor)
+        await self._watch_file_operations()
+        if MACHINES in self._prepared_abilities:  # each host gets its own processes and folders
+            self.machines = self._make_machines(self._parent_thread)
+            supervisor.machines = self.machines
+        disk_kind = disk_of(self._plan)
+        if disk_kind != "folder":  # a plain folder needs no set-up
+            await self._open_disks(self._parent_thread, supervisor, FileSystem(disk_kind))
+
+    def _open_supervisor(self, parent_thread: ParentThread, on_exit: Callable[[NodeExit], None]) -> Supervisor:
+        """Create, keep and return the supervisor, which starts and ends the nodes' processes."""
+        self._supervisor = Supervisor(
+            self.hosts, parent_thread, manifest=self._manifest, on_exit=on_exit, with_limits=self._with_limits
+        )
+        timer_slack = self._plan.cluster.timer_slack
+        if timer_slack is not None:
+            self._supervisor.timer_slack_ns = timer_slack.ns
+        return self._supervisor
+
+    async def _watch_file_operations(self) -> None:
+        """Intercept the nodes' system calls on files, if the plan needs that. Writes are included only on demand."""
         if watches_files(self._plan):
             with_writes = self._plan.cluster.file_moments or has_effect(self._plan, Need.WATCHED_WRITES)
-            self.files = await self._open_file_gate(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
-        if MACHINES in self._prepared_abilities:
-            self.machines = supervisor.machines = self._make_machines(self._parent_thread)
-        if (file_system := disk_of(self._plan)) != "folder":
-            await self._open_disks(self._parent_thread, supervisor, FileSystem(file_system))
+            self.files = await self._open_syscall_watcher(SYSTEM_CALLS if with_writes else WITHOUT_WRITES)
 
     async def _open_network(self) -> None:
         """Set up the means to cut links and, if the plan needs that, to slow them down. Raises SetupError."""
@@ -145,21 +166,23 @@ class LocalInfrastructure:
 
     async def _open_disks(self, parent_thread: ParentThread, supervisor: Supervisor, file_system: FileSystem) -> None:
         """Give each node a disk of its own that can lose its power and, if faults need it, fail. Raises SetupError."""
-        without_fuse = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
-        stores = self._stores = StoreDisks(
-            self._folder,
-            parent_thread,
-            supervisor,
-            file_system,
-            fails=without_fuse or disks_fail(self._plan) or FUSE in self._prepared_abilities,
-            log_files=self._log_files if without_fuse else None,
+        fills_without_fuse = has_effect(self._plan, Need.DISK_WITHOUT_FUSE)
+        may_fail = fills_without_fuse or disks_fail(self._plan) or FUSE in self._prepared_abilities
+        log_files = self._log_files if fills_without_fuse else None  # only the logs then show that a disk was full
+        self._stores = StoreDisks(
+            self._folder, parent_thread, supervisor, file_system, fails=may_fail, log_files=log_files
         )
-        await stores.open(self._topology.nodes)
-        self.power = stores.power
-        self.failing_disks = stores.failing
+        await self._stores.open(self._topology.nodes)
+        self.power = self._stores.power
+        self.failing_disks = self._stores.failing
+        await self._watch_ignored_syncfs(self._stores)
+
+    async def _watch_ignored_syncfs(self, stores: StoreDisks) -> None:
+        """If a disk ignores syncfs(2), intercept that call where possible: a power cut must know who relies on it."""
         ignores_syncfs = any(map(stores.power.ignores_syncfs, self._topology.nodes))
-        if ignores_syncfs and self._file_gate is None and await asyncio.to_thread(can_hold_calls):
-            await self._open_file_gate([SYNCFS])  # a power cut must know whether a node relies on this call
+        is_intercepted = self._syscall_watcher is not None
+        if ignores_syncfs and not is_intercepted and await asyncio.to_thread(can_hold_calls):
+            await self._open_syscall_watcher([SYNCFS])
 
     async def connected(self) -> None:
         """Note the network's present state as the one without faults. Raises LeverError."""
@@ -167,16 +190,17 @@ class LocalInfrastructure:
 
     async def settle(self) -> None:
         """Sync what the nodes have stored during their first start, and forget the file operations of that start."""
-        if self._file_gate is not None:  # the sync below does the work of the nodes' earlier syncfs(2) calls
-            self._file_gate.syncfs_callers.clear()
+        if self._syscall_watcher is not None:  # the sync below does the work of the nodes' earlier syncfs(2) calls
+            self._syscall_watcher.syncfs_callers.clear()
         if self._stores is not None:
             await self._stores.settle()
-        if self.files is not None:  # no fault can come at the operations of the first start
-            await self.files.take_counts()
+        if self.files is not None:
+            await self.files.take_counts()  # this resets the counts of file operations
 
     def store_of(self, node: str) -> Path | None:
         """Return the path by which the lab reads a node's store on its own disk or in its container; None if the store
         is a plain folder of the run."""
+        # Only the nodes see their mounts. `seen` and `view` return paths that lead into their mount namespace.
         if self._stores is not None:
             return self._stores.seen(node)
         if self._supervisor is not None and node in self._supervisor.containers:
@@ -211,35 +235,40 @@ class LocalInfrastructure:
 
         Raises SetupError if the process that watches file operations has died during the run.
         """
+        await self._end_processes()  # first, since they use all other parts
+        await self._close_parts()
+        self.abandon()  # removes the hosts
+        if self._syscall_watcher is not None and self._syscall_watcher.has_failed:
+            raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
+
+    async def _end_processes(self) -> None:
+        """End the nodes, and then the process that watches their file operations."""
         if self._stores is not None and self._stores.failing is not None:
-            await self._stores.failing.let_go()
+            await self._stores.failing.let_go()  # ends all disk faults: a node on a hung disk cannot be killed
         if self._supervisor is not None:
             await self._supervisor.stop()
-        if self._file_gate is not None:
+        if self._syscall_watcher is not None:
             await self.write_file_operations()
-            await self._file_gate.close()
-        if self.machines is not None:
-            self.machines.close()
-        if self.limits is not None:
-            self.limits.close()
-        if self.clocks is not None:
-            self.clocks.close()
+            await self._syscall_watcher.close()
+
+    async def _close_parts(self) -> None:
+        """Close each part that `open` has made. The parent thread comes last, since it unmounts the disks."""
+        for part in (self.machines, self.limits, self.clocks):
+            if part is not None:
+                part.close()
         if self._stores is not None:
             await self._stores.close()
         if self._network is not None:
             self._network.close()
         if self._parent_thread is not None:
             self._parent_thread.close()
-        self.abandon()
-        if self._file_gate is not None and self._file_gate.has_failed:
-            raise SetupError(f"{ENDED} early, which made these operations fail; the run says nothing about the system")
 
     def abandon(self) -> None:
         """Remove the hosts, which needs no event loop. May be called after `close`."""
         self.hosts.close()
         self._manifest.finish()
 
-    async def _open_file_gate(self, calls: Collection[SystemCall]) -> FileGate:
+    async def _open_syscall_watcher(self, calls: Collection[SystemCall]) -> FileGate:
         """Start the process that watches these calls of the nodes. Raises SetupError."""
         plan = self._plan
         topology = self._topology
@@ -249,7 +278,7 @@ class LocalInfrastructure:
             await gate.open(self.processes.parent_thread)
         except (LeverError, OSError) as error:
             raise SetupError(f"the nodes' file operations cannot be watched: {error}") from None
-        self._file_gate = self.processes.file_gate = gate
+        self._syscall_watcher = self.processes.file_gate = gate
         return gate
 
     def _make_machines(self, parent_thread: ParentThread) -> Machines:
@@ -265,14 +294,20 @@ class LocalInfrastructure:
         """Set up adjustable clocks and resource limits if faults may need them, since nodes must have them from their
         start. Raises SetupError."""
         try:
-            if PRELOAD in self._prepared_abilities or has_effect(self._plan, Need.OWN_CLOCK):
-                folder = new_folder()
-                self._manifest.will_create(Kind.FOLDER, folder)
-                supervisor.cleanup.remove_temporary(folder)
-                self.clocks = Clocks(supervisor, folder)
-                supervisor.environment = self.clocks.environment
+            may_change_clocks = PRELOAD in self._prepared_abilities or has_effect(self._plan, Need.OWN_CLOCK)
+            if may_change_clocks:
+                self._prepare_clocks(supervisor)
             if self._with_limits:
                 self.limits = Limits(supervisor, self._manifest)
-                supervisor.place = self.limits.place
+                supervisor.place = self.limits.place  # puts each new process under its limits
         except (LeverError, OSError) as error:
             raise SetupError(str(error)) from None
+
+    def _prepare_clocks(self, supervisor: Supervisor) -> None:
+        """Let nodes start with adjustable clocks, whose files lie in a temporary folder."""
+        folder = new_folder()
+        # Both calls only register the folder, for its removal after the lab has ended.
+        self._manifest.will_create(Kind.FOLDER, folder)
+        supervisor.cleanup.remove_temporary(folder)
+        self.clocks = Clocks(supervisor, folder)
+        supervisor.environment = self.clocks.environment

@@ -1,5 +1,6 @@
 """Recognizes a group that cannot get a leader by itself any more, so that the lab does not wait for one."""
 
+from checkers.claims import Claims
 from checkers.facts.lost_leaders import LostLeader, Obstacle
 from lab.plans.topology import Group
 from lab.run.roles import Roles
@@ -10,22 +11,39 @@ from nemesis.world import NodeState
 def lost_leader(cluster: RunningCluster, roles: Roles, group: Group) -> LostLeader | None:
     """Return why a group cannot get a leader, by the system's claims and the nodes' newest answers; None if it has one
     or may still get one. A healing that brings a destroyed node back changes the answer."""
-    replicas = [node for node in (*roles.replicas(group), *group.spares) if node not in roles.left]
-    destroyed = tuple(node for node in replicas if cluster.supervisor.state(node) is NodeState.DESTROYED)
+    destroyed = _destroyed_members(cluster, roles, group)
     survivors = roles.members(group)
     if not destroyed or any(_may_lead(cluster, roles, group, node) for node in survivors):
         return None
     if not survivors:
         return LostLeader(group.name, destroyed, Obstacle.NO_NODE)
     claims = cluster.system.claims({one.name: one.nodes for one in cluster.topology.groups})
-    last_leader = roles.last_leader.get(group.name, "")
-    if last_leader in destroyed and claims.successor == "by-hand":
-        return LostLeader(group.name, (last_leader,), Obstacle.NOT_PROMOTED)
-    if last_leader in destroyed and claims.successor == "never":
-        return LostLeader(group.name, (last_leader,), Obstacle.NO_FAILOVER)
-    has_lost_half = len(survivors) <= len(destroyed)
-    if claims.successor == "majority" and has_lost_half and len(survivors) < claims.copies:
+    if _lacks_quorum(claims, surviving=len(survivors), destroyed=len(destroyed)):
         return LostLeader(group.name, destroyed, Obstacle.NO_MAJORITY)
+    last_leader = roles.last_leader.get(group.name, "")
+    return _without_failover(claims, group, last_leader) if last_leader in destroyed else None
+
+
+def _destroyed_members(cluster: RunningCluster, roles: Roles, group: Group) -> tuple[str, ...]:
+    """Return the nodes of a group that were destroyed, but not removed from its membership."""
+    removed = roles.left
+    members = [node for node in (*roles.replicas(group), *group.spares) if node not in removed]
+    return tuple(node for node in members if cluster.supervisor.state(node) is NodeState.DESTROYED)
+
+
+def _lacks_quorum(claims: Claims, *, surviving: int, destroyed: int) -> bool:
+    """Return whether a majority elects the leader, and the surviving nodes are too few both for that and for the
+    copies that a write needs."""
+    return claims.successor == "majority" and surviving <= destroyed and surviving < claims.copies
+
+
+def _without_failover(claims: Claims, group: Group, destroyed_leader: str) -> LostLeader | None:
+    """Return why a destroyed leader gets no successor; None if the system chooses one by itself."""
+    failover_policy = claims.successor
+    if failover_policy == "by-hand":
+        return LostLeader(group.name, (destroyed_leader,), Obstacle.NOT_PROMOTED)
+    if failover_policy == "never":
+        return LostLeader(group.name, (destroyed_leader,), Obstacle.NO_FAILOVER)
     return None
 
 

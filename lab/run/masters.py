@@ -71,33 +71,47 @@ class Masters:
 
     async def create_topics(self, topics: Iterable[str], queues: int | None = None) -> None:
         """Create topics on every master, and wait until every name server knows them. Raises LeverError."""
-        cluster = self._cluster
         deadline = self._cluster.clock.monotonic() + TOPIC_S
-        routes = cluster.system.abilities.routes
-        group_by_brokers = {group.nodes: group for group in cluster.topology.groups}  # partitions share their brokers
-        queues = queues or cluster.plan.load.queues
+        queues = queues or self._cluster.plan.load.queues
         for topic in topics:
-            for group in group_by_brokers.values():
-                while refusal := await self._create_topic(group, topic, queues):
-                    await self._pause_before_retry(deadline, f"the topic {topic} was not accepted: {refusal}")
-            for namesrv in cluster.topology.namesrvs:
-                while routes and not await routes.topic_known(namesrv, topic, len(cluster.topology.groups)):
-                    await self._pause_before_retry(deadline, f"{namesrv} did not learn the route of {topic}")
+            await self._create_in_all_groups(topic, queues, deadline)
+            await self._await_routes(topic, deadline)
+
+    async def _create_in_all_groups(self, topic: str, queues: int, deadline: float) -> None:
+        """Create a topic in each replica group, and retry after refusals. Raises LeverError at the deadline."""
+        # Groups on the same brokers are partitions, and need only one request.
+        group_by_brokers = {group.nodes: group for group in self._cluster.topology.groups}
+        for group in group_by_brokers.values():
+            while refusal := await self._create_topic(group, topic, queues):
+                await self._pause_or_time_out(deadline, f"the topic {topic} was not accepted: {refusal}")
+
+    async def _await_routes(self, topic: str, deadline: float) -> None:
+        """Wait until every name server, if any, lists a topic in all groups. Raises LeverError at the deadline."""
+        routes = self._cluster.system.abilities.routes
+        if not routes:
+            return
+        group_count = len(self._cluster.topology.groups)
+        for namesrv in self._cluster.topology.namesrvs:
+            while not await routes.topic_known(namesrv, topic, group_count):
+                await self._pause_or_time_out(deadline, f"{namesrv} did not learn the route of {topic}")
 
     async def _create_topic(self, group: Group, topic: str, queues: int) -> str:
         """Try once to create a topic through a group's leader, or through its first broker where no leader can be
         expected. Return why that failed; empty on success."""
-        leading = _serving_masters_of(self._cluster, group, await self._cluster.roles.ask_all())
-        if not leading and self._cluster.system.has_leaders and not await self._lacks_first_topic(group):
-            return f"{group.name} has no master that serves"
-        return await self._cluster.system.create_topic(leading[0].node if leading else group.nodes[0], topic, queues)
+        system = self._cluster.system
+        leaders = _serving_masters_of(self._cluster, group, await self._cluster.roles.ask_all())
+        if leaders:
+            return await system.create_topic(leaders[0].node, topic, queues)
+        if not system.has_leaders or await self._lacks_first_topic(group):  # without a topic, there is nothing to lead
+            return await system.create_topic(group.nodes[0], topic, queues)
+        return f"{group.name} has no master that serves"
 
     async def _lacks_first_topic(self, group: Group) -> bool:
         """Return whether a group has no leader because its topic is deleted, as it is during a reset."""
         views = await self._cluster.system.observe(group.nodes[0], self._cluster.plan.load.topic)
         return views is not None and all(view.lacks_topic for view in views.values())
 
-    async def _pause_before_retry(self, deadline: float, complaint: str) -> None:
+    async def _pause_or_time_out(self, deadline: float, complaint: str) -> None:
         """Pause before the next attempt. Raises LeverError with the ``complaint`` if the deadline has passed."""
         if self._cluster.clock.monotonic() >= deadline:
             raise LeverError(f"{complaint} within {TOPIC_S:g} s")

@@ -31,6 +31,56 @@ class _FailedCall(NamedTuple):
     error: str
 
 
+class _Request:
+    """An admin call about one node of a group, with the failures of its attempts so far."""
+
+    def __init__(self, group: Group, node: str, verb: str, call: Call, is_done: IsDone) -> None:
+        """``verb`` names the ``call`` in messages. ``is_done`` tells from a leader's status whether it took effect."""
+        self.group = group
+        self._node = node
+        self._verb = verb
+        self._call = call
+        self._is_done = is_done
+        self._last_error = LeverError("")
+        self._failed_calls: list[_FailedCall] = []
+
+    async def send_to(self, receiver: str) -> str | None:
+        """Make the call once, and return what was done. If it fails, remember the error and return None."""
+        try:
+            return await self._call(receiver, self._node)
+        except LeverError as error:
+            self._last_error = error
+            self._failed_calls.append(_FailedCall(receiver, str(error)))
+            return None
+
+    async def attempt(self, leader: View | None) -> str | None:
+        """Call the leader, unless an earlier call has taken effect. Return what was done; None after a failure."""
+        if leader is None:
+            self._last_error = LeverError(f"{self.group.name} has no leader")
+            return None
+        return self._late_confirmation(leader) or await self.send_to(leader.node)
+
+    def confirm_or_raise(self, leader: View | None) -> str:
+        """After the last attempt has failed, return a sentence if the leader shows the change nevertheless.
+
+        Otherwise raise HalfDoneError, or a plain LeverError if no node was ever called.
+        """
+        confirmation = "" if leader is None else self._late_confirmation(leader)
+        if confirmation:
+            return confirmation
+        if not self._failed_calls:
+            raise self._last_error
+        steps = _unconfirmed_steps(f"{self._verb} {self._node}", self._failed_calls, leader)
+        raise HalfDoneError(str(self._last_error), [self._node], steps) from self._last_error
+
+    def _late_confirmation(self, leader: View) -> str:
+        """Return a sentence if the leader's status shows the change although an attempt has failed; otherwise ""."""
+        error_text = str(self._last_error)
+        if error_text and self._is_done(leader, self._node):
+            return f"{leader.node} reports that the change is made, after {error_text}"
+        return ""
+
+
 class Members:
     """The membership operations on the running cluster. Implements ``nemesis.world.Members``."""
 
@@ -56,12 +106,15 @@ class Members:
                 configurations[view.node] = Configuration(view.node, voters, learners, self._is_committed(view))
         return configurations
 
-    def _is_committed(self, view: View) -> bool:
-        """Return whether the configuration that a node reports is in force."""
-        # Where nodes only claim who leads, a new member is listed before it has caught up, and names no leader.
-        if self._cluster.system.declaration.leaders_are_claimed and not view.leader:
+    def _is_committed(self, status: View) -> bool:
+        """Return whether the membership in a node's status is committed (settled).
+
+        Some systems list a new member before it has caught up. It then knows no leader, and is not believed.
+        """
+        lists_members_early = self._cluster.system.declaration.leaders_are_claimed
+        if lists_members_early and not status.leader:
             return False
-        return view.is_settled
+        return status.is_settled
 
     def _running_nodes(self, group: Group) -> list[str]:
         running = self._cluster.supervisor.running_pids()
@@ -96,18 +149,27 @@ class Members:
         """
         self._group(node)  # raises unless the node is a broker
         self._weaken_guarantees_without(node)
-        # A removal may have several steps with an election between them, and must not be left half done.
-        recover_s = self._cluster.system.declaration.recover_s
-        remove = self._calls.remove_member
-        with noting_steps(node) as steps:
-            steps.append(await self._ask_leader(node, "remove", remove, _is_removed, first=by, least_s=recover_s))
-            self._tell_clients(node, is_member=False)
-            if node not in self._roles.left:
-                self._roles.left.append(node)
+        with noting_steps(node) as steps:  # an error then tells which steps were done
+            steps.append(await self._request_removal(node, first=by))
+            self._note_removal(node)
             if stop and self._cluster.supervisor.state(node) is NodeState.RUNNING:
                 await asyncio.sleep(LINGER_S)
                 steps.append(await self._cluster.supervisor.terminate(node, TERMINATE_S))
         return "; ".join(steps)
+
+    async def _request_removal(self, node: str, *, first: str) -> str:
+        """Ask the node ``first``, if any, and then the leader to remove a node. Return what was done."""
+        # A removal may have several steps with an election between them, so it gets the time of a recovery.
+        recover_s = self._cluster.system.declaration.recover_s
+        return await self._ask_leader(
+            node, verb="remove", call=self._calls.remove_member, is_done=_is_removed, first=first, least_s=recover_s
+        )
+
+    def _note_removal(self, node: str) -> None:
+        """Tell the clients that a node is no member any more, and add it to the nodes that have left."""
+        self._tell_clients(node, is_member=False)
+        if node not in self._roles.left:
+            self._roles.left.append(node)
 
     def _weaken_guarantees_without(self, node: str) -> None:
         """Before a node is removed, lower the copies that an acknowledgement promises to a majority of the rest."""
@@ -150,45 +212,32 @@ class Members:
     async def _ask_leader(
         self, node: str, verb: str, call: Call, is_done: IsDone, *, first: str = "", least_s: float = 0.0
     ) -> str:
-        """Send the admin ``call`` about ``node`` to the group's leader until it succeeds; return what was done.
+        """Send the admin ``call`` about ``node`` to its group's leader until it succeeds; return what was done.
 
-        A failed call may have taken effect, so ``is_done`` checks the leader's status after each failure. The node
-        ``first`` is asked before the others, even if it does not lead yet. The attempts end after `LEADER_S` and
-        ``least_s`` seconds, or when the group cannot get a leader any more. That raises HalfDoneError, with ``verb`` in
-        its steps, or LeverError if no node could be asked.
+        The node ``first``, if any, is asked once before the leader. ``is_done`` recognizes a failed call that took
+        effect, and ``verb`` names the call in messages. Raises LeverError when the time is over.
         """
-        within_s = max(LEADER_S, least_s)
-        group = self._group(node)
-        last_refusal = ""
-        failed_calls: list[_FailedCall] = []
+        request = _Request(self._group(node), node, verb, call, is_done)
         if first:
-            try:
-                return await call(first, node)
-            except LeverError as error:
-                last_refusal = str(error)
-                failed_calls.append(_FailedCall(first, last_refusal))
-        deadline = self._cluster.clock.monotonic() + within_s
-        final_error: LeverError | None = None
+            description = await request.send_to(first)
+            if description is not None:
+                return description
+        return await self._retry_at_leader(request, deadline=self._cluster.clock.monotonic() + max(LEADER_S, least_s))
+
+    async def _retry_at_leader(self, request: _Request, deadline: float) -> str:
+        """Repeat a request at the present leader until it succeeds, and return what was done.
+
+        Raises LeverError at the deadline, or when the group has lost its leader for good.
+        """
+        group = request.group
         while True:
-            leader = await self._leader(group)
-            if leader is not None and last_refusal and is_done(leader, node):
-                return f"{leader.node} reports that the change is made, after {last_refusal}"
-            if final_error is not None:
-                if not failed_calls:
-                    raise final_error
-                steps = _unconfirmed_steps(f"{verb} {node}", failed_calls, leader)
-                raise HalfDoneError(str(final_error), [node], steps) from final_error
-            try:
-                if leader is None:
-                    raise LeverError(f"{group.name} has no leader")
-                return await call(leader.node, node)
-            except LeverError as error:
-                last_refusal = str(error)
-                if leader is not None:
-                    failed_calls.append(_FailedCall(leader.node, last_refusal))
-                if self._cluster.clock.monotonic() >= deadline or lost_leader(self._cluster, self._roles, group):
-                    final_error = error  # raised in the next round, after a last look at the leader's status
+            description = await request.attempt(await self._leader(group))
+            if description is not None:
+                return description
+            gives_up = self._cluster.clock.monotonic() >= deadline or lost_leader(self._cluster, self._roles, group)
             await asyncio.sleep(PAUSE_S)
+            if gives_up:
+                return request.confirm_or_raise(await self._leader(group))
 
     async def _leader(self, group: Group) -> View | None:
         """Ask the running nodes of a group, and return the answer of the leader with the newest term."""

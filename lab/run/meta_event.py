@@ -49,22 +49,27 @@ def meta_value(cluster: TestCluster, run: str, seed: int, threads: int) -> dict[
     value.update(_load_fields(plan))
     value.update(_experiment_fields(plan, seed))
     value.update(description)
-    value.update(_check_fields(plan, description))
+    value.update(_judging_fields(plan, description))
     return with_declared(value)
 
 
 def _with_warnings(cluster: TestCluster, claims: Claims) -> Claims:
     """Return a system's claims with the caveats and restart hazards that follow from the plan and the settings."""
-    plan = cluster.plan
-    caveats = list(claims.caveats)
-    if plan.cluster.tcp != FAST_HEAL:
-        caveats.append(LINUX_TCP)
-    caveats += shadowed_sentences(cluster.settings)
-    open_s = plan.load.transaction_time.s
-    if open_s and claims.transactions != "checked-back":
-        caveats.append(f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open.")
+    caveats = [*claims.caveats, *_plan_caveats(cluster, claims)]
     hazards = {f"{name}={hazard.value}": hazard.warning for name, hazard in possible_hazards(cluster.settings).items()}
     return msgspec.structs.replace(claims, caveats=caveats, restart_hazards=hazards)
+
+
+def _plan_caveats(cluster: TestCluster, claims: Claims) -> Iterator[str]:
+    """Yield warnings for the report: about Linux's slow TCP back-off, overridden settings, and long transactions."""
+    has_default_tcp_timers = cluster.plan.cluster.tcp != FAST_HEAL
+    if has_default_tcp_timers:
+        yield LINUX_TCP
+    yield from shadowed_sentences(cluster.settings)
+    open_s = cluster.plan.load.transaction_time.s
+    has_half_messages = claims.transactions == "checked-back"  # RocketMQ's kind of transactions
+    if open_s and not has_half_messages:
+        yield f"Latencies and downtimes include the {open_s:g} s for which each transaction stays open."
 
 
 def _setting_fields(cluster: TestCluster) -> _Fields:
@@ -82,12 +87,13 @@ def _host_fields(cluster: TestCluster) -> _Fields:
     yield "supervised", [node for node in topology.nodes if declaration.restarts(node, topology.role_of(node))]
     yield "name_servers", list(topology.namesrvs)
     yield "clients", list(topology.clients)
-    yield "hosts", {node: node for node in _other_nodes(topology)}  # no other key of format 1 names them
-    yield "apart", bool(site_latencies(cluster.plan, topology))
+    yield "hosts", {node: node for node in _auxiliary_nodes(topology)}  # each runs on a host of the same name
+    has_delays_between_zones = bool(site_latencies(cluster.plan, topology))
+    yield "apart", has_delays_between_zones
     yield "addresses", cluster.broker_addresses()
 
 
-def _other_nodes(topology: Topology) -> list[str]:
+def _auxiliary_nodes(topology: Topology) -> list[str]:
     """Return the nodes that are neither brokers nor name servers."""
     by_role = {role: nodes for role, nodes in topology.roles.items() if role not in (topology.broker_role, NAMESRV)}
     by_role |= topology.others
@@ -128,29 +134,35 @@ def _experiment_fields(plan: Plan, seed: int) -> _Fields:
     yield "flaws", [*plan.flaws, *plan.lever_flaws, *plan.client_flaws]
 
 
-def _check_fields(plan: Plan, description: Mapping[str, Any]) -> _Fields:
+def _judging_fields(plan: Plan, description: Mapping[str, Any]) -> _Fields:
     """Yield the fields that tell how to judge a run: the minimum activity for a verdict (gates), the required checks
     and the waived checks. Each merges the system's ``description``, the workload and the plan, whose gates take
     precedence."""
     workload = plan.load.declared
-    gates = {**description["gates"], **workload.gates}
-    for name, value in plan.judge.gates.items():
-        is_count = value >= 1 or value == 0
-        gates[name] = int(value) if is_count else value
-    yield "gates", gates
-    yield "required", [*plan.judge.add, *workload.checks, *description.get("required", ())]
+    yield "gates", {**description["gates"], **workload.gates, **_plan_gates(plan)}
+    added_checks = plan.judge.add
+    yield "required", [*added_checks, *workload.checks, *description.get("required", ())]
     waived = waived_by_load(plan) | description["not_applicable"]
     if plan.simulated:
         waived.update(NOT_JUDGED)
     yield "not_applicable", waived
 
 
+def _plan_gates(plan: Plan) -> dict[str, float]:
+    """Return the plan's minimums for a verdict. Values between 0 and 1 are shares; counts become integers."""
+    return {name: int(value) if value >= 1 or value == 0 else value for name, value in plan.judge.gates.items()}
+
+
 def _traits(cluster: TestCluster) -> Traits:
-    """Return the workload's traits, with its model and with its own topics and subscriptions, if it has these."""
+    """Return the properties (traits) of the workload that the checks must know.
+
+    A key-value workload adds its consistency model. One with its own topics and subscriptions adds them as `routes`.
+    """
     workload = cluster.plan.load.declared
     traits = workload.traits
-    if (calls := cluster.system.abilities.calls) is not None:
-        traits = msgspec.structs.replace(traits, model=calls.traits)
+    key_value_workload = cluster.system.abilities.calls
+    if key_value_workload is not None:
+        traits = msgspec.structs.replace(traits, model=key_value_workload.traits)
     if workload.has_routes:
         traits = msgspec.structs.replace(traits, routes=routes_with_members(cluster.plan, cluster.topology))
     return traits

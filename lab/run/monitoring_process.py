@@ -37,23 +37,24 @@ class MonitoringProcess:
     """Runs the monitoring command of a plan on its host. ``record_event`` writes an event of the lab."""
 
     def __init__(self, monitor: Monitor, hosts: Hosts, host: str, name_servers: str, record_event: RecordEvent) -> None:
+        """Prepare to run the plan's ``monitor`` on ``host``. Nothing runs or listens before `start`."""
         self._monitor = monitor
         self._hosts = hosts
         self._host = host
         self._name_servers = name_servers
         self._record_event = record_event
-        self._firing: set[str] = set()
+        self._firing_alert_ids: set[str] = set()
         self._tasks: list[asyncio.Task[None]] = []
         self._servers: list[asyncio.Server] = []
         self._process: asyncio.subprocess.Process | None = None
         self._webhook_url = ""
         self._has_output = asyncio.Event()
-        self._is_periodic_check = bool(monitor.command) and monitor.command != OWN_MONITOR and not monitor.stays
+        self._is_periodic_check = _is_periodic_check(monitor)
         self._posted_messages: list[str] = []
         """What the check command has posted in its current run."""
         self._usual_lines: set[str] | None = None
         """The lines of the check command's first run, without their numbers."""
-        self._has_reported_ignored = False
+        self._has_warned_of_ignored_output = False
 
     async def start(self) -> None:
         """Start the monitoring. Raises SetupError if it cannot be run at all.
@@ -130,19 +131,19 @@ class MonitoringProcess:
 
     def _report_ignored_output(self, text: str) -> None:
         """Record, once in a run, that the monitoring has produced output that was not counted as an alert."""
-        if not self._has_reported_ignored:
-            self._has_reported_ignored = True
+        if not self._has_warned_of_ignored_output:
+            self._has_warned_of_ignored_output = True
             self._record_event(UNHEARD, text[:TEXT_MAX])
 
     def _record_alert(self, name: str, firing: bool, text: str, identity: str) -> None:
         """Record the beginning or the end of one alert; a repeated message is ignored."""
-        was_firing = identity in self._firing
+        was_firing = identity in self._firing_alert_ids
         if firing == was_firing:
             return
         if firing:
-            self._firing.add(identity)
+            self._firing_alert_ids.add(identity)
         else:
-            self._firing.discard(identity)
+            self._firing_alert_ids.discard(identity)
         state = "firing" if firing else "resolved"
         self._record_event("alert", {"name": name, "state": state, "text": text[:TEXT_MAX], "id": identity})
 
@@ -251,6 +252,12 @@ class MonitoringProcess:
         if self._usual_lines is None:
             self._usual_lines = {_DIGITS.sub("", line) for line in lines}
         return next((line for line in lines if _DIGITS.sub("", line) not in self._usual_lines), None)
+
+
+def _is_periodic_check(monitor: Monitor) -> bool:
+    """Return whether the monitoring is a command that exits after each check. The lab's own monitor keeps running."""
+    keeps_running = monitor.command == OWN_MONITOR or monitor.stays
+    return bool(monitor.command) and not keeps_running
 
 
 def _listening_socket(address: str) -> socket.socket:

@@ -88,26 +88,26 @@ class NodeWatch:
     async def lagging(self, lag: Lag, nodes: Collection[str]) -> Sighting:
         """Wait until one of the ``nodes`` (empty: any broker) is behind its leader or is catching up, as ``lag`` says;
         return it with the evidence. All brokers are polled, since a replica is compared with its leader."""
-        progress = self._roles.progress
-        now = self._cluster.clock.monotonic
-        since_s = now()
+        since_s = self._cluster.clock.monotonic()
         watched = [node for node in self._brokers() if not nodes or node in nodes]
+        return await self._poll_until_found(
+            self._brokers(),
+            find=lambda _node, _status: self._first_lagging(watched, lag, since_s),
+            pause_s=lambda node: CLOSE_POLL_S if node in watched and self._is_behind(node) else POLL_S,
+        )
 
-        def first_lagging(*_: object) -> Sighting | None:
-            """Return the first watched member that lags, with the evidence."""
-            for node in watched:
-                is_removed = node in self._roles.left
-                evidence = "" if is_removed else progress.lag_of(node, lag, now(), since_s)
+    def _first_lagging(self, nodes: Sequence[str], kind: Lag, since_s: float) -> Sighting | None:
+        """Return the first of the nodes that shows this kind of lag and has not left its group, with the evidence."""
+        for node in nodes:
+            if node not in self._roles.left:
+                evidence = self._roles.progress.lag_of(node, kind, self._cluster.clock.monotonic(), since_s)
                 if evidence:
                     return Sighting(node, evidence)
-            return None
+        return None
 
-        def pause_s(node: str) -> float:
-            """Return the pause between two polls of a node. It is shorter while a watched node is behind."""
-            is_behind = node in watched and progress.lag_of(node, Lag.BEHIND, now(), since_s)
-            return CLOSE_POLL_S if is_behind else POLL_S
-
-        return await self._poll_until_found(self._brokers(), first_lagging, pause_s)
+    def _is_behind(self, node: str) -> bool:
+        """Return whether a replica's log is behind its leader's now."""
+        return bool(self._roles.progress.evidence_of_being_behind(node, self._cluster.clock.monotonic()))
 
     async def logged(self, pattern: LogPattern, nodes: Collection[str]) -> Sighting:
         """Wait until one of the ``nodes`` (empty: any node) logs a new line that matches; return node and line."""

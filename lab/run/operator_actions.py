@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 
+from lab.plans.topology import Group
 from lab.run.guarantees import SendGuarantees
 from lab.run.members import Members
 from lab.run.roles import Roles
@@ -74,14 +75,24 @@ class Operator:
         group has no spare or cannot take one.
         """
         group = self._cluster.topology.group_of(node)
-        is_replaced = node in self._replacements and node not in self.unreplaced
-        if group is None or is_replaced or self._cluster.supervisor.destroyed_by(node) in restarting_faults:
+        if group is None or self._is_replaced(node):
             return None
-        has_leader = self._promotion is not None and any(map(self._promotion.is_appointed, self._roles.members(group)))
+        will_return = self._cluster.supervisor.destroyed_by(node) in restarting_faults
+        if will_return or not self._can_take_spare(group):
+            return None
+        return self._replacements.get(node) or self._roles.take_spare(group)
+
+    def _is_replaced(self, node: str) -> bool:
+        """Return whether a spare was chosen for a destroyed node, and the replacement has not failed."""
+        has_failed = node in self.unreplaced
+        return node in self._replacements and not has_failed
+
+    def _can_take_spare(self, group: Group) -> bool:
+        """Return whether a spare can join a group: by a membership change, or by following an appointed leader."""
         can_change_members = self._members is not None
-        if can_change_members or has_leader:
-            return self._replacements.get(node) or self._roles.take_spare(group)
-        return None
+        if can_change_members:
+            return True
+        return self._promotion is not None and any(map(self._promotion.is_appointed, self._roles.members(group)))
 
     async def _start_replacement(self, node: str, spare: str) -> Sequence[str]:
         """Bring a spare into a node's group, by a membership change if the system has one, or else just by starting it.

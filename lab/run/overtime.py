@@ -43,37 +43,53 @@ class Overtime:
     def __init__(
         self, acknowledged: Callable[[], int], now_ns: Callable[[], int], recover_s: float | None = None
     ) -> None:
+        """Prepare to prolong the load until enough sends are ``acknowledged`` after the last restart of a node.
+
+        With ``recover_s``, the time that a recovery may take, the healing of any fault counts as such a restart.
+        """
         self._recover_s = recover_s
         self._acknowledged = acknowledged
         self._now_ns = now_ns
         self._acknowledged_at_restart = 0
         self._deadline_ns = 0
-        self._count_complete_ns = 0  # from then on the count includes all acknowledgements from before the restart
+        self._late_reports_until_ns = 0  # until then, workers may still report sends from before the restart
 
     def note_healing(self, record: Record) -> None:
         """When a fault is healed, restart the count of acknowledgements that show the recovery, and their deadline."""
-        fault_spec = f"{record.kind}:{record.asked}"
+        fault_spec = f"{record.kind}:{record.asked}"  # such as "kill:leader"
         effects = effects_of(fault_spec)
         counts_after_any_fault = self._recover_s is not None
-        allowed_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
-        deadline_ns = self._now_ns() + int(allowed_s * 1e9)
         if effects.has(Effect.STOPS_LOAD):  # nothing was sent meanwhile, so an existing deadline begins again
             if self._deadline_ns:
-                self._deadline_ns = deadline_ns
+                self._renew_deadline()
         elif restarts_nodes(effects) or counts_after_any_fault:
-            self._acknowledged_at_restart = self._acknowledged()
-            self._deadline_ns = deadline_ns
-            self._count_complete_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
+            self._renew_deadline()
+            self._restart_count()
+
+    def _renew_deadline(self) -> None:
+        """Allow the system's time for a recovery from now on, but between `AFTER_RESTART_S` and `LONGEST_S`."""
+        allowed_s = min(max(AFTER_RESTART_S, self._recover_s or 0.0), LONGEST_S)
+        self._deadline_ns = self._now_ns() + int(allowed_s * 1e9)
+
+    def _restart_count(self) -> None:
+        """Take the present count of acknowledgements as the baseline, and note how long late reports may add to it."""
+        self._acknowledged_at_restart = self._acknowledged()
+        self._late_reports_until_ns = self._now_ns() + int(COUNT_LAG_S * 1e9)
 
     async def wait(self, clock: LoadClock, gates: Mapping[str, float], groups: int, waits: Waits | None = None) -> None:
-        """Wait until enough sends for a verdict are acknowledged, both in all and since the last restart, or until the
-        deadline or the end of the load. ``gates`` has the minimum counts that differ from the defaults."""
+        """Wait until enough sends for a verdict are acknowledged, both in all and since the last restart of a node.
+
+        ``gates`` has these two minimums by name, and ``groups`` is the number of replica groups.
+        """
         needed_since_restart = needed_sends(gates, "recovered_send_ok", groups)
         if needed_since_restart:
-            await self._await_count_at_restart(clock)
+            await self._await_late_reports(clock)
         needed_in_all = _gate(gates, "send_ok")
         goal = max(needed_in_all, self._acknowledged_at_restart + needed_since_restart)
-        status_line = waits or Waits()
+        await self._await_acknowledgements(goal, clock, status_line=waits or Waits())
+
+    async def _await_acknowledgements(self, goal: float, clock: LoadClock, status_line: Waits) -> None:
+        """Wait until ``goal`` sends are acknowledged, the deadline passes, or the load stops. Show what is lacking."""
         while self._acknowledged() < goal and self._now_ns() < self._deadline_ns:
             is_load_running = await clock.sleep_unless_stopped(POLL_S)
             if not is_load_running:
@@ -82,10 +98,10 @@ class Overtime:
             status_line.note(f"the load goes on for {lacking:,.0f} more acknowledgements", self._deadline_ns)
         status_line.end()
 
-    async def _await_count_at_restart(self, clock: LoadClock) -> None:
+    async def _await_late_reports(self, clock: LoadClock) -> None:
         """Just after a restart, wait for the workers' late reports, and count those as from before the restart."""
-        remaining_ns = self._count_complete_ns - self._now_ns()
-        if remaining_ns <= 0:
+        remaining_ns = self._late_reports_until_ns - self._now_ns()
+        if remaining_ns <= 0:  # a new count would include sends from after the restart
             return
         is_load_running = await clock.sleep_unless_stopped(remaining_ns / 1e9)
         if is_load_running:

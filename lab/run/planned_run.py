@@ -12,14 +12,15 @@ from dataclasses import dataclass
 import msgspec
 
 from lab.errors import SetupError
-from lab.generator.faults import fault_schedule, with_leader
+from lab.generator.faults import FaultPlan, fault_schedule, with_leader
 from lab.infrastructure import Infrastructure
 from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.planfile import write_plan
 from lab.recording.phases import OnPhaseEnd, Phase, PhaseMeter
 from lab.recording.rundir import RunDir
 from lab.run.drain_phase import drain_run
-from lab.run.fault_scheduler import FaultRecorder, FaultScheduler
+from lab.run.fault_progress import FaultRecorder
+from lab.run.fault_scheduler import FaultScheduler
 from lab.run.interruption import Interruption
 from lab.run.load_phase import LoadPhase, worker_specs
 from lab.run.log_file import log_workers
@@ -67,8 +68,13 @@ class Run:
         before_end: Callable[[], None] = lambda: None,
         on_phase_end: OnPhaseEnd | None = None,
     ) -> None:
-        """Build the cluster, the recording and the load of a checked plan. Nothing is started before `go`."""
-        self.plan = plan = checked.plan
+        """Build the cluster, the recording and the load of a checked plan. Nothing is started before `go`.
+
+        ``show`` displays the progress, and ``began`` is the monotonic time at which the run was requested. A simulation
+        brings its own ``infrastructure`` and ``pool`` of clients. ``before_end`` may write the history's last events.
+        """
+        plan = checked.plan
+        self.plan = plan
         self.folder = folder
         self.show = show
         self.timings = Timings()
@@ -76,32 +82,44 @@ class Run:
         self._before_end = before_end
         self._phase_meter = None if plan.simulated else PhaseMeter(began, on_phase_end)
         self._faults = fault_schedule(plan, checked.seed)
-        self.cluster = cluster = TestCluster(checked, folder, infrastructure=infrastructure)
-        self.recording = RunRecording(cluster, awaits_meta=True)
-        if isinstance(show, Plain | Live):  # like the times in the run's report
-            show.count_from(self.recording.journal.start_ns / 1e9, cluster.clock.monotonic)
-        self._load = LoadPhase(
-            cluster,
-            self.recording,
-            pool or WorkerPool(cluster.clock),
-            show,
-            time_limit_ns=plan.time_limit.ns,
-            is_open_ended=plan.is_open_ended,
-            on_refusal=self._fail,
-        )
+        self.cluster = TestCluster(checked, folder, infrastructure=infrastructure)
+        self.recording = RunRecording(self.cluster, awaits_meta=True)  # holds events back until the header is written
+        self._align_displayed_times()
+        self._load = self._make_load(pool or WorkerPool(self.cluster.clock))
         self._interruption = Interruption(self._load)
         self._closed = False
 
+    def _align_displayed_times(self) -> None:
+        """Let a display that prints times count them from the start of the recording, as the run's report does."""
+        if isinstance(self.show, Plain | Live):
+            self.show.count_from(self.recording.journal.start_ns / 1e9, self.cluster.clock.monotonic)
+
+    def _make_load(self, pool: WorkerPool) -> LoadPhase:
+        """Return the load with the plan's time limit. It fails the run if the cluster refuses all sends."""
+        return LoadPhase(
+            self.cluster,
+            self.recording,
+            pool,
+            self.show,
+            time_limit_ns=self.plan.time_limit.ns,
+            is_open_ended=self.plan.is_open_ended,
+            on_refusal=self._fail,
+        )
+
     def go(self) -> None:
-        """Fork the workers, then run the event loop until the drain is over."""
-        cluster = self.cluster
-        record_missing_kernel_settings(cluster, self.recording.record, self.show)
-        log_workers(self.folder.log, forked=not self.plan.simulated)
-        clients = cluster.system.clients(self.show.line)
-        specs = worker_specs(cluster, self.recording, clients, tested_product(self.plan).overtime_ns)
-        may_restart = any(effects_of(fault).has(Effect.ENDS_PROCESS) for fault in self._faults_of_clients())
-        self._load.pool.fork(specs, may_restart=may_restart)
-        cluster.infrastructure.run(self._run_in_loop(clients))
+        """Carry out the run: warn of missing kernel settings, fork the client workers, and run the event loop."""
+        record_missing_kernel_settings(self.cluster, self.recording.record, self.show)
+        log_workers(self.folder.log, forked=not self.plan.simulated)  # sets the file to which they will log
+        client_factory = self.cluster.system.clients(self.show.line)
+        self._fork_workers(client_factory)
+        self.cluster.infrastructure.run(self._run_in_loop(client_factory))
+
+    def _fork_workers(self, client_factory: ClientsFactory) -> None:
+        """Fork a worker for each client host. If faults kill clients, the pool must be able to restart them."""
+        beyond_time_limit_ns = tested_product(self.plan).overtime_ns
+        specs = worker_specs(self.cluster, self.recording, client_factory, beyond_time_limit_ns)
+        kills_clients = any(effects_of(fault).has(Effect.ENDS_PROCESS) for fault in self._faults_of_clients())
+        self._load.pool.fork(specs, may_restart=kills_clients)
 
     @property
     def interrupted(self) -> bool:
@@ -116,10 +134,10 @@ class Run:
         try:
             self._load.pool.close()
             self.recording.close()
-            self.cluster.infrastructure.abandon()
+            self.cluster.infrastructure.abandon()  # removes the hosts, even if the event loop never ran
         finally:
-            self.timings.down = self._elapsed_s()
-            self._end_phase(Phase.DRAIN)
+            self.timings.down = self._elapsed_s()  # when the cluster was gone
+            self._end_phase(Phase.DRAIN)  # the teardown counts to this phase
             self.show.close()
 
     def store_phases(self) -> None:
@@ -218,15 +236,22 @@ class Run:
         served."""
         load = self._load
         return FaultScheduler(
-            with_leader(self._faults, self.plan.nemesis.first_leader, load.first_leader()),
+            self._faults_for_actual_leader(),
             load.world(),
             FaultRecorder(self.recording.journal, self.folder.faults),
             after_permanent=load.replace_destroyed,
             say=self.show.line,
             after_healing=load.note_healing,
             service=service,
+            # This delays a fault while all sends are refused, and returns whether the load goes on.
             may_begin=lambda _: load.refusals.hold_fault(load.clock),
         )
+
+    def _faults_for_actual_leader(self) -> tuple[FaultPlan, ...]:
+        """Return the plan's faults. If another node leads than the plan assumes, the two swap their names in them."""
+        assumed_leader = self.plan.nemesis.first_leader
+        actual_leader = self._load.first_leader()
+        return with_leader(self._faults, assumed_leader, actual_leader)
 
     async def _run_faults(self, scheduler: FaultScheduler) -> None:
         """Inject and heal the plan's faults. Those that are chosen during the run (adaptive) are then stored as a plan
@@ -250,17 +275,22 @@ class Run:
         """
         load = self._load
         reached_limit = await load.clock.wait_until_unless_stopped(self.plan.time_limit.ns)
-        if not reached_limit:  # the run was interrupted
+        if not reached_limit or not self._has_overtime():
             load.stop()
             await faults
             return
         if not self.plan.is_open_ended:
-            load.stop()
-            if not tested_product(self.plan).overtime_ns:
-                await faults
-                return
-            load.renew_clock()  # the stopped clock keeps further faults from beginning; the overtime needs a new one
-        await load.run_overtime(faults, None if service is None else service.recovery)
+            self._cancel_waiting_faults()
+        await load.run_overtime(faults, await_recovery=None if service is None else service.recovery)
+
+    def _has_overtime(self) -> bool:
+        """Return whether the plan or the tested system lets the load go on past its time limit."""
+        return self.plan.is_open_ended or bool(tested_product(self.plan).overtime_ns)
+
+    def _cancel_waiting_faults(self) -> None:
+        """Stop the clock on which faults wait, and give the load a new one. The clients keep sending."""
+        self._load.stop()
+        self._load.renew_clock()
 
     def _fail(self, error: SetupError) -> None:
         """End the run at once with this error."""

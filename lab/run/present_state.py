@@ -18,8 +18,8 @@ class PresentState:
     def __init__(self, cluster: TestCluster) -> None:
         self._cluster = cluster
         self._nodes_by_fault: dict[str, Collection[str]] = {}  # by the id of a fault
-        self._discarded_answers: dict[str, Views | None] = {}  # by node: its last answer when it was released
-        self._catch_up_ends: dict[str, int] = {}  # by group: the end that its replicas must reach to be level
+        self._outdated_status_by_node: dict[str, Views | None] = {}  # from before a healing, and so to be ignored
+        self._goal_by_group: dict[str, int] = {}  # the log end that replicas must reach to have caught up
 
     def hold(self, fault_id: str, nodes: Collection[str]) -> None:
         """Keep other faults from choosing these nodes."""
@@ -30,10 +30,11 @@ class PresentState:
         self.forget_answers(self._nodes_by_fault.pop(fault_id, ()))
 
     def forget_answers(self, nodes: Iterable[str]) -> None:
-        """Use nothing of what these nodes have answered so far."""
+        """Mark the last status of each of these nodes as outdated, so that it is ignored until the node answers
+        again."""
         for node in nodes:
-            self._discarded_answers[node] = self._cluster.roles.last.get(node)
-        self._catch_up_ends.clear()
+            self._outdated_status_by_node[node] = self._cluster.roles.last.get(node)
+        self._goal_by_group.clear()  # all replicas must now catch up with their leader's present log end
 
     def of(self, group: Group) -> ClusterState:
         """Return what is needed to choose the target of a fault in this group: its members and its leader, the leaders
@@ -86,18 +87,20 @@ class PresentState:
         leader = _undisputed_leader(views)
         if leader is None:
             return False
-        goal = self._catch_up_ends.setdefault(group.name, leader.end or 0)
+        goal = self._goal_by_group.setdefault(group.name, leader.end or 0)
         return all(view.end >= goal for view in views if view.end is not None)
 
     def _current_statuses(self, group: Group) -> list[View]:
-        """Return the last status of each running member that no fault holds, unless `forget_answers` has discarded
-        it."""
-        last = self._cluster.roles.last
+        """Return the last status of each running member that no fault holds, unless that status is outdated."""
+        status_by_node = self._cluster.last_views(group)
         return [
-            view
-            for node, view in self._cluster.last_views(group).items()
-            if self._is_free(node) and last[node] is not self._discarded_answers.get(node)
+            status for node, status in status_by_node.items() if self._is_free(node) and not self._is_outdated(node)
         ]
+
+    def _is_outdated(self, node: str) -> bool:
+        """Return whether a node's last status is still the one marked as outdated. Each answer is a new object."""
+        last_status = self._cluster.roles.last[node]
+        return last_status is self._outdated_status_by_node.get(node)
 
     def _is_free(self, node: str) -> bool:
         """Return whether a node runs, and no active fault has reserved it."""

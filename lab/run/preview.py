@@ -3,7 +3,7 @@ started."""
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -37,21 +37,31 @@ def checked_preview(tables: Mapping[str, Any], source: Source, *, as_json: bool 
 
     If this machine lacks a release or a program that the plan needs, the preview says so.
     """
-    missing = ""
-    remarks = list[str]()
-    plan = None
+    result = _check_without_starting(tables, source)
+    plan = result.compose_plan or plan_to_show(tables, source)
+    remarks = [*render_foreign_programs(plan), *result.remarks]
+    return preview(plan, as_json=as_json, missing=result.missing, remarks=remarks)
+
+
+class _CheckResult(NamedTuple):
+    remarks: Sequence[str] = ()
+    missing: str = ""  # what this machine lacks to run the plan
+    compose_plan: Plan | None = None  # the plan with the services that the check has found in a compose file
+
+
+def _check_without_starting(tables: Mapping[str, Any], source: Source) -> _CheckResult:
+    """Check a plan as far as that is possible without starting anything. Raises PlanError."""
     try:
         checked = check_tables(tables, source, may_start=False)
-        remarks += [*checked.about_services, *checked.remarks]
-        if checked.plan.cluster.services:
-            plan = msgspec.structs.replace(checked.plan, seed=tables.get("seed"))
-    except NotSurveyedError as error:
-        remarks += [*error.about_services, str(error)]
+    except NotSurveyedError as error:  # a compose file's services would have to be started
+        return _CheckResult(remarks=[*error.about_services, str(error)])
     except SetupError as error:
-        missing = str(error)
-    if plan is None:
-        plan = plan_to_show(tables, source)
-    return preview(plan, as_json=as_json, missing=missing, remarks=[*render_foreign_programs(plan), *remarks])
+        return _CheckResult(missing=str(error))
+    remarks = [*checked.about_services, *checked.remarks]
+    if not checked.plan.cluster.services:
+        return _CheckResult(remarks)
+    users_seed = tables.get("seed")  # in place of one that the check has drawn
+    return _CheckResult(remarks, compose_plan=msgspec.structs.replace(checked.plan, seed=users_seed))
 
 
 def preview(plan: Plan, *, as_json: bool = False, missing: str = "", remarks: Sequence[str] = ()) -> str:
@@ -165,17 +175,30 @@ def _render_load_start(plan: Plan) -> Iterator[str]:
 
 
 def _render_schedule(plan: Plan, faults: tuple[FaultPlan, ...]) -> Iterator[str]:
-    """Yield the preview's timeline: the beginning of the load, a line for each fault, and the end of the load."""
+    """Yield the preview's timeline from the beginning of the load to its end, and then any warnings about it."""
     yield from _render_load_start(plan)
     permanent_ids = {fault.id for fault in faults if parse(fault.spec).permanent}
     for fault in faults:
         yield _render_fault(fault, permanent_ids)
-    if plan.nemesis.situations:
-        yield f"{'':>18} situations: {', '.join(plan.nemesis.situations)}"
-    elif plan.nemesis.adaptive:
-        yield f"{'':>18} adaptive faults: {', '.join(plan.nemesis.faults) or 'one to three kinds, by the seed'}"
+    yield from _render_unscheduled_faults(plan)
     yield f"{_seconds(plan.time_limit.ns):>8}           load ends; then healing, reading back, and judging"
-    for mistake in impossible_faults(msgspec.structs.replace(plan, seed=None)):
+    yield from _render_warnings_for_other_seeds(plan)
+
+
+def _render_unscheduled_faults(plan: Plan) -> Iterator[str]:
+    """Yield a line for faults that are chosen only during the run: scripted situations, or else adaptive faults."""
+    empty_time_columns = " " * 18
+    if plan.nemesis.situations:
+        yield f"{empty_time_columns} situations: {', '.join(plan.nemesis.situations)}"
+    elif plan.nemesis.adaptive:
+        kinds = ", ".join(plan.nemesis.faults) or "one to three kinds, by the seed"
+        yield f"{empty_time_columns} adaptive faults: {kinds}"
+
+
+def _render_warnings_for_other_seeds(plan: Plan) -> Iterator[str]:
+    """Yield a warning for each impossible fault that another seed might choose."""
+    plan_for_any_seed = msgspec.structs.replace(plan, seed=None)
+    for mistake in impossible_faults(plan_for_any_seed):
         yield f"Not chosen with this seed, but refused if another seed chooses it: {mistake.words}"
 
 

@@ -28,13 +28,15 @@ class ProgressLine:
     def __init__(
         self, time_limit_ns: int | None, leader: str = "leader", *, is_claimed: bool = False, workload: Workload = QUEUE
     ) -> None:
+        """``leader`` is the system's word for a leader, such as "master". With ``is_claimed`` the lab cannot verify who
+        leads, and the line says "claims to lead"."""
         self._workload = workload
         self._limit = time_limit_ns
-        self._leader = leader
+        self._word_for_leader = leader
         self._verbs = ("claims to lead", "claim to lead") if is_claimed else ("leads", "lead")
         self.is_overtime = False
-        self.is_aging = False  # the time limit does not count yet
-        self._samples = deque([_Sample(at_ns=0, ended=0)])
+        self.is_aging = False  # the load is still filling the stores, so its time limit does not count yet
+        self._rate_samples = deque([_Sample(at_ns=0, ended=0)])
 
     def render(self, now_ns: int, progress: Iterable[Progress], leaders: Sequence[str], faults: Sequence[str]) -> str:
         """Return the status line, such as "12 s left · 200 sends/s · 1,600 acknowledged · n1 leads · 3 refused".
@@ -57,23 +59,23 @@ class ProgressLine:
         return " · ".join(parts)
 
     def _other_outcomes(self, progress: Sequence[Progress]) -> dict[str, int]:
-        """Count the workers' operations that have ended without a full acknowledgement, by their label in the line."""
-        unknown = sum(worker.info for worker in progress)
+        """Count all finished operations other than fully acknowledged writes, by their label in the status line."""
+        unknown = sum(worker.info for worker in progress)  # they may or may not have taken effect
         unknown_after_error = sum(worker.refusals.unknown for worker in progress)
         sends_messages = self._workload.traits.sends_messages
         return {
             "with a weaker answer": sum(worker.weak for worker in progress),
             "unanswered": unknown - unknown_after_error,
             "answered with an error": unknown_after_error,
-            "refused": sum(worker.fail for worker in progress),
-            "rejected": sum(worker.rejected for worker in progress),
+            "refused": sum(worker.fail for worker in progress),  # certainly without effect
+            "rejected": sum(worker.rejected for worker in progress),  # such as a failed compare-and-set
             "reads": 0 if sends_messages else sum(worker.polled for worker in progress),
         }
 
     def _leaders_text(self, leaders: Sequence[str]) -> str:
         """Return a text such as "n1 leads" or "no leader"."""
         if not leaders:
-            return f"no {self._leader}"
+            return f"no {self._word_for_leader}"
         singular, plural = self._verbs
         return f"{joined(leaders)} {plural if len(leaders) > 1 else singular}"
 
@@ -84,12 +86,12 @@ class ProgressLine:
 
     def _rate(self, now_ns: int, ended: int) -> float:
         """Note how many operations have ``ended`` so far, and return their rate per second over the last `OVER_NS`."""
-        if now_ns < self._samples[-1].at_ns:  # the clock has begun again, after the aging
-            self._samples.clear()
-        self._samples.append(_Sample(now_ns, ended))
-        while len(self._samples) > 2 and now_ns - self._samples[1].at_ns >= OVER_NS:
-            self._samples.popleft()
-        oldest = self._samples[0]
+        if now_ns < self._rate_samples[-1].at_ns:  # the clock has begun again, after the aging
+            self._rate_samples.clear()
+        self._rate_samples.append(_Sample(now_ns, ended))
+        while len(self._rate_samples) > 2 and now_ns - self._rate_samples[1].at_ns >= OVER_NS:
+            self._rate_samples.popleft()
+        oldest = self._rate_samples[0]
         return (ended - oldest.ended) * 1e9 / max(now_ns - oldest.at_ns, 1)
 
 

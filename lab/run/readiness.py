@@ -64,13 +64,13 @@ def reasons_not_level(
 ) -> tuple[str, ...]:
     """Return why the replicas of a group under load have not caught up; empty if they have.
 
-    All members must serve, follow one leader, and reach the log end that it had when they first did so. ``goals``
-    keeps that end between calls. ``views`` has each node's status, and ``routed`` each name server's leaders.
+    The log keeps growing, so the first call that finds the group healthy stores its leader's log end in ``goals``, and
+    the replicas must reach only that. A call that finds it unhealthy deletes the goal.
+
+    ``views`` has each node's status, ``routed`` each name server's leaders, and ``words`` the system's vocabulary.
     """
     answers = [views[node] for node in members if node in views]
-    reasons = [f"{node} does not answer" for node in members if node not in views]
-    reasons += [f"{view.node} does not serve" for view in answers if view.gave_up or not view.serves]
-    reasons += [f"{view.node} does not have the {words.topic}" for view in answers if view.lacks_topic]
+    reasons = _unavailable_members(members, views, words)
     if has_leaders:
         reasons += _leader_disputes(answers, words)
     if reasons or not has_leaders:
@@ -79,6 +79,15 @@ def reasons_not_level(
     (leader,) = [view for view in answers if view.leads]
     goal = goals.setdefault(group.name, leader.end or 0)
     return (*_lagging_replicas(answers, leader, goal, words), *_wrong_routes(group, leader, routed, words))
+
+
+def _unavailable_members(members: Sequence[str], status_by_node: Views, words: Words) -> list[str]:
+    """Return a reason for each member that does not answer, does not serve, or lacks the topic."""
+    statuses = [status_by_node[node] for node in members if node in status_by_node]
+    reasons = [f"{node} does not answer" for node in members if node not in status_by_node]
+    reasons += [f"{status.node} does not serve" for status in statuses if status.gave_up or not status.serves]
+    reasons += [f"{status.node} does not have the {words.topic}" for status in statuses if status.lacks_topic]
+    return reasons
 
 
 def _lagging_replicas(replicas: Sequence[View], leader: View, goal: int, words: Words) -> list[str]:

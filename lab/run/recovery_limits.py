@@ -34,6 +34,8 @@ class RecoveryLimits:
     """
 
     def __init__(self, cluster: TestCluster, now_ns: Callable[[], int], healed_ns: Callable[[], int]) -> None:
+        """Take the time limits from what the system claims about itself: how long a recovery, an election and a
+        replica's lag may last. ``now_ns`` returns the present time, and ``healed_ns`` that of the last healing."""
         self._cluster = cluster
         self._now_ns = now_ns
         self._healed_ns = healed_ns
@@ -43,7 +45,7 @@ class RecoveryLimits:
         self._starts_before_load = {node: len(starts) for node, starts in cluster.supervisor.starts.items()}
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
         self._longest_timer_s = max(claims.recovery_s, claims.election_s, claims.lag_s) + MARGIN_S
-        self._needs_majority = claims.successor == "majority"
+        self._needs_majority = claims.successor == "majority"  # to elect a new leader
 
     @property
     def joining_s(self) -> float:
@@ -94,8 +96,12 @@ class RecoveryLimits:
         return any(self.remaining_s(group.name) <= 0 for group in self._cluster.roles.used_groups())
 
     def is_beyond_recovery(self) -> bool:
-        """Return whether crashes have left no group that could serve again without an operator."""
-        if (missing_s := self._topic_missing_s()) is not None:
+        """Return whether crashes have left no group that could serve again without an operator.
+
+        Either the cluster's only node has lacked its topic for `LONE_NODE_S`, or too many nodes have failed to start.
+        """
+        missing_s = self._topic_missing_s()
+        if missing_s is not None:
             return missing_s >= LONE_NODE_S
         failed = self._cluster.restarts.failed_after_crash()
         return bool(failed) and not any(self._can_serve(group, failed) for group in self._cluster.roles.used_groups())
@@ -112,18 +118,27 @@ class RecoveryLimits:
 
         That shortens the wait for its recovery, unless the plan has changed `recover_within`: then it gets that time.
         """
-        cluster = self._cluster
-        node, *others = cluster.topology.nodes
-        has_own_limit = cluster.plan.drain.recover_within != Drain().recover_within
-        if others or not cluster.restarts.has_crashed(node) or has_own_limit:
+        node, *other_nodes = self._cluster.topology.nodes
+        if other_nodes or not self._cluster.restarts.has_crashed(node) or self._has_custom_limit():
             return
-        incarnation = cluster.supervisor.incarnation(node)
-        is_answering = cluster.supervisor.state(node) is NodeState.RUNNING and cluster.roles.has_answered.get(node)
-        lacks_topic = is_answering and any(view.lacks_topic for view in cluster.roles.last.get(node, {}).values())
-        if not lacks_topic:
+        incarnation = self._cluster.supervisor.incarnation(node)  # each restart begins the time anew
+        if not self._reports_missing_topic(node):
             self._missing_topic = None
         elif self._missing_topic is None or self._missing_topic.incarnation != incarnation:
-            self._missing_topic = _MissingTopic(incarnation, self._now_ns())
+            self._missing_topic = _MissingTopic(incarnation, since_ns=self._now_ns())
+
+    def _has_custom_limit(self) -> bool:
+        """Return whether the plan sets another time limit for recoveries than the default."""
+        default_limit = Drain().recover_within
+        return self._cluster.plan.drain.recover_within != default_limit
+
+    def _reports_missing_topic(self, node: str) -> bool:
+        """Return whether a node runs, and has answered its last status request by saying that it lacks the topic."""
+        roles = self._cluster.roles
+        if self._cluster.supervisor.state(node) is not NodeState.RUNNING or not roles.has_answered.get(node):
+            return False
+        status_by_group = roles.last.get(node, {})
+        return any(status.lacks_topic for status in status_by_group.values())
 
     def _topic_missing_s(self) -> float | None:
         """Return for how long the only node has said that it lacks the topic; None if it does not say so."""

@@ -39,18 +39,23 @@ class ReplicaProgress:
         answers = self._answers.setdefault(node, {})
         for group, view in views.items():
             end = _end_of(view)
-            is_outside_group = view.voters and node not in (*view.voters, *view.learners)
-            if end is None or is_outside_group:
-                answers.pop(group, None)
-                continue
-            knows_no_leader = view.leader == ""
-            if end == 0 and knows_no_leader:  # many nodes then report 0 in place of their real end
-                continue
-            if view.leads:
-                self._note_leader_end(group, view.term or 0, end, now_s)
-            is_behind = end < self._required_end(group, now_s)
-            catching_up_from = self._previous_end_if_catching_up(group, answers.get(group), incarnation, end)
-            answers[group] = _Answer(now_s, incarnation, end, is_behind, catching_up_from)
+            if end is None or _is_outside_group(node, view):
+                answers.pop(group, None)  # it has no replica there that could lag
+            elif not _is_placeholder(end, view):
+                if view.leads:
+                    self._note_leader_end(group, view.term or 0, end, now_s)
+                answers[group] = self._compared_with_leader(node, group, incarnation, end, now_s)
+
+    def _compared_with_leader(self, node: str, group: str, incarnation: int, end: int, now_s: float) -> _Answer:
+        """Return a replica's newly reported log ``end``, with whether it is behind and whether it is catching up."""
+        previous = self._answers[node].get(group)
+        return _Answer(
+            at_s=now_s,
+            incarnation=incarnation,
+            end=end,
+            is_behind=end < self._earlier_leader_end(group, now_s),
+            catching_up_from=self._previous_end_if_catching_up(group, previous, incarnation, end),
+        )
 
     def _note_leader_end(self, group: str, term: int, end: int, now_s: float) -> None:
         """Remember a leader's log end, unless its term is outdated. Of the ends older than `BEHIND_S`, keep one."""
@@ -74,24 +79,30 @@ class ReplicaProgress:
         return None
 
     def lag_of(self, node: str, lag: Lag, now_s: float, since_s: float) -> str:
-        """Return a sentence of evidence if a node is behind its leader or is catching up, whichever ``lag`` asks for;
-        otherwise "".
+        """Return a sentence of evidence if a node shows the kind of lag that ``lag`` names; otherwise ""."""
+        if lag is Lag.BEHIND:
+            return self.evidence_of_being_behind(node, now_s)
+        return self._evidence_of_catching_up(node, since_s)
 
-        A node that does not answer is behind as soon as its leader has moved on. Catching up counts only in an answer
-        from ``since_s`` on.
-        """
+    def evidence_of_being_behind(self, node: str, now_s: float) -> str:
+        """Return a sentence if a node's last reported log end, however old, is below its leader's of `BEHIND_S` ago."""
         for group, answer in self._answers.get(node, {}).items():
-            if lag is Lag.BEHIND:
-                due = self._required_end(group, now_s)
-                if answer.end < due:
-                    return f"its end in {group} is {answer.end}, and its leader's was {due} at least {BEHIND_S:g} s ago"
-            if lag is Lag.CATCHING_UP and answer.catching_up_from is not None and answer.at_s >= since_s:
-                leader_end = self._leader_ends[group][-1].end
-                growth = f"from {answer.catching_up_from} to {answer.end}"
-                return f"its end in {group} grew {growth}, and its leader's is {leader_end}"
+            leader_end = self._earlier_leader_end(group, now_s)
+            if answer.end < leader_end:
+                comparison = f"its leader's was {leader_end} at least {BEHIND_S:g} s ago"
+                return f"its end in {group} is {answer.end}, and {comparison}"
         return ""
 
-    def _required_end(self, group: str, now_s: float) -> int:
+    def _evidence_of_catching_up(self, node: str, since_s: float) -> str:
+        """Return a sentence if a node's last answer is from ``since_s`` or later, and shows its log catching up."""
+        for group, answer in self._answers.get(node, {}).items():
+            former_end = answer.catching_up_from
+            if former_end is not None and answer.at_s >= since_s:
+                leader_end = self._leader_ends[group][-1].end
+                return f"its end in {group} grew from {former_end} to {answer.end}, and its leader's is {leader_end}"
+        return ""
+
+    def _earlier_leader_end(self, group: str, now_s: float) -> int:
         """Return the log end that the group's leader had `BEHIND_S` ago, or 0. A replica with less is behind."""
         ends = self._leader_ends[group]
         if not ends:
@@ -103,3 +114,15 @@ class ReplicaProgress:
 def _end_of(view: View) -> int | None:
     """Return the end of a replica's log or, if it reports none, the amount that it holds."""
     return view.amount if view.end is None else view.end
+
+
+def _is_outside_group(node: str, status: View) -> bool:
+    """Return whether a status lists the members of a group, and the node is not among them."""
+    if not status.voters:
+        return False
+    return node not in (*status.voters, *status.learners)
+
+
+def _is_placeholder(log_end: int, status: View) -> bool:
+    """Return whether a reported log end means nothing: many nodes report 0 while they know no leader."""
+    return log_end == 0 and status.leader == ""

@@ -1,7 +1,7 @@
 """Restarts of nodes as an operator makes them. Implements `nemesis.restarting.Restarts` through the contract."""
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -14,18 +14,18 @@ from lab.errors import LabError
 from lab.infrastructure import NodeExit
 from lab.plans.plan import Plan
 from lab.plans.planfile import plan_tables
-from lab.plans.topology import ephemeral_nodes
+from lab.plans.topology import Group, ephemeral_nodes
 from lab.recording.rundir import RunDir
 from lab.run.left_files import left_files
 from lab.run.load_topics import create_load_topics
 from lab.run.members import Members
 from lab.run.node_watch import USUAL_LOG_FILES
-from lab.run.readiness import reasons_not_level
+from lab.run.readiness import RoutedLeaders, reasons_not_level
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
 from lab.run.start_logs import cause_since, log_sizes
 from lab.systems import tested_product
-from lab.systems.interface.contract import Changes, Features
+from lab.systems.interface.contract import Changes, Features, Views
 from nemesis.effects import Need
 from nemesis.restarting import Change, Reported
 from nemesis.vocabulary import kinds_with
@@ -45,6 +45,16 @@ class _LastCrash(NamedTuple):
     incarnation: int
 
 
+class _PendingChange(NamedTuple):
+    """A change of version or settings with which a node has not yet run."""
+
+    previous_version: str
+    change: Change
+
+
+_NO_CHANGE: Final = _PendingChange(previous_version="", change=Change())
+
+
 class NodeRestarts:
     """Knows with which version and settings each node runs, and what it had logged before its last start.
 
@@ -59,23 +69,27 @@ class NodeRestarts:
         folder: RunDir,
         is_supervised: Callable[[str], bool],
     ) -> None:
+        """Begin with no node changed or crashed. Events are dropped until the caller sets ``record``."""
         self._cluster = cluster
         self._roles = roles
         self._members = members
         self._folder = folder
         self._is_supervised = is_supervised
-        self.record: Callable[[str, object], object] = lambda f, value: None
-        self.newest_plan = cluster.plan  # of the node that was changed last
-        self._plan_history: dict[str, list[Plan]] = {}  # of each changed node: its plans, the present one last
-        self._pending_changes: dict[str, tuple[str, Change]] = {}  # the former version and the change, until it has run
-        self._log_sizes: dict[tuple[str, int], dict[Path, int]] = {}  # by node and incarnation, before its start
-        self._former_versions: set[str] = set()  # those with which some node has run before a change
-        self._no_rollback_to: set[str] = set()  # those of them that were left before the upgrade was finalized
-        self._failed_incarnations: dict[str, int] = {}  # by node: the incarnation that did not come back
-        self._given_up: set[str] = set()  # the drain has found that no supervisor can start them
-        # The nodes that were started after a crash with the store that they had left.
-        self._crashed: dict[str, _LastCrash] = {}
-        self.awaiting_repair: set[str] = set()  # they have exited, and `NodeRepairs` is about to start them
+        self.record: Callable[[str, object], object] = lambda event_name, value: None
+
+        # Changes of versions and settings
+        self.newest_plan = cluster.plan  # the plan of the node that was changed last
+        self._plan_history: dict[str, list[Plan]] = {}  # by node, the present plan last
+        self._pending_changes: dict[str, _PendingChange] = {}  # by node
+        self._former_versions: set[str] = set()
+        self._no_rollback_to: set[str] = set()  # versions from before a finalized upgrade
+
+        # Crashes and failed starts
+        self._last_crash_by_node: dict[str, _LastCrash] = {}  # only nodes that have kept their store
+        self._log_sizes_at_start: dict[tuple[str, int], dict[Path, int]] = {}  # by node and incarnation
+        self._failed_incarnations: dict[str, int] = {}  # by node: its last start that has failed
+        self._unstartable_nodes: set[str] = set()
+        self.awaiting_repair: set[str] = set()  # exited nodes that `NodeRepairs` is about to start
 
     @property
     def down_s(self) -> float:
@@ -107,7 +121,7 @@ class NodeRestarts:
             raise LeverError(str(error)) from None
         plans.append(plan)
         self._former_versions.add(previous_version)
-        self._pending_changes[node] = (previous_version, change)
+        self._pending_changes[node] = _PendingChange(previous_version, change)
 
     def undo(self, node: str) -> None:
         """Take back the last change of a stopped node's version or settings. Raises LeverError."""
@@ -120,11 +134,11 @@ class NodeRestarts:
             raise LeverError(f"{node} stays with {failed_version}: {error}") from None
 
     async def reported(self, node: str, change: Change) -> Reported:
-        """Return what a restarted node reports about its changed version or settings. Raises LeverError.
+        """Complete the change of a restarted node: ask it for its new version or settings, and return its report.
 
-        Since the node runs with the change, the unused spares of its group get it, too.
+        The change is then no longer pending, and the unused spares of its group get it, too. Raises LeverError.
         """
-        reported = await self._changes().reported(node, change)
+        reported = await self._reconfiguration_api().reported(node, change)
         self._pending_changes.pop(node, None)
         self._copy_plan_to_spares(node)
         return reported
@@ -138,13 +152,13 @@ class NodeRestarts:
             if state(spare) is NodeState.ABSENT:
                 present_plan = self._plan_history[node][-1]
                 self._plan_history[spare] = [present_plan]
-                self._changes().use(spare, present_plan)
+                self._reconfiguration_api().use(spare, present_plan)
 
     def why_unsupported(self, version: str, next_version: str) -> str:
         """Return why the vendor does not support going from one version to the other; empty if it does."""
         if next_version in self._no_rollback_to:
             return f"A rollback to {next_version} is not supported after {self.final_step}."
-        return self._changes().why_unsupported(version, next_version)
+        return self._reconfiguration_api().why_unsupported(version, next_version)
 
     @property
     def final_step(self) -> str:
@@ -176,11 +190,11 @@ class NodeRestarts:
 
     def _configure_next_start(self, node: str, plan: Plan) -> None:
         """Configure a node's next start with the version and the settings of this plan."""
-        self._changes().use(node, plan)
+        self._reconfiguration_api().use(node, plan)
         self.newest_plan = plan
         self._cluster.supervisor.declare(self._cluster.system.prepare(node))
 
-    def _changes(self) -> Changes:
+    def _reconfiguration_api(self) -> Changes:
         if (changes := self._cluster.system.abilities.changes) is None:
             raise LeverError("the nodes of this system cannot get another version or other settings")
         return changes
@@ -190,29 +204,47 @@ class NodeRestarts:
     async def obstacles(self, goals: dict[str, int]) -> list[str]:
         """Return why no node should be stopped now; empty if all nodes answer and all replicas have caught up.
 
-        ``goals`` is empty at the first call of a wait, and then keeps the log end that each group's replicas must
-        reach.
+        Pass the same ``goals``, at first empty, to all calls of one wait: they store there the log end that each
+        group's replicas must reach.
         """
-        cluster = self._cluster
-        roles = self._roles
-        topology = cluster.topology
-        declaration = cluster.system.declaration
-        non_brokers = [node for node in topology.nodes if node not in (*topology.brokers, *topology.spares)]
-        port_probes = (cluster.supervisor.port(node, cluster.supervisor.spec(node).ping_s) for node in non_brokers)
-        views, routed, ports = await asyncio.gather(
-            roles.ask_all(), roles.routed_leaders(), asyncio.gather(*port_probes)
+        non_brokers = self._non_brokers()
+        statuses_by_group, routed_leaders, port_states = await asyncio.gather(
+            self._roles.ask_all(), self._roles.routed_leaders(), self._probe_ports(non_brokers)
         )
         reasons = [
             f"{node} does not answer"
-            for node, port in zip(non_brokers, ports, strict=True)
-            if port is not PortState.ANSWERS
+            for node, state in zip(non_brokers, port_states, strict=True)
+            if state is not PortState.ANSWERS
         ]
-        for group in roles.used_groups():
-            reasons += reasons_not_level(
-                group, roles.members(group), views[group.name], routed, goals, declaration.words,
-                has_leaders=cluster.system.has_leaders,
-            )  # fmt: skip
+        for group in self._roles.used_groups():
+            reasons += self._why_not_caught_up(group, statuses_by_group[group.name], routed_leaders, goals)
         return list(dict.fromkeys(reasons))
+
+    def _non_brokers(self) -> list[str]:
+        """Return the nodes that are neither brokers nor spares, such as name servers."""
+        topology = self._cluster.topology
+        return [node for node in topology.nodes if node not in (*topology.brokers, *topology.spares)]
+
+    def _probe_ports(self, nodes: Sequence[str]) -> Awaitable[list[PortState]]:
+        """Begin to probe the port of each node. Await the result for their states, in the order of the nodes."""
+        supervisor = self._cluster.supervisor
+        probes = [supervisor.port(node, supervisor.spec(node).ping_s) for node in nodes]
+        return asyncio.gather(*probes)
+
+    def _why_not_caught_up(
+        self, group: Group, status_by_node: Views, routed_leaders: RoutedLeaders, goals: dict[str, int]
+    ) -> tuple[str, ...]:
+        """Return why a group's replicas have not reached their log end in ``goals``, which is added if missing."""
+        system = self._cluster.system
+        return reasons_not_level(
+            group,
+            members=self._roles.members(group),
+            views=status_by_node,
+            routed=routed_leaders,
+            goals=goals,
+            words=system.declaration.words,
+            has_leaders=system.has_leaders,
+        )
 
     async def hand_over(self, node: str, successors: Sequence[str]) -> str:
         """Move a node's leadership to another node, preferably one of the `successors`, and return what was done.
@@ -238,9 +270,15 @@ class NodeRestarts:
         system = self._cluster.system
         if system.declaration.hands_over_at_exit:
             return False
-        is_transfer_refused = any(kind in system.declaration.refused_faults for kind in kinds_with(Need.HAND_OVER))
-        can_transfer = self._members is not None and not is_transfer_refused
-        return can_transfer or system.abilities.step_down is not None
+        can_step_down = system.abilities.step_down is not None
+        return self._can_transfer_leadership() or can_step_down
+
+    def _can_transfer_leadership(self) -> bool:
+        """Return whether the system has admin calls for its members, and allows faults that choose a new leader."""
+        has_admin_calls = self._members is not None
+        transfer_faults = kinds_with(Need.HAND_OVER)
+        unsupported_faults = self._cluster.system.declaration.refused_faults
+        return has_admin_calls and not any(fault in unsupported_faults for fault in transfer_faults)
 
     async def _request_handover(self, leader: str, successor: str) -> str:
         """Ask a leader to step down or, without such a call, for a transfer to ``successor``. Return what was done."""
@@ -353,8 +391,10 @@ class NodeRestarts:
     def note_exit(self, ended: NodeExit) -> None:
         """Remember the sizes of a node's log files at its exit: the lines of its next start (incarnation) begin
         there."""
-        self._log_sizes.pop((ended.node, ended.incarnation - 1), None)
-        self._log_sizes[ended.node, ended.incarnation + 1] = log_sizes(self._folder.node(ended.node), self._log_files())
+        previous_start = (ended.node, ended.incarnation - 1)
+        next_start = (ended.node, ended.incarnation + 1)
+        self._log_sizes_at_start.pop(previous_start, None)  # only the start that has just ended may still be quoted
+        self._log_sizes_at_start[next_start] = log_sizes(self._folder.node(ended.node), self._log_files())
 
     def is_recovering(self, node: str) -> bool:
         """Return whether a node that has no supervisor has not reported its state since its last crash.
@@ -365,7 +405,7 @@ class NodeRestarts:
 
     def _is_silent_since_crash(self, node: str) -> bool:
         """Return whether a node has answered a status request before its last crash, but none since."""
-        crash = self._crashed.get(node)
+        crash = self._last_crash_by_node.get(node)
         answered = self._roles.answered_incarnation.get(node)
         return crash is not None and answered is not None and answered <= crash.incarnation
 
@@ -374,28 +414,32 @@ class NodeRestarts:
         any other exit."""
         if not self._is_silent_since_crash(ended.node) or ended.expected or ended.code in CLEAN_EXITS:
             return ""
-        return self._crashed[ended.node].fault_id
+        return self._last_crash_by_node[ended.node].fault_id
 
     def report_exit_during_recovery(self, ended: NodeExit) -> None:
         """Record a failed start if a node has exited with an error while it was recovering from a crash."""
-        if self._is_supervised(ended.node) or not self.crash_before(ended):
+        if self._is_supervised(ended.node):  # its supervisor tries again
             return
-        crash = self._crashed[ended.node]
-        is_started_by_healing = ended.incarnation == crash.incarnation + 1
-        self.report_failed_start(ended.node, crash.fault_id if is_started_by_healing else "")
+        has_failed_in_recovery = bool(self.crash_before(ended))
+        if has_failed_in_recovery:
+            crash = self._last_crash_by_node[ended.node]
+            # Only the first start after a crash is made by the fault's healing, and so belongs to that fault.
+            is_first_start = ended.incarnation == crash.incarnation + 1
+            self.report_failed_start(ended.node, fault_id=crash.fault_id if is_first_start else "")
 
     def complaint(self, node: str) -> str:
         """Return the log line since a node's last start that best tells what is wrong, without passwords; or ""."""
-        sizes = self._log_sizes.get((node, self._cluster.supervisor.incarnation(node)), {})
+        sizes = self._log_sizes_at_start.get((node, self._cluster.supervisor.incarnation(node)), {})
         has_exited = self._cluster.supervisor.state(node) is NodeState.DEAD
         cause = cause_since(self._folder.node(node), self._log_files(), sizes, has_exited=has_exited)
         return self.masked(node, cause)
 
     def masked(self, node: str, line: str) -> str:
         """Return a line of a node's output without passwords."""
-        _, change = self._pending_changes.get(node, ("", Change()))
-        secrets = secrets_in([plan_tables(self._cluster.plan), change.settings])
-        return masked_line(masked_text(line, secrets))
+        new_settings = self._pending_changes.get(node, _NO_CHANGE).change.settings
+        known_secrets = secrets_in([plan_tables(self._cluster.plan), new_settings])
+        without_known_secrets = masked_text(line, known_secrets)
+        return masked_line(without_known_secrets)  # also hides whatever follows a name such as "password"
 
     def report_crash(self, node: str, fault_id: str, *, may_read_disk: bool, call: str = "", path: str = "") -> None:
         """Record that a fault has crashed a node. Call this just before the node's next start.
@@ -403,24 +447,28 @@ class NodeRestarts:
         With ``may_read_disk``, the event lists some files of its store. ``call`` and ``path`` name the file operation
         at which it was crashed, if any.
         """
-        cluster = self._cluster
-        if node not in cluster.topology.nodes:
+        if node not in self._cluster.topology.nodes:  # a client
             return
-        if cluster.supervisor.state(node) is NodeState.DESTROYED:
-            self._crashed.pop(node, None)
-        else:
-            self._crashed[node] = _LastCrash(fault_id, cluster.supervisor.incarnation(node))
-        files = left_files(cluster.system.store_of(node), path) if may_read_disk else ()
+        self._remember_crash(node, fault_id)
+        files = left_files(self._cluster.system.store_of(node), near=path) if may_read_disk else ()
         crash = Crash(node=node, fault=fault_id, operation=f"{call} {path}".strip(), files=files)
         self.record(CRASH, msgspec.to_builtins(crash))
 
+    def _remember_crash(self, node: str, fault_id: str) -> None:
+        """Remember that a node must recover from a crash. A destroyed node starts empty, and has nothing to recover."""
+        supervisor = self._cluster.supervisor
+        if supervisor.state(node) is NodeState.DESTROYED:
+            self._last_crash_by_node.pop(node, None)
+        else:
+            self._last_crash_by_node[node] = _LastCrash(fault_id, supervisor.incarnation(node))
+
     def has_crashed(self, node: str) -> bool:
         """Return whether the node was started after a crash, and no fault has destroyed its store since."""
-        return node in self._crashed
+        return node in self._last_crash_by_node
 
     def failed_after_crash(self) -> set[str]:
         """Return the nodes that have crashed, have failed to start since, and will not come back."""
-        return set(filter(self.has_failed, self._crashed))
+        return set(filter(self.has_failed, self._last_crash_by_node))
 
     def report_failed_start(self, node: str, fault_id: str, *, is_final: bool = False) -> str:
         """Record that a node's last start has failed, once for each start. Return a description that quotes its log.
@@ -428,23 +476,26 @@ class NodeRestarts:
         ``fault_id`` is empty if no fault's healing made that start. ``is_final`` says that further starts will not
         help.
         """
-        if node not in self._cluster.topology.nodes:
+        if node not in self._cluster.topology.nodes:  # a client, which has no log to quote
             return f"{node} does not answer"
         failure = self._describe_failed_start(node, fault_id, is_final=is_final)
-        if is_final and not fault_id:
-            self._given_up.add(node)
-        incarnation = self._cluster.supervisor.incarnation(node)
-        is_recorded = self._failed_incarnations.get(node) == incarnation
-        if not is_recorded:
-            self._failed_incarnations[node] = incarnation
-            self.record(FAILED_START, msgspec.to_builtins(failure))
+        if is_final and not fault_id:  # after a failed healing, the end of the run still tries to start it
+            self._unstartable_nodes.add(node)
+        self._record_once_per_start(failure)
         return f"{failure.sentence} {failure.quotation}"
+
+    def _record_once_per_start(self, failure: FailedStart) -> None:
+        """Record a failure, unless one is recorded already for the node's present start (incarnation)."""
+        incarnation = self._cluster.supervisor.incarnation(failure.node)
+        if self._failed_incarnations.get(failure.node) != incarnation:
+            self._failed_incarnations[failure.node] = incarnation
+            self.record(FAILED_START, msgspec.to_builtins(failure))
 
     def _describe_failed_start(self, node: str, fault_id: str, *, is_final: bool) -> FailedStart:
         """Return the event for a node's failed start: its new version or settings, how it ended, and what it logged."""
         cluster = self._cluster
         supervisor = cluster.supervisor
-        previous_version, change = self._pending_changes.get(node, ("", Change()))
+        previous_version, change = self._pending_changes.get(node, _NO_CHANGE)
         version = self.version(node)
         return FailedStart(
             node=node,
@@ -464,7 +515,7 @@ class NodeRestarts:
         supervisor = self._cluster.supervisor
         is_dead = supervisor.state(node) is NodeState.DEAD and not self.is_supervised(node)
         has_last_start_failed = is_dead and self._failed_incarnations.get(node) == supervisor.incarnation(node)
-        return has_last_start_failed or node in self._given_up
+        return has_last_start_failed or node in self._unstartable_nodes
 
     def _log_files(self) -> Sequence[str]:
         return self._cluster.system.declaration.log_files or USUAL_LOG_FILES

@@ -34,21 +34,28 @@ class Roles:
     used."""
 
     def __init__(self, cluster: RunningCluster) -> None:
+        """Begin without any answer of a node, and with the members that the plan names."""
         self._cluster = cluster
-        self.last: dict[str, Views] = {}  # the newest answer of each node by group, however old
-        self.last_leader: dict[str, str] = {}  # by group: the node that last said that it leads
-        self.has_answered: dict[str, bool] = {}  # whether each node answered its newest question
-        self.answered_incarnation: dict[str, int] = {}  # of each node: the one that gave its answer in `last`
         self.topic = cluster.plan.load.topic  # the one whose leaders count
+        self.unplanned_faults: set[str] = set()  # faults that a program has requested beyond the plan
+
+        # What the nodes have answered
+        self.last: dict[str, Views] = {}  # by node: its newest status in each group, however old
+        self.last_leader: dict[str, str] = {}  # by group
+        self.has_answered: dict[str, bool] = {}  # by node: whether it answered its newest request
+        self.answered_incarnation: dict[str, int] = {}  # by node: which of its starts gave the status in `last`
         self.progress = ReplicaProgress()
+
+        # Membership
         self.left: list[str] = []  # nodes that were removed from their group and not added again
-        self.unplanned_faults: set[str] = set()  # those that an experiment has asked for
         self.unused_groups = set(groups_of_faults(cluster.plan, Effect.ADDS_GROUP))  # not added yet, or removed
+        self._taken_spares: set[str] = set()
+        self._initial_replicas: dict[str, tuple[str, ...]] = {}  # by group
+        self._grown_replicas: dict[str, tuple[str, ...]] | None = None  # None until an operator asks for more
+
+        # The load replaces these defaults by lookups in its client workers.
         self.client_state: Callable[[str], NodeState] = lambda host: NodeState.RUNNING
         self.client_received: Callable[[str], int] = lambda host: 0
-        self._taken: set[str] = set()  # spares that have been given to a caller
-        self._replicas: dict[str, tuple[str, ...]] = {}
-        self._grown_replicas: dict[str, tuple[str, ...]] | None = None  # None until an operator asks for more
 
     def used_groups(self) -> list[Group]:
         """Return the groups that shall take sends now."""
@@ -57,7 +64,7 @@ class Roles:
     def replicas(self, group: Group) -> tuple[str, ...]:
         """Return the brokers that hold a replica of a group: those from the cluster's start, and those that were added
         when an operator raised the number of replicas."""
-        initial = self._replicas.get(group.name, group.nodes)
+        initial = self._initial_replicas.get(group.name, group.nodes)
         grown = (self._grown_replicas or {}).get(group.name)
         if not grown:
             return initial
@@ -72,7 +79,7 @@ class Roles:
         """Take the replicas of a group from its leader, during the start: a partition need not be on all brokers."""
         for view in views.values():
             if view.leads and view.voters:
-                self._replicas[group.name] = tuple(node for node in group.nodes if node in view.voters)
+                self._initial_replicas[group.name] = tuple(node for node in group.nodes if node in view.voters)
 
     def members(self, group: Group) -> tuple[str, ...]:
         """Return the nodes of the group's surviving configuration: started at least once, and neither destroyed nor
@@ -85,11 +92,14 @@ class Roles:
         )
 
     def excluded(self) -> tuple[str, ...]:
-        """Return the nodes that a fault destroyed or removed; not those that were only added and removed again."""
-        topology = self._cluster.topology
-        removed = set(self.left).intersection(topology.brokers)
-        gone = removed.union(self.destroyed())
-        return tuple(node for node in topology.brokers + topology.spares if node in gone)
+        """Return the destroyed brokers and spares, and the initial brokers that have left their group.
+
+        A spare that has joined and left again does not count, since the cluster is then as it began.
+        """
+        initial_brokers = self._cluster.topology.brokers
+        removed = [node for node in initial_brokers if node in self.left]
+        gone = {*removed, *self.destroyed()}
+        return tuple(node for node in initial_brokers + self._cluster.topology.spares if node in gone)
 
     def destroyed(self) -> tuple[str, ...]:
         """Return the brokers that a fault destroyed."""
@@ -103,10 +113,10 @@ class Roles:
         """Return the next node of the group that was never started. Each one is returned only once, so that
         simultaneous callers get different ones."""
         state = self._cluster.supervisor.state
-        free = (node for node in group.spares if state(node) is NodeState.ABSENT and node not in self._taken)
+        free = (node for node in group.spares if state(node) is NodeState.ABSENT and node not in self._taken_spares)
         spare = next(free, None)
         if spare is not None:
-            self._taken.add(spare)
+            self._taken_spares.add(spare)
         return spare
 
     async def ask(self, node: str) -> Views | None:
@@ -189,15 +199,19 @@ class Roles:
         return [node for node in (*topology.namesrvs, *brokers, *others) if node not in absent]
 
     async def _survey(self, nodes: Sequence[str], brokers: Sequence[str]) -> _Survey:
-        """Ask those of the nodes that run, and are not paused, for their roles."""
-        topology = self._cluster.topology
+        """Ask the nodes for their status, which one leads the controllers, and which brokers coordinate consumers."""
+        awake = self._running_and_unpaused(nodes)
+        answers = await self._ask_concurrently([node for node in awake if self._reports_status(node)])
+        controller_roles = controller_parts(self._cluster.topology, await self._leading_controller(awake))
+        coordinators = await self._coordinators([node for node in answers if node in brokers])
+        still_running = self._cluster.supervisor.running_pids()  # a node may have exited meanwhile
+        return _Survey(answers, controller_roles, coordinators, still_running)
+
+    def _running_and_unpaused(self, nodes: Sequence[str]) -> list[str]:
+        """Return those of the nodes that could answer a request."""
         supervisor = self._cluster.supervisor
         running = supervisor.running_pids()
-        awake = [node for node in nodes if node in running and supervisor.state(node) is not NodeState.PAUSED]
-        answers = await self._ask_concurrently([node for node in awake if self._reports_status(node)])
-        controllers = controller_parts(topology, await self._leading_controller(awake))
-        coordinators = await self._coordinators([node for node in answers if node in brokers])
-        return _Survey(answers, controllers, coordinators, running=supervisor.running_pids())
+        return [node for node in nodes if node in running and supervisor.state(node) is not NodeState.PAUSED]
 
     def _reports_status(self, node: str) -> bool:
         """Return whether the nodes of this node's role answer status questions."""
@@ -208,47 +222,58 @@ class Roles:
         """Return a node's role and liveness, by which faults choose their targets. ``survey`` has the nodes' latest
         answers. The fields that only brokers have stay empty."""
         topology = self._cluster.topology
-        kind = topology.role_of(node)
-        role = Role.OTHER if kind in topology.others else KNOWN_ROLES.get(kind, Role.OTHER)
         is_running = node in survey.running
-        is_alive = node in survey.answers if self._reports_status(node) else is_running
-        views = survey.answers.get(node, {})
-        gave_up = any(view.gave_up for view in views.values())
-        starts_ns = self._cluster.supervisor.starts.get(node, [])
-        restarted_ns = starts_ns[-1] if len(starts_ns) > 1 else None
+        statuses = survey.answers.get(node, {}).values()
         return RoleReport(
             node=node,
             host=node,
             group="",
-            role=role,
+            role=self._generic_role(node),
             epoch=None,
-            alive=is_alive,
+            alive=node in survey.answers if self._reports_status(node) else is_running,
             running=is_running,
-            gave_up=gave_up,
+            gave_up=any(status.gave_up for status in statuses),
             site=topology.site_of(node),
-            kind=kind,
-            parts=survey.controllers.get(node) or self._roles_in_groups(node),
-            restarted_ns=restarted_ns,
+            kind=topology.role_of(node),  # the system's own name for the role
+            parts=survey.controllers.get(node) or self._roles_in_groups(node),  # where it leads or follows
+            restarted_ns=self._last_restart_ns(node),
         )
+
+    def _generic_role(self, node: str) -> Role:
+        """Return whether a node is a name server, a proxy, or something else."""
+        role_name = self._cluster.topology.role_of(node)
+        is_system_specific = role_name in self._cluster.topology.others
+        return Role.OTHER if is_system_specific else KNOWN_ROLES.get(role_name, Role.OTHER)
+
+    def _last_restart_ns(self, node: str) -> int | None:
+        """Return when a node was last started; None if it was never restarted."""
+        starts_ns = self._cluster.supervisor.starts.get(node, [])
+        return starts_ns[-1] if len(starts_ns) > 1 else None
 
     def _broker_report(self, node: str, survey: _Survey) -> RoleReport:
         """Return a node's report with the fields of a broker added: its replica group, whether it leads, its term and
         its log end. A broker in several groups gets its kind, such as "broker", as the group's name."""
-        topology = self._cluster.topology
         report = self._node_report(node, survey)
-        groups = [group.name for group in topology.aimed_groups if node in (*group.nodes, *group.spares)]
-        group_name = groups[0] if len(groups) == 1 else report.kind
-        view = survey.answers.get(node, {}).get(group_name)
-        main_part = _main_part(report.parts)
+        group_name = self._only_group_of(node) or report.kind
+        status = survey.answers.get(node, {}).get(group_name)
+        overall = _first_led_or_first(report.parts)  # `parts` has its role and term in each group
+        second_role = self._cluster.topology.hosted_part(leads=self.leads_hosted_role(node))  # such as controller
+        is_consumer_coordinator = node in survey.coordinators
         return replace(
             report,
             group=group_name,
-            role=main_part.role,
-            epoch=main_part.epoch,
-            end=view.end if view else None,
-            coordinates=node in survey.coordinators,
-            hosted=topology.hosted_part(leads=self.leads_hosted_role(node)),
+            role=overall.role,
+            epoch=overall.epoch,
+            end=status.end if status else None,
+            coordinates=is_consumer_coordinator,
+            hosted=second_role,
         )
+
+    def _only_group_of(self, node: str) -> str | None:
+        """Return the name of a broker's replica group of the main topic; None unless it has exactly one."""
+        groups_of_main_topic = self._cluster.topology.aimed_groups
+        names = [group.name for group in groups_of_main_topic if node in (*group.nodes, *group.spares)]
+        return names[0] if len(names) == 1 else None
 
     def _with_client_state(self, client: RoleReport) -> RoleReport:
         """Return the report of a client host with the state of its process and the count of its received messages."""
@@ -294,18 +319,22 @@ class Roles:
 
         In a system without leaders every broker counts as a leader, since each accepts messages.
         """
-        topology = self._cluster.topology
-        views = dict(self.last.get(node, {}))
-        for group in topology.groups:
-            is_member = node in (*self.replicas(group), *group.spares)
-            if group.further_topic or not is_member:
-                views.pop(group.name, None)
-        counts_as_leader = not self._cluster.system.has_leaders and topology.group_of(node) is not None
-        parts = []
-        for group_name, view in views.items():
-            role = Role.MASTER if view.leads or counts_as_leader else Role.SLAVE
-            parts.append(Part(group_name, role, view.term))
-        return tuple(parts)
+        is_broker = self._cluster.topology.group_of(node) is not None
+        counts_as_leader = is_broker and not self._cluster.system.has_leaders
+        return tuple(
+            Part(group_name, Role.MASTER if status.leads or counts_as_leader else Role.SLAVE, status.term)
+            for group_name, status in self._status_in_own_groups(node).items()
+        )
+
+    def _status_in_own_groups(self, node: str) -> Views:
+        """Return a node's last status by group, without groups of further topics and those where it is no member."""
+        ignored = {
+            group.name
+            for group in self._cluster.topology.groups
+            if group.further_topic or node not in (*self.replicas(group), *group.spares)
+        }
+        status_by_group = self.last.get(node, {})
+        return {name: status for name, status in status_by_group.items() if name not in ignored}
 
     async def _ask_concurrently(self, nodes: list[str]) -> dict[str, Views]:
         """Ask the nodes for their status at the same time; return the answers by node, without the silent nodes."""
@@ -313,7 +342,7 @@ class Roles:
         return {node: views for node, views in zip(nodes, answers, strict=True) if views is not None}
 
 
-def _main_part(parts: Sequence[Part]) -> Part:
+def _first_led_or_first(parts: Sequence[Part]) -> Part:
     """Return the part that decides a broker's overall role: the first group that it leads, or else its first group."""
     for part in parts:
         if part.role is Role.MASTER:

@@ -5,7 +5,7 @@ first three as a plan directs, and `lab.cluster_server.driven_run` as a person o
 """
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -54,18 +54,32 @@ def run_plan(
     ``infrastructure_of`` may supply other hosts, network and disks than those of this machine.
     """
     began = time.monotonic() if began is None else began
-    run = record_plan(checked, out, show, began=began, infrastructure_of=infrastructure_of, on_phase_end=on_phase_end)
-    plan = checked.plan
-    folder = run.folder
+    ended_run = record_plan(
+        checked, out, show, began=began, infrastructure_of=infrastructure_of, on_phase_end=on_phase_end
+    )
+    verdict = _judge_and_index(ended_run, out, began)
+    _speed_up_next_start(ended_run, checked.topology.nodes)
+    return RunResult(verdict, ended_run.folder, checked.plan, ended_run.timings, ended_run.interrupted)
+
+
+def _judge_and_index(run: Run, out: Path, began: float) -> "Verdict":
+    """Judge an ended run, store its timings, and update the index page of the runs in ``out``. Return the verdict."""
     from lab.finished_runs.index_page import write_index  # imported late, because the templates would delay the start
 
-    verdict = judge_recording(folder, run.recording.sizes, plan.judge.remove, run.show, own_model(plan))
+    disabled_checks = run.plan.judge.remove
+    verdict = judge_recording(run.folder, run.recording.sizes, disabled_checks, run.show, own_model(run.plan))
     run.timings.judged = time.monotonic() - began
     run.store_phases()
     write_index(out)
-    if run.timings.first_ack is not None and not run.interrupted:
-        tested_product(plan).prepare_next_start(plan, [*map(folder.node, checked.topology.nodes)], run.show.line)
-    return RunResult(verdict, folder, plan, run.timings, run.interrupted)
+    return verdict
+
+
+def _speed_up_next_start(run: Run, nodes: Sequence[str]) -> None:
+    """After a complete run of a working cluster, let the product cache what shortens its next start."""
+    has_cluster_worked = run.timings.first_ack is not None
+    if has_cluster_worked and not run.interrupted:
+        node_folders = [run.folder.node(node) for node in nodes]
+        tested_product(run.plan).prepare_next_start(run.plan, node_folders, run.show.line)
 
 
 def record_plan(
@@ -78,21 +92,15 @@ def record_plan(
     keeps_stores: bool = True,
     on_phase_end: OnPhaseEnd | None = None,
 ) -> Run:
-    """Run a plan in a new folder below ``out`` without judging it, and return the ended run.
+    """Run a plan and record its history in a new folder below ``out``. Return the ended run, which is not judged.
 
-    Without ``keeps_stores``, a simulation does not write its disks to that folder.
+    ``began`` is the monotonic time from which its timings count. Without ``keeps_stores``, a simulation does not write
+    its disks to that folder.
     """
     show = show or Silent()
-    plan = checked.plan
-    for remark in checked.remarks:
-        show.line(remark)
-    for sentence in (*render_foreign_programs(plan), *checked.about_services):
-        show.line(sentence)
-    if not plan.simulated:
-        clean()
-    folder = RunDir.create(out, plan.name)
-    folder.write_plan(write_plan(with_copied_system_file(plan, folder)))
-    if plan.simulated:
+    _show_remarks(checked, show)
+    folder = _prepare_folder(checked.plan, out)
+    if checked.plan.simulated:
         run = _simulated_run(checked, folder, show, began, keeps_stores=keeps_stores)
     else:
         infrastructure = None if infrastructure_of is None else infrastructure_of(checked, folder)
@@ -104,6 +112,24 @@ def record_plan(
     return run
 
 
+def _show_remarks(checked: CheckedPlan, show: Show) -> None:
+    """Show the remarks on a plan, and which programs and compose services it brings along."""
+    for remark in checked.remarks:
+        show.line(remark)
+    for sentence in (*render_foreign_programs(checked.plan), *checked.about_services):
+        show.line(sentence)
+
+
+def _prepare_folder(plan: Plan, out: Path) -> RunDir:
+    """Create a run's folder below ``out``, with copies of its plan and its system file."""
+    if not plan.simulated:
+        clean()  # removes what killed runs have left on this machine
+    folder = RunDir.create(out, plan.name)
+    plan_text = write_plan(with_copied_system_file(plan, folder))
+    folder.write_plan(plan_text)
+    return folder
+
+
 def _simulated_run(checked: CheckedPlan, folder: RunDir, show: Show, began: float, *, keeps_stores: bool) -> Run:
     """Return a run in virtual time, whose history also gets the findings of the simulation's invariants."""
     from lab.simulation.infrastructure import SimulatedInfrastructure  # imported late: it brings the nodes
@@ -112,6 +138,9 @@ def _simulated_run(checked: CheckedPlan, folder: RunDir, show: Show, began: floa
     simulation.writes_stores = keeps_stores
     show.line("simulated: all nodes and clients run in this process, and all times are virtual")
     invariants = simulation.processes.invariants
-    run = Run(checked, folder, show, began, simulation, simulation.workers, before_end=invariants.close)
-    invariants.findings.record = run.recording.record.note
+    run = Run(
+        checked, folder, show, began, infrastructure=simulation, pool=simulation.workers, before_end=invariants.close
+    )
+    write_history_event = run.recording.record.note
+    invariants.findings.record = write_history_event
     return run

@@ -22,12 +22,13 @@ class JournalSends:
     operations but its ``reads`` count as sends."""
 
     def __init__(self, journals: Sequence[Path], reads: Collection[str] = ()) -> None:
-        self._reads = reads
+        """``journals`` are the clients' event files. ``reads`` names the operations that do not count as sends."""
+        self._read_operation_names = reads
         self._journals = journals
 
     def watch(self, groups: Collection[str]) -> Callable[[], SendsSeen]:
         """Return a function that reports the sends to these groups from now on; without groups, all sends."""
-        return _Watch(self._journals, groups, self._reads).look
+        return _Watch(self._journals, groups, self._read_operation_names).look
 
 
 class JournalTails:
@@ -58,9 +59,10 @@ class PositionWatch:
     """Notices that two messages were acknowledged at one position of a queue, which no recovery can make right."""
 
     def __init__(self, journals: Sequence[Path]) -> None:
+        """Follow the clients' ``journals`` from now on, to notice two messages that are acknowledged at one offset."""
         self._tails = JournalTails(journals)
-        self._values: dict[tuple[str, int], object] = {}
-        self._reused = ""
+        self._message_by_queue_and_offset: dict[tuple[str, int], object] = {}
+        self._first_reuse_text = ""
 
     def reused_position(self) -> str:
         """Return the first position at which two different messages were acknowledged, as "position 7 of QUEUE"; empty
@@ -70,21 +72,25 @@ class PositionWatch:
             offset = event.get("offset")
             if not is_acknowledged or offset is None or offset < 0 or "queue" not in event:
                 continue
-            first_value = self._values.setdefault((event["queue"], offset), event["value"])
+            first_value = self._message_by_queue_and_offset.setdefault((event["queue"], offset), event["value"])
             if first_value != event["value"]:
-                self._reused = self._reused or f"position {offset} of {event['queue']}"
-        return self._reused
+                self._first_reuse_text = self._first_reuse_text or f"position {offset} of {event['queue']}"
+        return self._first_reuse_text
 
 
 class _Watch:
     def __init__(self, journals: Sequence[Path], groups: Collection[str], reads: Collection[str]) -> None:
-        self._reads = reads
+        """Count the sends to these replica ``groups`` (empty: all) that the clients' ``journals`` get from now on.
+
+        ``reads`` names the operations that do not count as sends.
+        """
+        self._read_operation_names = reads
         self._calls_by_process: Counter[int] = Counter()  # how many each process has begun
         self._tails = JournalTails(journals)
         self._groups = groups
         self._begun_ns: dict[str, int] = {}  # by the value of a send
         self._acknowledged = 0
-        self._acknowledged_but_begun_earlier = 0
+        self._acknowledged_from_before_watch = 0
 
     def look(self) -> SendsSeen:
         """Read the journals' new events; return when each watched send began, and how many are acknowledged.
@@ -97,13 +103,13 @@ class _Watch:
                 self._count_event(event, str(event["value"]))
             elif event["f"] == CALL:
                 operation_name = event["value"][0]
-                if operation_name in self._reads:
+                if operation_name in self._read_operation_names:
                     continue
                 process = event["process"]
                 if event["type"] == "invoke":
                     self._calls_by_process[process] += 1
                 self._count_event(event, f"{process}/{self._calls_by_process[process]}")
-        return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_but_begun_earlier)
+        return SendsSeen(tuple(self._begun_ns.values()), self._acknowledged, self._acknowledged_from_before_watch)
 
     def _count_event(self, event: Event, send_id: str) -> None:
         """Count the beginning or the acknowledgement of a send. Forget the send if it turns out to go to a group that
@@ -116,4 +122,4 @@ class _Watch:
         elif event["type"] == "ok" and send_id in self._begun_ns:
             self._acknowledged += 1
         elif event["type"] == "ok":
-            self._acknowledged_but_begun_earlier += 1
+            self._acknowledged_from_before_watch += 1

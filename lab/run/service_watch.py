@@ -6,6 +6,7 @@ only decide how long faults and load last; the checks judge the history without 
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import partial
 from typing import Final
 
 from checkers.claims import Claims
@@ -22,7 +23,6 @@ from lab.run.testcluster import TestCluster
 from lab.workers.messages import Progress
 from lab.workloads.load_clock import LoadClock
 from nemesis.fault import Record, Verified
-from nemesis.world import Lag
 
 POLL_S: Final = 0.1
 STRAGGLERS_NS: Final = 30_000_000_000
@@ -34,6 +34,9 @@ UNLIMITED_NS: Final = 2**62
 _STEADY_SERVICE_NS: Final = SERVING.ns
 """A cluster serves when every group has acknowledged sends for so long."""
 
+_FULL_DISK_REACTION_NS: Final = 2 * _STEADY_SERVICE_NS
+
+GroupLeaderPairs = frozenset[tuple[str, str]]
 Counts = Callable[[], Mapping[str, int]]
 
 
@@ -45,36 +48,40 @@ class SteadyCounts:
     """
 
     def __init__(self, counts: Counts, from_ns: int, longest_round_ns: int) -> None:
-        self._counts = counts
+        """``counts`` returns the present count of each group. Growth before the time ``from_ns`` is ignored.
+
+        A round ends whenever every count has grown. A round longer than ``longest_round_ns`` ends a streak of growth.
+        """
+        self._read_counts = counts
         self._from_ns = from_ns
-        self._longest_round_ns = longest_round_ns
-        self._round_counts = counts()
-        self._first_round_ns: int | None = None  # the end of the first round since the last interruption
-        self._last_round_ns = 0
+        self._longest_gap_ns = longest_round_ns
+        self._baseline = counts()
+        self._streak_began_at_ns: int | None = None  # None while there is no streak
+        self._last_growth_at_ns = 0
 
     def have_grown_for(self, length_ns: int, now_ns: int) -> bool:
-        """Read the present counts, and return whether all have kept growing for at least ``length_ns``.
-
-        A round ends whenever every count has grown. A round that takes too long starts the measurement again.
-        """
-        counts = self._counts()
-        is_interrupted = now_ns - self._last_round_ns > self._longest_round_ns
-        if is_interrupted:
-            self._first_round_ns = None
-        if now_ns < self._from_ns:  # too early: the counts only become the baseline
-            self._round_counts = counts
-        elif _have_all_grown(counts, self._round_counts):
-            self._end_round(counts, now_ns)
-        if self._first_round_ns is None:
+        """Take a new sample of the counts, and return whether their streak of growth has lasted for ``length_ns``."""
+        self._sample(now_ns)
+        if self._streak_began_at_ns is None:
             return False
-        return self._last_round_ns - self._first_round_ns >= length_ns
+        return self._last_growth_at_ns - self._streak_began_at_ns >= length_ns
 
-    def _end_round(self, counts: Mapping[str, int], now_ns: int) -> None:
+    def _sample(self, now_ns: int) -> None:
+        """Read the counts. End the streak if their last growth is too long ago, and extend it if all have grown."""
+        counts = self._read_counts()
+        if now_ns - self._last_growth_at_ns > self._longest_gap_ns:
+            self._streak_began_at_ns = None
+        if now_ns < self._from_ns:  # too early: the counts only become the baseline
+            self._baseline = counts
+        elif _have_all_grown(counts, self._baseline):
+            self._extend_streak(counts, now_ns)
+
+    def _extend_streak(self, counts: Mapping[str, int], now_ns: int) -> None:
         """Note the time at which all counts have grown, and make them the baseline of the next round."""
-        self._round_counts = counts
-        self._last_round_ns = now_ns
-        if self._first_round_ns is None:
-            self._first_round_ns = now_ns
+        self._baseline = counts
+        self._last_growth_at_ns = now_ns
+        if self._streak_began_at_ns is None:
+            self._streak_began_at_ns = now_ns
 
 
 class _UnchangedCount:
@@ -110,16 +117,17 @@ class ServiceWatch:
         report: Callable[[str], None],
         is_idle: Callable[[], bool] = lambda: False,
     ) -> None:
+        """``progress`` returns each client worker's newest counts, and ``is_idle`` whether the load is paused.
+        ``report`` records what the lab does as an operator."""
         self._cluster = cluster
         self._is_idle = is_idle
         self._progress = progress
         self._report = report
         self._state = PresentState(cluster)
-        groups = cluster.topology.groups
-        self._longest_round_ns = _STEADY_SERVICE_NS + int(1e9 * SENDS_PER_ROUND * len(groups) / cluster.plan.load.rate)
-        self._has_hit_clients = False
+        self._longest_gap_ns = _longest_healthy_gap_ns(cluster)
+        self._has_any_fault_hit_clients = False
         self._disk_watches: dict[str, DiskWatch] = {}  # by the id of their fault
-        self._has_consumers = cluster.plan.load.consumes and not cluster.plan.load.pops
+        self._has_consumers = cluster.plan.load.consumes and not cluster.plan.load.pops  # only those with offsets
 
     async def before_fault(self, clock: LoadClock, longest_ns: int, *, is_first: bool) -> Mapping[str, object]:
         """Wait until the cluster serves steadily, for `longest_ns` at most. Return its state for the fault's record.
@@ -129,28 +137,34 @@ class ServiceWatch:
         deadline_ns = clock.now() + longest_ns
         sends_succeed = self._watch_sends(clock)
         consumers_receive = self._watch_deliveries(clock)
-
-        def serves() -> bool:
-            """Return whether the clients are served steadily; while the load is paused, whether the nodes are ready."""
-            if self._is_idle():
-                return self._state.are_replicas_caught_up() if is_first else self._has_leaders()
-            are_producers_served = sends_succeed()
-            are_consumers_served = consumers_receive()  # always called, since the call updates its counts
-            is_steady = are_producers_served and (are_consumers_served or not is_first)
-            return is_steady and self._each_group_has(Gates().warm_send_ok, self._acknowledged())
-
-        await _poll_until(clock, serves, deadline_ns)
+        is_ready = partial(self._is_ready_for_fault, sends_succeed, consumers_receive, has_other_faults=not is_first)
+        await _poll_until(clock, is_ready, deadline_ns)
         return self._service_state(sends_succeed, consumers_receive)
+
+    def _is_ready_for_fault(
+        self, sends_succeed: Callable[[], bool], consumers_receive: Callable[[], bool], *, has_other_faults: bool
+    ) -> bool:
+        """Return whether the clients are served steadily; while the load is paused, whether the nodes are ready.
+
+        During other faults, consumers and replicas may lag.
+        """
+        if self._is_idle():
+            return self._has_leaders() if has_other_faults else self._state.are_replicas_caught_up()
+        are_producers_served = sends_succeed()
+        are_consumers_served = consumers_receive()  # always called, since the call updates its counts
+        is_steady = are_producers_served and (are_consumers_served or has_other_faults)
+        warm_up_sends = Gates().warm_send_ok
+        return is_steady and self._each_group_has(warm_up_sends, self._acknowledged())
 
     def _service_state(
         self, sends_succeed: Callable[[], bool], consumers_receive: Callable[[], bool]
     ) -> Mapping[str, object]:
         """Return for a fault's record which clients are served, the acknowledged sends, and the lagging replicas."""
-        acknowledged = sum(self._totals_by_group(worker.acknowledged for worker in self._progress()).values())
+        acknowledged = sum(self._acknowledged_by_group().values())
         seen = {"idle": True} if self._is_idle() else {"producers": sends_succeed(), "consumers": consumers_receive()}
         return {**seen, "acknowledged": acknowledged, "behind": self._lagging_replicas()}
 
-    def leaders(self) -> frozenset[tuple[str, str]]:
+    def leaders(self) -> GroupLeaderPairs:
         """Return each (group, node) in which the node's last answer says that it leads the group."""
         roles = self._cluster.roles
         second_role = self._cluster.topology.hosted_role  # such as Kafka's controller; it counts as a group here
@@ -162,117 +176,132 @@ class ServiceWatch:
         return frozenset(pairs)
 
     async def reaction(
-        self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+        self, clock: LoadClock, until: str, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
-        """Wait for the reaction to a proven fault that `until` names: an effect on disks, served clients, or a failover
-        and then served clients. Return what came in time, such as {"failover": True, "producers": False}.
+        """Wait for the reaction to a proven fault that ``until`` names: an effect on disks, a failover, or else served
+        clients. Return what came in time, such as {"failover": True, "producers": False}.
 
-        `leaders` has each (group, leader) from before the fault. If the targets led nothing, no failover can be seen,
-        and a wait for one lasts to its deadline.
+        ``record`` is that of the fault's injection, and ``leaders`` has each (group, leader) from before it.
         """
         if record.verified is not Verified.TRUE:
             return {}
         if until in OF_DISKS:
             return await self._reaction_to_disk(clock, until, record, leaders, deadline_ns)
-        led_groups = {name for name, node in leaders if node in record.targets}
-        has_successors = self._watch_successors(led_groups, record.targets, leaders)
-        if until != FAILOVER:
-            return await self._await_service(clock, has_successors, deadline_ns, after_failover=False)
-        has_failed_over = await _poll_until(clock, lambda: has_successors() and bool(led_groups), deadline_ns)
+        if until == FAILOVER:
+            return await self._await_failover_and_service(clock, record.targets, leaders, deadline_ns)
+        has_successors = self._watch_successors(record.targets, leaders)  # stands for service while the load is paused
+        return await self._await_service(clock, has_successors, deadline_ns, after_failover=False)
+
+    async def _await_failover_and_service(
+        self, clock: LoadClock, targets: Collection[str], old_leaders: GroupLeaderPairs, deadline_ns: int
+    ) -> Mapping[str, object]:
+        """Wait until other nodes lead in place of a fault's ``targets``, and then until clients are served.
+
+        Return what came in time. If the targets led nothing, the wait lasts to its deadline.
+        """
+        has_hit_leader = bool(_groups_led_by(targets, old_leaders))
+        has_successors = self._watch_successors(targets, old_leaders)
+        has_failed_over = await _poll_until(clock, lambda: has_successors() and has_hit_leader, deadline_ns)
         if not has_failed_over:
             return {"failover": False}
-        if self.resuming_ns is not None:
+        if self.resuming_ns is not None:  # a limit for the time after the failover
             deadline_ns = min(deadline_ns, clock.now() + self.resuming_ns)
         service = await self._await_service(clock, has_successors, deadline_ns, after_failover=True)
         return {"failover": True, **service}
 
-    def _watch_successors(
-        self, groups: set[str], targets: Collection[str], old_leaders: frozenset[tuple[str, str]]
-    ) -> Callable[[], bool]:
-        """Return a function that tells whether each of the groups has a new leader that is no target of the fault.
+    def _watch_successors(self, targets: Collection[str], old_leaders: GroupLeaderPairs) -> Callable[[], bool]:
+        """Return a test of whether each group that a fault's ``targets`` led has a new leader among the other nodes.
 
-        If the system allows two leaders at once and a group already had a second one, the old leaders count, too.
+        If a group had two leaders before the fault, and the system allows that (`may_split`), old leaders count, too.
         """
-        had_second_leader = any(group in groups and node not in targets for group, node in old_leaders)
-        accepts_old_leaders = had_second_leader and self._claims().may_split
-
-        def has_successors() -> bool:
-            """Return whether each of the groups is led by a node that the fault has not hit."""
-            candidates = self.leaders() if accepts_old_leaders else self.leaders() - old_leaders
-            groups_with_successor = {group for group, node in candidates if node not in targets}
-            return groups <= groups_with_successor
-
-        return has_successors
+        hit_groups = _groups_led_by(targets, old_leaders)
+        had_two_leaders = bool(hit_groups & _groups_led_by_others(targets, old_leaders))
+        ignored: GroupLeaderPairs = frozenset() if had_two_leaders and self._claims().may_split else old_leaders
+        return lambda: hit_groups.issubset(_groups_led_by_others(targets, self.leaders() - ignored))
 
     async def _await_service(
         self, clock: LoadClock, has_successors: Callable[[], bool], deadline_ns: int, *, after_failover: bool
     ) -> dict[str, bool]:
-        """Wait until producers, and then consumers, are served during a fault. Return which of them were."""
+        """Wait until producers, and then consumers, are served during a fault. Return which of them were.
+
+        While the load is paused, only wait for new leaders (``has_successors``), and return {"idle": True}.
+        """
         all_groups_serve = self._watch_sends(clock)
-        serves = self._watch_producers(clock, all_groups_serve, has_successors, after_failover=after_failover)
-        are_producers_served = await _poll_until(clock, serves, deadline_ns)
+        are_producers_served = await self._await_producers(
+            clock, all_groups_serve, has_successors, deadline_ns, after_failover=after_failover
+        )
         if self._is_idle():
             return {"idle": True}
         if not are_producers_served:
             return {"producers": False}
         if not all_groups_serve():  # a group without new messages shows nothing about its consumers
             return {"producers": True}
-        if after_failover:
+        if after_failover:  # slow consumers must not prolong the fault for minutes
             deadline_ns = min(deadline_ns, clock.now() + STRAGGLERS_NS)
         return {"producers": True, "consumers": await self._await_deliveries(clock, deadline_ns)}
 
-    def _watch_producers(
+    async def _await_producers(
         self,
         clock: LoadClock,
         all_groups_serve: Callable[[], bool],
         has_successors: Callable[[], bool],
+        deadline_ns: int,
         *,
         after_failover: bool,
-    ) -> Callable[[], bool]:
-        """Return a function that tells whether producers are served during a fault, by all groups or by the remaining
-        ones. While the load is paused, new leaders are enough: at once after a failover, or else after a delay."""
-        other_groups_serve = self._watch_rerouted_sends(clock)
-        earliest_idle_end_ns = 0 if after_failover else clock.now() + _STEADY_SERVICE_NS
+    ) -> bool:
+        """Wait until sends succeed steadily, in all groups or in the remaining ones; return False at the deadline.
 
-        def serves() -> bool:
+        While the load is paused, new leaders are enough. Unless a failover has shown its effect, the fault still gets
+        a minimum duration.
+        """
+        other_groups_serve = self._watch_rerouted_sends(clock)
+        earliest_end_ns = 0 if after_failover else clock.now() + _STEADY_SERVICE_NS
+
+        def is_over() -> bool:
             """Return whether sends succeed steadily; while the load is paused, whether the groups have new leaders."""
             if any([all_groups_serve(), other_groups_serve()]):  # a list, so that both update their counts
                 return True
-            return self._is_idle() and clock.now() >= earliest_idle_end_ns and has_successors()
+            return self._is_idle() and clock.now() >= earliest_end_ns and has_successors()
 
-        return serves
+        return await _poll_until(clock, is_over, deadline_ns)
 
     async def _await_deliveries(self, clock: LoadClock, deadline_ns: int) -> bool:
-        """Wait until consumers get messages, and sends have worked for `STABLE_SERVICE_NS`. Return whether messages
-        arrived."""
-        # A healing may fail sends, too. If it came sooner, the checks would count them to the same outage.
-        earliest_healing_ns = min(deadline_ns, clock.now() + STABLE_SERVICE_NS - _STEADY_SERVICE_NS)
+        """Wait during a fault until consumers get messages, and return whether they did.
+
+        Sends have just begun to work again, and the fault is healed after this wait. So it lasts at least until they
+        have worked for `STABLE_SERVICE_NS`: the checks would otherwise count failures at the healing to the same
+        outage.
+        """
+        sends_work_since_ns = clock.now() - _STEADY_SERVICE_NS
+        earliest_healing_ns = min(deadline_ns, sends_work_since_ns + STABLE_SERVICE_NS)
         # Earlier deliveries prove nothing: a deposed leader delivers messages until the producers have left it.
         has_deliveries = await _poll_until(clock, self._watch_deliveries(clock), deadline_ns)
         await clock.wait_until_unless_stopped(earliest_healing_ns)
         return has_deliveries
 
     async def takeover(
-        self, clock: LoadClock, sends: int, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+        self, clock: LoadClock, sends: int, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
         """Wait until other nodes lead the groups that a fault's targets led, and then until `sends` more sends are
         acknowledged, some by each group of the targets. Return what was seen."""
         groups = self._cluster.roles.used_groups()
-        targets = set(record.targets)
-        led_names = {name for name, node in leaders if node in targets}
-        led_groups = [group for group in groups if group.name in led_names]
-        seen: dict[str, bool] = {}
-        self._state.hold(record.id, targets)  # so that the targets' outdated answers do not count
-        if led_groups:
-            seen["failover"] = await _poll_until(
-                clock, lambda: self._are_led_by_others(led_groups, targets), deadline_ns
-            )
-        self._state.release(record.id)
-        has_leaders = not led_groups or seen["failover"]
+        leaderless = [group for group in groups if group.name in _groups_led_by(record.targets, leaders)]
+        has_leaders = await self._await_new_leaders(clock, leaderless, record, deadline_ns)
+        seen = {"failover": has_leaders} if leaderless else {}
         if sends and has_leaders:
-            hit_groups = {group.name for group in groups if targets.intersection(group.nodes)}
-            seen["producers"] = await self._await_new_sends(clock, sends, hit_groups, deadline_ns)
+            groups_of_targets = {group.name for group in groups if set(record.targets).intersection(group.nodes)}
+            seen["producers"] = await self._await_new_sends(clock, sends, groups_of_targets, deadline_ns)
         return seen
+
+    async def _await_new_leaders(
+        self, clock: LoadClock, groups: Collection[Group], fault: Record, deadline_ns: int
+    ) -> bool:
+        """Wait until each of the groups has a leader that is no target of the fault; return False at the deadline."""
+        targets = set(fault.targets)
+        self._state.hold(fault.id, targets)  # until the release, the targets' outdated answers are ignored
+        has_leaders = await _poll_until(clock, lambda: self._are_led_by_others(groups, targets), deadline_ns)
+        self._state.release(fault.id)
+        return has_leaders
 
     def _are_led_by_others(self, groups: Iterable[Group], targets: Collection[str]) -> bool:
         """Return whether each of the groups has a leader that is none of a fault's ``targets``."""
@@ -299,15 +328,20 @@ class ServiceWatch:
         return "" if group is None else self._state.leader(group) or ""
 
     async def after_fault(self, record: Record) -> None:
-        """Discard the old answers of a healed fault's targets, and demote a leader that returns after a promotion."""
-        self._state.forget_answers(record.targets)
-        if any(target in self._cluster.topology.clients for target in record.targets):
-            self._has_hit_clients = True
-        disks = self._disk_watches.pop(record.id, None)
-        if disks is not None:
-            await disks.after_healing()
-        for done in await self._cluster.operator.demote_strays():
-            self._report(done)
+        """Clean up after a healed fault, given the ``record`` of its injection: update what is known of its targets,
+        end the watch of their disks, and demote leaders that were replaced meanwhile."""
+        self._note_healed_targets(record.targets)
+        disk_watch = self._disk_watches.pop(record.id, None)
+        if disk_watch is not None:
+            await disk_watch.after_healing()
+        for demotion in await self._cluster.operator.demote_strays():
+            self._report(demotion)
+
+    def _note_healed_targets(self, targets: Collection[str]) -> None:
+        """Discard the targets' old answers. Note if one is a client, since recoveries then wait for redeliveries."""
+        self._state.forget_answers(targets)
+        if any(target in self._cluster.topology.clients for target in targets):
+            self._has_any_fault_hit_clients = True
 
     async def recovery(self, clock: LoadClock) -> bool:
         """Wait after a fault until the cluster serves, and then until it has fully recovered. Return whether both came
@@ -334,7 +368,11 @@ class ServiceWatch:
         return min(allowed_s, LONGEST_S) + route_poll_s
 
     def _full_recovery_limit_ns(self) -> int:
-        """Return how long consumers and returning replicas may take to recover once sends work again."""
+        """Return how long consumers and returning replicas may take to recover once sends work again.
+
+        Beyond a fixed allowance (`STRAGGLERS_NS`), consumers may need their next poll of the name servers to find the
+        leader, and then the redelivery of what a dead consumer held.
+        """
         cluster = self._cluster
         route_poll_ns = cluster.plan.load.route_poll.ns if cluster.topology.namesrvs else 0
         return STRAGGLERS_NS + route_poll_ns + int(self._redelivery_s() * 1e9)
@@ -380,43 +418,49 @@ class ServiceWatch:
         if self._cluster.plan.load.routing == PINNED or len(self._cluster.topology.groups) == 1:
             return lambda: False
 
-        def total_acknowledged() -> dict[str, int]:
-            return {"all groups": sum(worker.ok - worker.weak for worker in self._progress())}
-
-        counts = SteadyCounts(total_acknowledged, clock.now() + int(COUNT_LAG_S * 1e9), self._longest_round_ns)
+        acknowledgements = _track_growth(self._total_acknowledged, clock, longest_gap_ns=self._longest_gap_ns)
         no_failures = self._watch_absence_of_failures(clock, STABLE_SERVICE_NS)
-        return lambda: all([counts.have_grown_for(STABLE_SERVICE_NS, clock.now()), no_failures()])
+        # A list in place of `and`, since both calls must update their counts.
+        return lambda: all([acknowledgements.have_grown_for(STABLE_SERVICE_NS, clock.now()), no_failures()])
+
+    def _total_acknowledged(self) -> dict[str, int]:
+        """Return the successful sends of all groups as one count, without those that got a weaker guarantee."""
+        return {"all groups": sum(worker.ok - worker.weak for worker in self._progress())}
 
     async def _reaction_to_disk(
-        self, clock: LoadClock, until: str, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+        self, clock: LoadClock, until: str, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
         """Wait until a disk fault has had its effect, and return what was seen.
 
         Depending on ``until``, the targets must have used their disks, or have run out of space.
         """
-        disks = self._disk_watches[record.id] = DiskWatch(self._cluster, record.targets, self._acknowledged)
+        disks = DiskWatch(self._cluster, record.targets, self._acknowledged)
+        self._disk_watches[record.id] = disks  # `after_fault` ends it
         await disks.begin()
-        seen: Mapping[str, object] = {}
         if until == DISK_USE:
             await disks.await_use(clock, deadline_ns)
-        elif await disks.await_lack_of_room(clock, self._watch_disturbance(clock, leaders), deadline_ns):
-            seen = await self._reaction_to_full_disk(clock, record, leaders, deadline_ns)
-        return {**seen, "disk": await disks.evidence()}
+            return {"disk": await disks.evidence()}
+        is_cluster_disturbed = self._watch_disturbance(clock, leaders)
+        is_full = await disks.await_lack_of_room(clock, is_cluster_disturbed, deadline_ns)
+        reaction = await self._reaction_to_full_disk(clock, record, leaders, deadline_ns) if is_full else {}
+        return {**reaction, "disk": await disks.evidence()}
 
     async def _reaction_to_full_disk(
-        self, clock: LoadClock, record: Record, leaders: frozenset[tuple[str, str]], deadline_ns: int
+        self, clock: LoadClock, record: Record, leaders: GroupLeaderPairs, deadline_ns: int
     ) -> Mapping[str, object]:
-        """Give the cluster a few seconds to react to a full disk, and return what was seen. A system with failover also
-        gets the time for an election, but not for a timeout, since a node notices a full disk at once."""
+        """Give the cluster a few seconds to react to a full disk. Return the outcome of its failover, if it has one.
+
+        A failover gets the time for an election, but not for a timeout, since a node notices a full disk at once.
+        """
         claims = self._claims()
-        end_ns = clock.now() + 2 * _STEADY_SERVICE_NS
+        end_ns = clock.now() + _FULL_DISK_REACTION_NS
         if not claims.fails_over:
             await clock.wait_until_unless_stopped(min(end_ns, deadline_ns))
             return {}
         end_ns += int(claims.election_s * 1e9)
-        return await self.reaction(clock, FAILOVER, record, leaders, min(end_ns, deadline_ns))
+        return await self._await_failover_and_service(clock, record.targets, leaders, min(end_ns, deadline_ns))
 
-    def _watch_disturbance(self, clock: LoadClock, leaders: frozenset[tuple[str, str]]) -> Callable[[], bool]:
+    def _watch_disturbance(self, clock: LoadClock, leaders: GroupLeaderPairs) -> Callable[[], bool]:
         """Return a test of whether there is another leader, or a group has stopped acknowledging."""
         last_counts = self._totals_by_group([self._acknowledged()])
         last_growth_ns = clock.now()
@@ -428,7 +472,7 @@ class ServiceWatch:
             if self._is_idle() or _have_all_grown(counts, last_counts):
                 last_counts = counts
                 last_growth_ns = clock.now()
-            has_stalled = clock.now() - last_growth_ns > self._longest_round_ns
+            has_stalled = clock.now() - last_growth_ns > self._longest_gap_ns
             return has_stalled or bool(self.leaders() - leaders)
 
         return is_disturbed
@@ -444,14 +488,16 @@ class ServiceWatch:
         return lambda: unchanged_failures.duration_ns() >= length_ns
 
     def _failure_count(self, worker: Progress) -> int:
-        """Return how many operations of a worker have failed. Clients that stay with one node may be refused by a
-        healthy follower all the time, so that does not count."""
+        """Return how many operations of a worker have failed, have an unknown outcome, or got a weaker guarantee."""
         count = worker.fail + worker.info + worker.weak
-        return count if self._cluster.plan.load.sends_messages else count - worker.refusals.count
+        if self._cluster.plan.load.sends_messages:
+            return count
+        # Key-value clients stay with one node, and a healthy follower may refuse them all the time.
+        return count - worker.refusals.count
 
     def _redelivery_s(self) -> float:
         """Return for how long the group may wait for a consumer that a fault has hit; 0 if none was hit."""
-        return (self._claims().redelivery_s or 0.0) if self._has_hit_clients else 0.0
+        return (self._claims().redelivery_s or 0.0) if self._has_any_fault_hit_clients else 0.0
 
     def _claims(self) -> Claims:
         """Return what the system promises, such as failover and its duration, with its present replicas."""
@@ -460,28 +506,23 @@ class ServiceWatch:
 
     def _watch_sends(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a test of whether every group has acknowledged sends for long enough, counted from now."""
-        counts = self._watch_growth(clock, lambda worker: worker.acknowledged)
+        counts = _track_growth(self._acknowledged_by_group, clock, longest_gap_ns=self._longest_gap_ns)
         return lambda: counts.have_grown_for(_STEADY_SERVICE_NS, clock.now())
 
     def _watch_deliveries(self, clock: LoadClock) -> Callable[[], bool]:
         """Return a test of whether consumers have got messages of every group from now on. They may take them in large
         batches, so pauses mean nothing."""
-        counts = self._watch_growth(clock, lambda worker: worker.received, has_pauses=True)
-        return lambda: not self._has_consumers or counts.have_grown_for(length_ns=1, now_ns=clock.now())
+        deliveries = _track_growth(self._received_by_group, clock, longest_gap_ns=UNLIMITED_NS)
+        any_duration_ns = 1
+        return lambda: not self._has_consumers or deliveries.have_grown_for(any_duration_ns, clock.now())
 
-    def _watch_growth(
-        self, clock: LoadClock, of_worker: Callable[[Progress], Mapping[str, int]], *, has_pauses: bool = False
-    ) -> SteadyCounts:
-        """Return an object that tells for how long a count has kept growing in every group, from now on.
+    def _acknowledged_by_group(self) -> dict[str, int]:
+        """Return how many sends each replica group has acknowledged, by the workers' newest reports."""
+        return self._totals_by_group(worker.acknowledged for worker in self._progress())
 
-        ``of_worker`` picks that count, by queue, from a worker's report. With ``has_pauses``, growth may pause for any
-        time.
-        """
-        return SteadyCounts(
-            counts=lambda: self._totals_by_group(map(of_worker, self._progress())),
-            from_ns=clock.now() + int(COUNT_LAG_S * 1e9),
-            longest_round_ns=UNLIMITED_NS if has_pauses else self._longest_round_ns,
-        )
+    def _received_by_group(self) -> dict[str, int]:
+        """Return how many messages consumers have received from each replica group, by the workers' newest reports."""
+        return self._totals_by_group(worker.received for worker in self._progress())
 
     def _totals_by_group(self, by_queue: Iterable[Mapping[str, int]]) -> dict[str, int]:
         """Add up counts by queue to a total for each group. Groups of nearly idle topics are left out, so that no wait
@@ -496,12 +537,34 @@ class ServiceWatch:
         return totals
 
     def _lagging_replicas(self) -> Collection[str]:
-        """Return the replicas that hold less than their leader held a second ago."""
-        cluster = self._cluster
+        """Return the brokers whose log is behind their leader's."""
+        progress = self._cluster.roles.progress
         now_s = self._cluster.clock.monotonic()
-        return [
-            node for node in cluster.topology.brokers if cluster.roles.progress.lag_of(node, Lag.BEHIND, now_s, now_s)
-        ]
+        return [node for node in self._cluster.topology.brokers if progress.evidence_of_being_behind(node, now_s)]
+
+
+def _track_growth(read_counts: Counts, clock: LoadClock, *, longest_gap_ns: int) -> SteadyCounts:
+    """Return a tracker of how long the workers' counts keep growing without a gap of more than ``longest_gap_ns``.
+
+    It ignores the next `COUNT_LAG_S`, in which the workers still report earlier operations.
+    """
+    return SteadyCounts(read_counts, from_ns=clock.now() + int(COUNT_LAG_S * 1e9), longest_round_ns=longest_gap_ns)
+
+
+def _groups_led_by(nodes: Collection[str], leaders: GroupLeaderPairs) -> set[str]:
+    """Return the groups that have a leader among these nodes."""
+    return {group for group, leader in leaders if leader in nodes}
+
+
+def _groups_led_by_others(nodes: Collection[str], leaders: GroupLeaderPairs) -> set[str]:
+    """Return the groups that have a leader that is none of these nodes."""
+    return {group for group, leader in leaders if leader not in nodes}
+
+
+def _longest_healthy_gap_ns(cluster: TestCluster) -> int:
+    """Return how long a healthy group may go without an acknowledgement. Low rates and many groups need longer."""
+    sends_to_reach_all_groups = SENDS_PER_ROUND * len(cluster.topology.groups)
+    return _STEADY_SERVICE_NS + int(1e9 * sends_to_reach_all_groups / cluster.plan.load.rate)
 
 
 def _have_all_grown(counts: Mapping[str, int], earlier: Mapping[str, int]) -> bool:

@@ -6,7 +6,7 @@ import re
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Final
+from typing import IO, Final
 
 from lab.cluster.privileges.permissions import open_below, regular_files
 from lab.cluster.processes.log_causes import cause_line, is_message, last_failure, last_line
@@ -28,16 +28,26 @@ def log_sizes(folder: Path, patterns: Sequence[str]) -> dict[Path, int]:
 
 def cause_since(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int], *, has_exited: bool = False) -> str:
     """Return the log line that best explains a node's failure, among those written since its log files had these
-    ``sizes``; empty if none does.
-
-    Servers log harmless errors at every start, so lines that the node has never logged before are tried first.
-    """
+    ``sizes``; empty if none does. If the node ``has_exited``, its last line is taken for want of a better one."""
     earlier_counts, recent_lines = _read_logs(folder, patterns, sizes)
-    novel_lines = [line for line in recent_lines if _NUMBER.sub("", line) not in earlier_counts]
-    cause = cause_line("\n".join(novel_lines))
+    cause = _novel_cause(recent_lines, earlier_counts)
     if not cause:
         cause = _cause_of_exit(recent_lines, earlier_counts) if has_exited else cause_line("\n".join(recent_lines))
-    return " | ".join(_PREFIX.sub("", line) for line in cause.split(" | "))  # without process ids and times
+    return _without_prefixes(cause)
+
+
+def _novel_cause(recent_lines: Sequence[str], earlier_counts: Counter[str]) -> str:
+    """Return the most telling error among the lines that were never logged before, ignoring their numbers; or "".
+
+    Servers log the same harmless errors at every start.
+    """
+    novel_lines = [line for line in recent_lines if _NUMBER.sub("", line) not in earlier_counts]
+    return cause_line("\n".join(novel_lines))
+
+
+def _without_prefixes(joined_lines: str) -> str:
+    """Remove the process id and the time from each of some log lines that are joined by " | "."""
+    return " | ".join(_PREFIX.sub("", line) for line in joined_lines.split(" | "))
 
 
 def _read_logs(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int]) -> tuple[Counter[str], list[str]]:
@@ -45,16 +55,26 @@ def _read_logs(folder: Path, patterns: Sequence[str], sizes: Mapping[Path, int])
     numbers, and the lines that were logged since."""
     earlier_counts: Counter[str] = Counter()
     recent_lines: list[str] = []
-    # The most important file, stderr, is read last, since the last lines count most.
+    # The first pattern names the most important file. It is read last, since the last lines count most.
     for path, size in reversed(log_sizes(folder, patterns).items()):
         former_size = sizes.get(path, 0)
-        start = former_size if former_size <= size else 0  # a shorter file was begun anew
+        split_at = former_size if former_size <= size else 0  # a shorter file was begun anew
         with contextlib.suppress(OSError), open_below(folder, path, os.O_RDONLY) as file:
-            earlier_text = file.read(min(start, READ_MOST)).decode(errors="replace")
-            earlier_counts.update(_NUMBER.sub("", earlier_text).splitlines())
-            file.seek(max(start, size - READ_MOST))
-            recent_lines += file.read(READ_MOST).decode(errors="replace").splitlines()
+            earlier_counts.update(_first_lines_without_numbers(file, end=split_at))
+            recent_lines += _last_lines(file, start=split_at, size=size)
     return earlier_counts, recent_lines
+
+
+def _first_lines_without_numbers(file: IO[bytes], *, end: int) -> list[str]:
+    """Read a file up to the offset ``end``, at most `READ_MOST` bytes. Return the lines with their numbers removed."""
+    text = file.read(min(end, READ_MOST)).decode(errors="replace")
+    return _NUMBER.sub("", text).splitlines()
+
+
+def _last_lines(file: IO[bytes], *, start: int, size: int) -> list[str]:
+    """Return the lines of a file from the offset ``start`` on, but at most those of its last `READ_MOST` bytes."""
+    file.seek(max(start, size - READ_MOST))
+    return file.read(READ_MOST).decode(errors="replace").splitlines()
 
 
 def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[tuple[str, str]]:
@@ -62,9 +82,16 @@ def logged_lines(folders: Mapping[str, Path], patterns: Sequence[str]) -> list[t
 
     If no node has logged an error, their last lines are taken. Lines that differ only in numbers come once.
     """
-    lines = {node: cause_since(folder, patterns, {}) for node, folder in folders.items()}
-    if not any(lines.values()):
-        lines = {node: cause_since(folder, patterns, {}, has_exited=True) for node, folder in folders.items()}
+    # Without former sizes, the whole logs are searched.
+    errors = {node: cause_since(folder, patterns, sizes={}) for node, folder in folders.items()}
+    if any(errors.values()):
+        return _distinct_lines(errors)
+    last_lines = {node: cause_since(folder, patterns, sizes={}, has_exited=True) for node, folder in folders.items()}
+    return _distinct_lines(last_lines)
+
+
+def _distinct_lines(lines: Mapping[str, str]) -> list[tuple[str, str]]:
+    """Return the non-empty ``lines`` as pairs (node, line). Of lines that differ only in numbers, keep the first."""
     by_kind: dict[str, tuple[str, str]] = {}
     for node, line in lines.items():
         if line:
@@ -79,12 +106,12 @@ def _cause_of_exit(recent_lines: Sequence[str], earlier_counts: Counter[str]) ->
 
 
 def _without_routine_lines(lines: Sequence[str], earlier_counts: Counter[str]) -> list[str]:
-    """Return the log lines of a failed start without those that successful starts have logged, too.
+    """Return the log lines of a failed start without those that were logged more often before than its last message.
 
-    ``earlier_counts`` says how often earlier starts logged each line, ignoring numbers. Only failed starts log the last
-    message, so any line that is more frequent than that one is routine.
+    If earlier starts logged "listening" 5 times and the final "bad checksum" once, then "listening" is routine.
+    ``earlier_counts`` has these counts, by the line without its numbers.
     """
     messages = [line for line in lines if is_message(line)]
     times_logged = {line: earlier_counts[_NUMBER.sub("", line)] for line in messages}
-    failed_starts = times_logged[messages[-1]] if messages else 0
-    return [line for line in lines if times_logged.get(line, 0) <= failed_starts]
+    count_of_last_message = times_logged[messages[-1]] if messages else 0
+    return [line for line in lines if times_logged.get(line, 0) <= count_of_last_message]

@@ -15,6 +15,27 @@ JOINING_S: Final = 5.0
 """A group that lies on only some of the brokers is complete when no further replica has joined for so long."""
 
 
+class _ReplicaPlacement:
+    """Follows which brokers hold a replica of each group while a cluster starts."""
+
+    def __init__(self, brokers_per_group: list[tuple[str, ...]], now_s: Callable[[], float]) -> None:
+        """Assume at first that each group has a replica on each of its brokers."""
+        self._brokers_per_group = brokers_per_group
+        self._replicas_per_group = brokers_per_group
+        self._now_s = now_s
+        self._changed_at_s = now_s()
+
+    def update(self, replicas_per_group: list[tuple[str, ...]]) -> None:
+        """Store the present replicas, and note the time if they have changed."""
+        if replicas_per_group != self._replicas_per_group:
+            self._replicas_per_group = replicas_per_group
+            self._changed_at_s = self._now_s()
+
+    def may_still_grow(self) -> bool:
+        """Return whether some broker lacks a replica, and the replicas have changed within the last `JOINING_S`."""
+        return self._replicas_per_group != self._brokers_per_group and self._now_s() < self._changed_at_s + JOINING_S
+
+
 class ClusterStartup:
     """One start of a cluster. Implements `lab.systems.interface.contract.Startup`."""
 
@@ -33,19 +54,25 @@ class ClusterStartup:
         A system with a start procedure of its own uses that instead. The functions ``meanwhile`` run while the first
         nodes start. Raises NodeNotReadyError and LeverError.
         """
-        cluster = self._cluster
-        waiting = list(roles)
-        own_procedure = cluster.system.abilities.start
+        own_procedure = self._cluster.system.abilities.start
         if roles and own_procedure is not None:
-            self.retried |= set(cluster.topology.nodes)  # that procedure deals with their exits
-            await asyncio.gather(*(work() for work in meanwhile), own_procedure(cluster.supervisor))
-            return
-        while waiting or meanwhile:
-            waiting_names = {role.name for role in waiting}
-            startable = [role for role in waiting if waiting_names.isdisjoint(role.after)]
-            waiting = [role for role in waiting if role not in startable]
-            await self._start_together(startable, meanwhile)
-            meanwhile = ()
+            self.retried |= set(
+                self._cluster.topology.nodes
+            )  # it restarts nodes itself, so their exits are no failures
+            await asyncio.gather(*(work() for work in meanwhile), own_procedure(self._cluster.supervisor))
+        elif roles or meanwhile:
+            await self._start_in_order(roles, meanwhile)
+
+    async def _start_in_order(
+        self, roles: Sequence[NodeRole], meanwhile: Sequence[Callable[[], Awaitable[None]]]
+    ) -> None:
+        """Start the roles that wait for no other, beside the functions ``meanwhile``. Then start the rest likewise."""
+        names = {role.name for role in roles}
+        startable = [role for role in roles if names.isdisjoint(role.after)]
+        await self._start_together(startable, meanwhile)
+        rest = [role for role in roles if role not in startable]
+        if rest:
+            await self._start_in_order(rest, meanwhile=())
 
     async def _start_together(
         self, roles: Sequence[NodeRole], meanwhile: Sequence[Callable[[], Awaitable[None]]]
@@ -86,18 +113,13 @@ class ClusterStartup:
         If a group lies on only some of the brokers, also wait until no further replica has joined for `JOINING_S`.
         """
         groups = self._cluster.topology.groups
-        on_all_brokers = [group.nodes for group in groups]
-        known_replicas = on_all_brokers
-        changed_at = self.clock.monotonic()
+        placement = _ReplicaPlacement([group.nodes for group in groups], self.clock.monotonic)
         while True:
             reasons = await self._poll_readiness()
-            replicas = [self._roles.replicas(group) for group in groups]
-            if replicas != known_replicas:
-                known_replicas = replicas
-                changed_at = self.clock.monotonic()
+            placement.update([self._roles.replicas(group) for group in groups])
             if reasons:
-                await self.wait("; ".join(reasons))
-            elif replicas != on_all_brokers and self.clock.monotonic() < changed_at + JOINING_S:
+                await self.wait("; ".join(reasons))  # pauses, or raises at the time limit
+            elif placement.may_still_grow():
                 await asyncio.sleep(self._cluster.system.declaration.poll_s)
             else:
                 return

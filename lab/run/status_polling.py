@@ -100,20 +100,22 @@ class StatusPoller:
         self._record_status(node, incarnation, asked_ns, views)
 
     def _record_status(self, node: str, incarnation: int, asked_ns: int, views: Views | None) -> None:
-        """Record a node's status (None: no answer) and CPU times for each of its replica groups, and any committed
-        membership that it reports. A node without a group is recorded under the name of its role."""
-        cluster = self._cluster
-        topology = cluster.topology
-        starved_ns = cluster.supervisor.starved_ns(node)
-        used_ns = cluster.supervisor.used_ns(node)
-        groups = [group.name for group in topology.groups if node in (*cluster.roles.replicas(group), *group.spares)]
-        for name in groups or [topology.role_of(node)]:
-            view = None
-            if views is not None:
-                view = views.get(name) or View(node, leads=False, serves=True, event={"role": name})
-            self._record.status(node, name, incarnation, asked_ns, view, starved_ns, used_ns)
+        """Record a node's status (None: no answer) and CPU times for each of its groups, and any committed (settled)
+        membership that it reports."""
+        starved_ns = self._cluster.supervisor.starved_ns(node)
+        used_ns = self._cluster.supervisor.used_ns(node)
+        for group in self._group_names(node):
+            view = None if views is None else _status_in_group(node, group, views)
+            self._record.status(node, group, incarnation, asked_ns, view, starved_ns=starved_ns, used_ns=used_ns)
             if view is not None and view.voters and view.is_settled:
-                self._record_membership(name, view)
+                self._record_membership(group, view)
+
+    def _group_names(self, node: str) -> list[str]:
+        """Return the names of a node's replica groups. For a node without any, the name of its role stands in."""
+        topology = self._cluster.topology
+        replicas_of = self._cluster.roles.replicas
+        names = [group.name for group in topology.groups if node in (*replicas_of(group), *group.spares)]
+        return names or [topology.role_of(node)]
 
     def _record_membership(self, group: str, view: View) -> None:
         """Record the members that a node reports, if they differ from the last recorded ones and are newer."""
@@ -145,3 +147,8 @@ class StatusPoller:
         if cluster.supervisor.incarnation(namesrv) != incarnation:
             return
         self._record.route(namesrv, incarnation, asker or "lab", asked_ns, cluster.plan.load.topic, groups)
+
+
+def _status_in_group(node: str, group: str, status_by_group: Views) -> View:
+    """Return a node's status in a group. If its answer has none, return one that only says that the node is up."""
+    return status_by_group.get(group) or View(node, leads=False, serves=True, event={"role": group})

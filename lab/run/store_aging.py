@@ -5,7 +5,7 @@ A new store has one file and no checkpoint, so a restart takes other paths throu
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Final
 
 import msgspec
@@ -13,6 +13,7 @@ import msgspec
 from checkers.facts.aging import AGING, AgedStores
 from checkers.text.formatting import listed
 from lab.plans.aging_table import CHECKPOINT, ROLLED_FILE, AgingSign
+from lab.plans.plan import Plan
 from lab.run.lab_journal import LabJournal
 from lab.run.store_signs import Checkpoints, RolledFiles
 from lab.run.testcluster import TestCluster
@@ -46,25 +47,30 @@ class StoreAging:
     """The aging of one run. ``acknowledged`` returns how many sends were acknowledged so far."""
 
     def __init__(self, cluster: TestCluster, clock: LoadClock, acknowledged: Callable[[], int], waits: Waits) -> None:
+        """Prepare to wait until the load has filled the stores. ``acknowledged`` returns the count of sends so far, and
+        ``waits`` shows the wait in the status line."""
         self._cluster = cluster
         self._clock = clock
         self._acknowledged = acknowledged
-        self._waits = waits
-        self._aging = aging = cluster.plan.aging
-        signs = {} if cluster.plan.simulated else tested_product(cluster.plan).aging_signs(cluster.plan)
-        self._sign = signs.get(aging.until)
+        self._status_line = waits
+        self._aging = cluster.plan.aging
+        self._watched_files = _files_to_watch(cluster.plan)
         replicas = (node for group in cluster.roles.used_groups() for node in cluster.members(group))
         self._replicas = tuple(dict.fromkeys(replicas))
         self._evidence_by_replica: dict[str, str] = {}  # the file that shows its age
 
     async def run(self) -> AgedStores:
         """Wait until the stores have aged, the time for that is over, or the load is stopped; return what was seen."""
-        shortfall = await self._await_messages()
+        failure_text = await self._await_messages()
         file_goal = self._aging.until  # a rolled log file or a checkpoint; empty if the plan asks for neither
-        if file_goal and not shortfall:
-            shortfall = self._why_unobservable() if self._sign is None else await self._await_files(self._sign)
-        self._waits.end()
-        return AgedStores(self._acknowledged(), file_goal, self._evidence_by_replica, shortfall)
+        if file_goal and not failure_text:
+            failure_text = (
+                self._why_unobservable()
+                if self._watched_files is None
+                else await self._await_files(self._watched_files)
+            )
+        self._status_line.end()  # clears what the waits above have shown
+        return AgedStores(self._acknowledged(), file_goal, self._evidence_by_replica, failure_text)
 
     async def _await_messages(self) -> str:
         """Wait until as many sends are acknowledged as the plan asks for, at least one. Return "" on success, or else a
@@ -72,32 +78,37 @@ class StoreAging:
         wanted = max(self._aging.messages, 1)
         while (count := self._acknowledged()) < wanted:
             lacking = f"only {count:,} of {wanted:,} messages were acknowledged"
-            if not await self._pause(lacking):
+            if not await self._show_and_pause(lacking):
                 return f"{lacking} in {self._clock.now() / 1e9:.0f} s"
         return ""
 
     async def _await_files(self, sign: AgingSign) -> str:
         """Wait until every replica has rolled a log file or written a checkpoint, as the plan asks. Return "" on
         success, or else which replicas have not. ``sign`` says which files show it."""
-        until = self._aging.until
-        detectors = {node: _aging_detector(until, sign) for node in self._replicas}
-        for node, detector in detectors.items():
-            await self._inspect_store(node, detector)
-        if until == CHECKPOINT:
+        goal = self._aging.until
+        detectors = {node: _aging_detector(goal, sign) for node in self._replicas}
+        await self._collect_evidence(detectors)
+        if goal == CHECKPOINT:
             await self._request_checkpoints()
-        while pending := [node for node in self._replicas if node not in self._evidence_by_replica]:
-            lacking = f"{listed(pending)} {'has' if len(pending) == 1 else 'have'} not {_GOAL_TEXTS[until]}"
-            if not await self._pause(lacking):
+        while pending := self._replicas_without_evidence():
+            lacking = f"{listed(pending)} {'has' if len(pending) == 1 else 'have'} not {_GOAL_TEXTS[goal]}"
+            has_time_left = await self._show_and_pause(lacking)
+            if not has_time_left:
                 return f"{lacking} in {self._clock.now() / 1e9:.0f} s{self._faster_aging_hint(sign)}"
-            for node in pending:
-                await self._inspect_store(node, detectors[node])
+            await self._collect_evidence(detectors)
         return ""
 
-    async def _inspect_store(self, node: str, detector: Checkpoints | RolledFiles) -> None:
-        """Look once at a node's store, and remember the file that shows that it has aged, if there is one."""
-        with contextlib.suppress(OSError):  # the next look finds the files as they are then
-            if file := await asyncio.to_thread(detector.shown_by, self._cluster.system.store_of(node)):
-                self._evidence_by_replica[node] = file
+    def _replicas_without_evidence(self) -> list[str]:
+        """Return the replicas in whose store no rolled file or checkpoint was found so far."""
+        return [node for node in self._replicas if node not in self._evidence_by_replica]
+
+    async def _collect_evidence(self, detectors: Mapping[str, Checkpoints | RolledFiles]) -> None:
+        """Look once at each remaining replica's store, and remember the rolled file or checkpoint if there is one."""
+        for node in self._replicas_without_evidence():
+            with contextlib.suppress(OSError):  # the next look finds the files as they are then
+                file = await asyncio.to_thread(detectors[node].shown_by, self._cluster.system.store_of(node))
+                if file:
+                    self._evidence_by_replica[node] = file
 
     async def _request_checkpoints(self) -> None:
         """Ask every replica to write a checkpoint now, if the system has a command for that."""
@@ -106,11 +117,15 @@ class StoreAging:
                 with contextlib.suppress(LeverError):  # it may be writing one already; only its files count
                     await checkpoint(node)
 
-    async def _pause(self, lacking: str) -> bool:
+    async def _show_and_pause(self, lacking: str) -> bool:
         """Show what is ``lacking``, and pause before the next look; return False if the time is over or the load has
         stopped."""
-        self._waits.note(f"aging: {lacking}", self._clock.begin + self._aging.within.ns)
-        return self._clock.now() < self._aging.within.ns and await self._clock.sleep_unless_stopped(POLL_S)
+        limit_ns = self._aging.within.ns
+        self._status_line.note(f"aging: {lacking}", deadline_ns=self._clock.begin + limit_ns)
+        elapsed_ns = self._clock.now()
+        if elapsed_ns >= limit_ns:
+            return False
+        return await self._clock.sleep_unless_stopped(POLL_S)
 
     def _why_unobservable(self) -> str:
         """Return the message for a system in whose files the lab cannot see a rolled log or a checkpoint."""
@@ -124,10 +139,19 @@ class StoreAging:
         return f"; it comes sooner with {' '.join(options)}" if options else ""
 
 
-def _aging_detector(goal: str, sign: AgingSign) -> Checkpoints | RolledFiles:
-    """Return an object that finds, in one node's store, the file that shows the goal of the aging.
+def _files_to_watch(plan: Plan) -> AgingSign | None:
+    """Return which files of the tested product show the plan's goal, a rolled log or a checkpoint; None if unknown."""
+    if plan.simulated:
+        return None
+    files_by_goal = tested_product(plan).aging_signs(plan)
+    return files_by_goal.get(plan.aging.until)
 
-    ``goal`` is that goal, a checkpoint or a rolled file, and ``sign`` says in which files the system shows it.
+
+def _aging_detector(goal: str, sign: AgingSign) -> Checkpoints | RolledFiles:
+    """Return a detector of a new checkpoint or of a rolled log file in one store, whichever ``goal`` names.
+
+    ``sign`` has the glob pattern of the system's `files`, the byte range (`part`) of a checkpoint to compare, and
+    whether a rolled file `is_replaced` under the same name.
     """
     if goal == CHECKPOINT:
         return Checkpoints(sign.files, sign.part)

@@ -39,49 +39,69 @@ class StoreDisks:
         fails: bool = False,
         log_files: Callable[[], Sequence[str]] | None = None,
     ) -> None:
+        """Prepare the means for power cuts and, with ``fails``, for disk errors. `open` mounts the disks.
+
+        ``parent_thread`` runs code in the nodes' mount namespace.
+        """
         self._folder = folder
         self._parent_thread = parent_thread
         self._supervisor = supervisor
         self._file_system = file_system
         self._log_files = log_files
-        self._images = folder.path / "disks"
-        self._disks = Disks(parent_thread, self._images)
+        self._disks_folder = folder.path / "disks"
+        self._disks = Disks(parent_thread, self._disks_folder)
         self._nodes: tuple[str, ...] = ()
         self.failing = FailingDisks(parent_thread) if fails else None
-        self.power = PowerCuts(
-            parent_thread, self._disks, supervisor, (lambda _: None) if self.failing is None else self.failing.layer
-        )
-        supervisor.containers.sync_disk = self._sync
+        self.power = self._make_power_cuts()
+        self._install_supervisor_hooks()
+
+    def _make_power_cuts(self) -> PowerCuts:
+        """Return the means to cut the disks' power. It must know a node's FUSE layer, if disks can fail through one."""
+        if self.failing is None:
+            return PowerCuts(self._parent_thread, self._disks, self._supervisor, lambda _node: None)
+        return PowerCuts(self._parent_thread, self._disks, self._supervisor, self.failing.layer)
+
+    def _install_supervisor_hooks(self) -> None:
+        """Let the supervisor sync a container's disk, and suspend (ease) a disk's faults while it kills the node."""
+        self._supervisor.containers.sync_disk = self._sync
         if self.failing is not None:
-            supervisor.eased = self.failing.eased
+            self._supervisor.eased = self.failing.eased
 
     async def open(self, nodes: Sequence[str]) -> None:
-        """Mount an empty disk for the store of each node. If disks shall fail on command (`failing`), each is mounted
-        elsewhere, and a second mount that injects the failures leads from the store to it. Raises SetupError."""
+        """Mount an empty disk for the store of each node, and make it ready for faults. Raises SetupError."""
         try:
             for node in nodes:
-                store = self._folder.node(node) / "store"
-                mount_point = store if self.failing is None else self._images / node
-                await self._disks.add(node, mount_point, size_mb=SIZE_MB, file_system=self._file_system)
-            for node in nodes:  # afterwards, because a FUSE mount takes a loop device too if one is left
-                if self.failing is not None:
-                    disk_folder = self._images / node / BELOW
-                    await self._parent_thread.run(disk_folder.mkdir)
-                    await self._mount_store(self.failing, node, disk_folder, self._folder.node(node) / "store")
-                await self.power.plug_in(node)
-                self._nodes += (node,)
+                await self._add_disk(node)
+            for node in nodes:  # only now, since a FUSE mount could take a loop device that a disk still needs
+                await self._prepare_for_faults(node)
         except (DiskError, OSError) as error:
             raise SetupError(
                 f"disks that can lose their power cannot be made: {error} (`lab doctor` says what is missing)"
             ) from None
 
+    async def _add_disk(self, node: str) -> None:
+        """Mount an empty disk at a node's store, or elsewhere if a mount that injects failures will lead to it."""
+        can_fail = self.failing is not None
+        mount_point = self._disks_folder / node if can_fail else self._folder.node(node) / "store"
+        await self._disks.add(node, mount_point, size_mb=SIZE_MB, file_system=self._file_system)
+
+    async def _prepare_for_faults(self, node: str) -> None:
+        """Put a mount that injects failures between a node's store and its disk, if wanted, and enable power cuts."""
+        if self.failing is not None:
+            folder_on_disk = self._disks_folder / node / BELOW
+            await self._parent_thread.run(folder_on_disk.mkdir)
+            await self._mount_store(self.failing, node, folder_on_disk, store=self._folder.node(node) / "store")
+        await self.power.plug_in(node)
+        self._nodes += (node,)
+
     async def _mount_store(self, failing: FailingDisks, node: str, disk_folder: Path, store: Path) -> None:
         """Mount a folder of a node's disk at ``store``: through FUSE, which can inject errors, or else as a bind mount,
         for which only the node's logs tell whether it has run out of space."""
-        if (log_files := self._log_files) is None:
-            await failing.lay(node, disk_folder, store)
+        get_log_patterns = self._log_files  # given only for disks without FUSE
+        if get_log_patterns is None:
+            await failing.lay(node, disk_folder, store)  # the FUSE mount
         else:
-            await failing.bind(node, disk_folder, store, lambda: LogTails(self._folder.node(node), log_files()))
+            await failing.bind(node, disk_folder, store, lambda: LogTails(self._folder.node(node), get_log_patterns()))
 
     async def settle(self) -> None:
         """Sync what the nodes have stored so far.
@@ -112,7 +132,7 @@ class StoreDisks:
             logging.getLogger(__name__).warning("a disk was not unmounted: %s", error)
             return
         self._move_copies_into_place()
-        shutil.rmtree(self._images, ignore_errors=True)
+        shutil.rmtree(self._disks_folder, ignore_errors=True)
 
     async def _copy_stores_off_disks(self) -> None:
         """Copy each node's store to a folder beside its mount point, so that it outlasts the disk."""
@@ -120,7 +140,7 @@ class StoreDisks:
             if node in self._supervisor.containers:  # start scripts write passwords into a container's files
                 continue
             store = self._folder.node(node) / "store"
-            folder_on_disk = store if self.failing is None else self._images / node / BELOW
+            folder_on_disk = store if self.failing is None else self._disks_folder / node / BELOW
             await self._parent_thread.run(_copy_beside_mount, folder_on_disk, store)
 
     def _move_copies_into_place(self) -> None:

@@ -29,7 +29,7 @@ from lab.plans.plan import Plan
 from lab.plans.topology import has_effect
 from lab.run.store_probes import Probe, has_message, results_probe
 from lab.run.testcluster import TestCluster
-from lab.systems.interface.contract import TopicUnreadError
+from lab.systems.interface.contract import TopicUnreadError, Views
 from lab.workloads.recorded_calls import key_suffix
 from nemesis.effects import Effect
 from nemesis.vocabulary import kinds_with
@@ -55,43 +55,43 @@ def hits_stores(plan: Plan) -> bool:
     """Return whether a fault of the plan can damage, slow down or delete a node's store. A restart does so if the
     stores are ephemeral."""
     is_emptied = plan.cluster.has_ephemeral_stores and has_effect(plan, Effect.RESTARTS_PROCESS)
-    tests_promotion = plan.nemesis.adaptive and has_effect(plan, Effect.PROMOTES)  # by the loss of a store
+    # Faults that are chosen during the run (adaptive) destroy the leader's store to make a promotion necessary.
+    tests_promotion = plan.nemesis.adaptive and has_effect(plan, Effect.PROMOTES)
     return is_emptied or tests_promotion or has_effect(plan, *STORE_EFFECTS)
 
 
 async def store_evidence(cluster: TestCluster, run: str) -> dict[str, Any]:
-    """Find out which nodes keep the run's data in their store, where disk faults reach it. This may end all nodes.
+    """Return an event that says which nodes keep the run's data in their store, where disk faults reach it.
 
-    Return the event ``stores``: the nodes ``with_messages``, those ``with_data`` of any kind, and ``how`` that was
-    found. The data is recognized by the id ``run``, which is in each message body or key.
+    The data is recognized by the id ``run``, which is in each message body or key. If no file shows it, the nodes may
+    be restarted to see whether it survives, and are then left dead.
     """
-    if (calls := cluster.system.abilities.calls) is not None:
-        return await _evidence(cluster, [key_suffix(run).encode()], results_probe(cluster, calls), "keys")
-    return await evidence_of_bodies(cluster, [f"{run}/".encode()])
+    key_value_workload = cluster.system.abilities.calls
+    if key_value_workload is None:
+        return await evidence_of_bodies(cluster, beginnings=[f"{run}/".encode()])
+    can_read_keys = results_probe(cluster, key_value_workload)
+    return await _evidence(cluster, texts=[key_suffix(run).encode()], probe=can_read_keys, noun="keys")
 
 
 async def evidence_of_bodies(cluster: TestCluster, beginnings: Sequence[bytes]) -> dict[str, Any]:
-    """Return the value of the event ``stores`` for messages whose bodies have one of these beginnings."""
-    return await _evidence(cluster, beginnings, partial(has_message, cluster, tuple(beginnings)), "messages")
+    """Return an event that says which nodes' stores hold messages whose bodies have one of these beginnings.
+
+    They are searched for in the files, and failing that, read through a client after a restart.
+    """
+    can_read_message = partial(has_message, cluster, tuple(beginnings))
+    return await _evidence(cluster, texts=beginnings, probe=can_read_message, noun="messages")
 
 
 async def _evidence(cluster: TestCluster, texts: Sequence[bytes], probe: Probe | None, noun: str) -> dict[str, Any]:
-    """Return the event ``stores``, which says which nodes have the run's messages or keys (``noun``) in their store.
+    """Return an event that lists the nodes whose store has any content (`with_data`), those whose store has the run's
+    messages or keys (`with_messages`), and `how` that was found.
 
-    The stores' files are searched for the ``texts``. If none has them, as with compression, the nodes may be restarted,
-    and ``probe`` tells whether the data can still be read.
+    Files are searched for the ``texts``. ``probe`` reads them through a client, and ``noun`` names them in `how`.
     """
     search = _MessageSearch(cluster, texts)
     dead_with_data, dead_with_messages = await search.in_dead_nodes()
     with_data = await search.nodes_with_data(search.running)
-    with_messages = await search.brokers_with_messages(search.running)
-    how = f"the {noun} were looked for in the files of each store"
-    if probe is not None and not with_messages:
-        candidates = [node for node in search.brokers if node in with_data]
-        location = await search.locate(probe, candidates)
-        if location is not None:
-            how = location.how
-            with_messages = candidates if location.is_store else []
+    with_messages, how = await search.in_running_brokers(with_data, probe, noun)
     return {
         "with_messages": [*with_messages, *dead_with_messages],
         "with_data": [*with_data, *dead_with_data],
@@ -104,7 +104,7 @@ class _Location(NamedTuple):
     """Where messages are that no store has in a readable form, and the evidence for it."""
 
     how: str
-    is_store: bool = False
+    is_in_stores: bool = False
 
 
 class _MessageSearch:
@@ -137,6 +137,21 @@ class _MessageSearch:
             with_messages = await self.brokers_with_messages(dead)
         return with_data, with_messages
 
+    async def in_running_brokers(
+        self, nodes_with_data: Sequence[str], probe: Probe | None, noun: str
+    ) -> tuple[list[str], str]:
+        """Return the running brokers whose store has the messages, and a sentence on how that was found.
+
+        If no file shows them, as with compression, the nodes may be restarted to ``probe`` whether they survive.
+        """
+        found_in = await self.brokers_with_messages(self.running)
+        if probe is not None and not found_in:
+            candidates = [node for node in self.brokers if node in nodes_with_data]
+            location = await self.locate(probe, candidates)
+            if location is not None:
+                return (candidates if location.is_in_stores else []), location.how
+        return found_in, f"the {noun} were looked for in the files of each store"
+
     async def locate(self, probe: Probe, brokers_with_data: Sequence[str]) -> _Location | None:
         """Return where the messages are kept, after a search of the stores' files has not found them; None if there is
         nothing to test. This may end all nodes. ``probe`` tells whether the cluster still returns the messages."""
@@ -155,7 +170,7 @@ class _MessageSearch:
         if mounts := await asyncio.to_thread(_tmpfs_with, containers, self._pids, self._needles):
             return _Location(f"they are in the tmpfs mount {mounts[0]}, which is memory")
         if await _is_readable_after_restart(self._cluster, self.running, probe):
-            return _Location("they could still be read after all containers were restarted", is_store=True)
+            return _Location("they could still be read after all containers were restarted", is_in_stores=True)
         return _Location("they could not be read after all containers were restarted, so they were in memory")
 
     async def _locate_on_hosts(self, probe: Probe) -> _Location:
@@ -163,21 +178,34 @@ class _MessageSearch:
 
         Each other place is ruled out in turn. Only if none is left do the messages count as being in the stores.
         """
-        folders = {node: self._cluster.folder.node(node) for node in self.brokers}
-        pids = [self._pids[node] for node in self.brokers]
-        stores = list(self._stores(self.brokers).values())
-        binary_files = await asyncio.to_thread(_binary_files_outside_stores, pids, folders.values())  # before the kill
-        if nodes := await self._with_messages(folders, without=("store", "stderr")):
-            return _Location(f"they are in node.folder of {', '.join(nodes)}")
-        if paths := await asyncio.to_thread(_open_files_with, pids, self._needles):
-            return _Location(f"they are in {paths[0]}")
-        if links := await asyncio.to_thread(_links_to_data, stores):
-            return _Location(f"they may be behind the link {links[0]}, which leads out of the store")
-        if await _is_readable_without_stores(self._cluster, self.running, probe):
+        binary_files = await self._open_binary_files()  # now, since the restart below closes them
+        other_place = await self._search_outside_stores()
+        if other_place is not None:
+            return other_place
+        if await _survives_restart_with_empty_stores(self._cluster, self.running, probe):
             return _Location("they could still be read after all stores were emptied")
         if binary_files:  # the store may hold only their index
             return _Location(f"they may be compressed in {binary_files[0]}")
-        return _Location("they could not be read after all stores were emptied", is_store=True)
+        return _Location("they could not be read after all stores were emptied", is_in_stores=True)
+
+    async def _open_binary_files(self) -> list[str]:
+        """Return the binary files outside their stores that the brokers have open for writing."""
+        pids = [self._pids[node] for node in self.brokers]
+        folders = [self._cluster.folder.node(node) for node in self.brokers]
+        return await asyncio.to_thread(_binary_files_outside_stores, pids, folders)
+
+    async def _search_outside_stores(self) -> _Location | None:
+        """Look for the messages in the brokers' other files, in their open files, and behind links; None if in vain."""
+        folders = {node: self._cluster.folder.node(node) for node in self.brokers}
+        if nodes := await self._with_messages(folders, without=("store", "stderr")):
+            return _Location(f"they are in node.folder of {', '.join(nodes)}")
+        pids = [self._pids[node] for node in self.brokers]
+        if paths := await asyncio.to_thread(_open_files_with, pids, self._needles):
+            return _Location(f"they are in {paths[0]}")
+        stores = list(self._stores(self.brokers).values())
+        if links := await asyncio.to_thread(_links_to_data, stores):
+            return _Location(f"they may be behind the link {links[0]}, which leads out of the store")
+        return None
 
     async def _with_messages(self, folders: Mapping[str, Path], without: Sequence[str] = ()) -> list[str]:
         """Return the nodes whose folder has one of the messages, outside the top-level names in `without`."""
@@ -193,7 +221,10 @@ class _MessageSearch:
 
 
 def _nodes_holding(folders: Mapping[str, Path], needles: Sequence[bytes], without: Sequence[str] = ()) -> list[str]:
-    """Return the nodes whose folder has one of the needles, or any data if there are no needles."""
+    """Return the nodes whose folder has a file with one of the needles, or with any data if there are no needles.
+
+    ``without`` names top-level files and folders that are skipped.
+    """
     return [node for node, folder in folders.items() if holds(folder, needles, without)]
 
 
@@ -325,7 +356,7 @@ def _pieces(path: Path, overlap: int = 64) -> Iterator[bytes]:
             position += PIECE
 
 
-async def _is_readable_without_stores(cluster: TestCluster, nodes: Sequence[str], probe: Probe) -> bool:
+async def _survives_restart_with_empty_stores(cluster: TestCluster, nodes: Sequence[str], probe: Probe) -> bool:
     """Start the nodes with empty stores, and return whether a message of the run can be read. Afterwards the nodes are
     dead, and their stores are as they were."""
     stores = [cluster.system.store_of(node) for node in nodes]
@@ -357,19 +388,33 @@ async def _is_readable(cluster: TestCluster, probe: Probe) -> bool:
     system = cluster.system
     deadline = cluster.clock.monotonic() + system.declaration.start_s
     while cluster.supervisor.running_pids() and cluster.clock.monotonic() < deadline:
-        answers = await cluster.roles.ask_all()
-        groups = cluster.topology.groups
-        views = [answers[group.name].get(node) for group in groups for node in cluster.members(group)]
-        if all(view is not None and view.lacks_topic for view in views):
+        statuses_by_group = await cluster.roles.ask_all()
+        if _do_all_lack_topic(cluster, statuses_by_group):
             return False
-        with contextlib.suppress(TopicUnreadError):
+        with contextlib.suppress(TopicUnreadError):  # a failed probe proves nothing, even in a ready cluster
             if await probe():
                 return True
-            is_ready = not any(cluster.roles.reasons_not_ready(group, answers[group.name], {}) for group in groups)
-            if is_ready:
+            if _are_all_groups_ready(cluster, statuses_by_group):
                 return False
         await asyncio.sleep(system.declaration.poll_s)
     return False
+
+
+def _do_all_lack_topic(cluster: TestCluster, statuses_by_group: Mapping[str, Views]) -> bool:
+    """Return whether every member of every group has answered that it lacks the topic."""
+    statuses = [
+        statuses_by_group[group.name].get(node) for group in cluster.topology.groups for node in cluster.members(group)
+    ]
+    return all(status is not None and status.lacks_topic for status in statuses)
+
+
+def _are_all_groups_ready(cluster: TestCluster, statuses_by_group: Mapping[str, Views]) -> bool:
+    """Return whether each group has one leader and equal replicas. The name servers' routes are ignored."""
+    problems = (
+        cluster.roles.reasons_not_ready(group, statuses_by_group[group.name], routed={})
+        for group in cluster.topology.groups
+    )
+    return not any(problems)
 
 
 async def _kill(cluster: TestCluster, nodes: Sequence[str]) -> None:

@@ -16,21 +16,25 @@ class RolledFiles:
 
     def __init__(self, pattern: str, *, is_replaced: bool = False) -> None:
         self._pattern = pattern
-        self._is_replaced = is_replaced  # a new file takes the name of the old one
+        self._rolls_under_same_name = is_replaced  # a new file takes the name of the old one
         self._names_by_folder: defaultdict[Path, set[str]] = defaultdict(set)
         self._first_inodes: dict[Path, int] = {}
 
     def shown_by(self, store: Path) -> str:
-        """Return the file that shows that a store's log has rolled; empty if it has not.
+        """Look at a store once more, and return the file that shows that its log has rolled; empty if it has not.
 
-        That is a file that has replaced one of the same name, or the last of several in one folder. Preallocated files,
-        which begin with nothing but zeros, do not count.
+        That is a file that has replaced one of the same name, or the last of several that all looks so far have found
+        in one folder. Preallocated files, which begin with nothing but zeros, do not count.
         """
         for path, first_bytes in _file_beginnings(store, self._pattern, FRONT_BYTES):
             if any(first_bytes):
                 self._names_by_folder[path.parent].add(path.name)
-                if self._is_replaced and self._is_new_file(store, path):
+                if self._rolls_under_same_name and self._is_new_file(store, path):
                     return str(path)
+        return self._last_of_several_files()
+
+    def _last_of_several_files(self) -> str:
+        """Return the highest-numbered file of a folder in which several were seen; empty if there is no such folder."""
         for folder, names in self._names_by_folder.items():
             if len(names) > 1:
                 return str(folder / max(names, key=lambda name: (len(name), name)))  # "10" comes after "9"
@@ -47,8 +51,10 @@ class Checkpoints:
     mapped file need not change them, and a server may write the same checkpoint again."""
 
     def __init__(self, pattern: str, part: tuple[int, int] | None = None) -> None:
+        """Watch the files that match the glob ``pattern``. ``part`` is the range of their bytes to compare."""
         self._pattern = pattern
-        self._compared_range = slice(*part or (0, CHECKPOINT_BYTES))
+        start, stop = part or (0, CHECKPOINT_BYTES)
+        self._compared_range = slice(start, stop)
         self._initial_contents: dict[Path, bytes] | None = None
 
     def shown_by(self, store: Path) -> str:

@@ -70,24 +70,26 @@ class TestCluster:
         may: Collection[str] = (),
         infrastructure: Infrastructure | None = None,
     ) -> None:
-        """Create the hosts of a checked plan, and the objects that observe and operate its nodes. `open` starts
-        them."""
-        self.plan = plan = checked.plan
+        """Create the hosts of a checked plan, and the objects that observe and operate its nodes. `open` starts them.
+
+        ``may`` names features of the machine to prepare for faults beyond the plan, such as "fuse".
+        """
+        self.plan = checked.plan
         self.seed = checked.seed
         self.settings = checked.settings
-        self.topology = topology = checked.topology
+        self.topology = checked.topology
         self.folder = folder
-        if infrastructure is None:
-            refuse_simulated(plan)
-        self.infrastructure: Infrastructure = infrastructure or LocalInfrastructure(
-            plan, topology, folder, may, lambda: self.system.declaration.log_files or USUAL_LOG_FILES
-        )
+        self.infrastructure: Infrastructure = infrastructure or self._local_infrastructure(may)
         self.clock: Clock = self.infrastructure.clock
         self.hosts: Hosts = self.infrastructure.hosts
-        self.system: System = tested_product(plan).system(plan, topology, folder, self.hosts)
+        self.system: System = tested_product(self.plan).system(self.plan, self.topology, folder, self.hosts)
+
+        # Hooks that the owner of the cluster may set
         self.on_exit: Callable[[NodeExit], None] | None = None
         self.at_close: list[Callable[[], Awaitable[None]]] = []  # end other programs on the cluster's hosts
-        self.client_pids: Callable[[], Mapping[str, int]] = dict  # the client workers' process ids, by client host
+        self.client_pids: Callable[[], Mapping[str, int]] = dict  # returns the pids by client host; at first none
+
+        # Parts that observe and operate the nodes; None where the system lacks the ability
         self.roles = Roles(self)
         self.guarantees = SendGuarantees(self.system)
         membership = self.system.abilities.membership
@@ -105,9 +107,18 @@ class TestCluster:
         self._rng: random.Random = random_stream(checked.seed, "nemesis")
         self._active_faults = ActiveFaults()
         self._startup = ClusterStartup(self, self.roles)
-        self._restarts: set[asyncio.Task[None]] = set()
+        self._restart_tasks: set[asyncio.Task[None]] = set()
         self._is_supervising = False
         self._closed = False
+
+    def _local_infrastructure(self, extra_features: Collection[str]) -> LocalInfrastructure:
+        """Create the hosts on this machine. A plan for a simulation is refused."""
+        refuse_simulated(self.plan)
+        return LocalInfrastructure(self.plan, self.topology, self.folder, extra_features, self._log_patterns)
+
+    def _log_patterns(self) -> Sequence[str]:
+        """Return the glob patterns of the log files in a node's folder."""
+        return self.system.declaration.log_files or USUAL_LOG_FILES
 
     # --- parts
 
@@ -135,7 +146,10 @@ class TestCluster:
         return f"{self.hosts.address(node)}:{self.supervisor.spec(node).port}"
 
     def broker_addresses(self) -> dict[str, str]:
-        """Return each broker by its address, as far as `open` has come."""
+        """Return a mapping from "ip:port" to the name of each broker and spare.
+
+        After an interrupted start, nodes that the supervisor does not know yet are left out.
+        """
         brokers = (*self.topology.brokers, *self.topology.spares)
         return {self.address_of(node): node for node in brokers if node in self.supervisor.nodes()}
 
@@ -189,25 +203,29 @@ class TestCluster:
         links = self._zone_links()
         if not links:
             return
-        await self.network.lines.worsen(ZONES, links)
+        await self.network.lines.worsen(ZONES, links)  # applies the delays, as a fault with the id `ZONES` would
         differences: list[str] = []
         for _ in range(ZONE_CHECKS):  # a busy machine may deliver some probes late
-            probe_results = await self.network.lines.cross(links, UNIMPAIRED)
-            differences = []
-            for pair, probe_result in probe_results.items():
-                differences += render_deviations(links[pair], [probe_result])
+            differences = await self._measure_deviations(links)
             if not differences:
                 return
         raise SetupError(f"the delay between zones is not what the plan says: {differences[0]}")
+
+    async def _measure_deviations(self, links: Mapping[Pair, Impairment]) -> list[str]:
+        """Send probe packets across the links, and describe each deviation from their intended delays."""
+        plain_probes = UNIMPAIRED  # without the extra packets that measure loss or bandwidth
+        results = await self.network.lines.cross(links, plain_probes)
+        return [deviation for pair, result in results.items() for deviation in render_deviations(links[pair], [result])]
 
     # --- life
 
     async def open(self, on_started: Callable[[], None] = lambda: None) -> None:
         """Start all nodes, call `on_started`, create the topic, and wait until the cluster serves. Raises
         SetupError."""
-        if self.plan.cluster.node_values:
-            patterns = tested_product(self.plan).refusal_lines.at_start
-            await start_unless_refused(self._open(on_started), self.folder.nodes, patterns)
+        has_per_node_settings = bool(self.plan.cluster.node_values)
+        if has_per_node_settings:  # fail as soon as a node logs that it refuses them, rather than at the time limit
+            refusal_patterns = tested_product(self.plan).refusal_lines.at_start
+            await start_unless_refused(self._open(on_started), self.folder.nodes, refusal_patterns)
         else:
             await self._open(on_started)
 
@@ -240,15 +258,25 @@ class TestCluster:
 
     def with_logged_lines(self, complaint: str) -> str:
         """Return the complaint that the cluster is not ready, followed by the nodes' log lines that may tell why."""
+        quotes = [
+            f"{node} logged: {self._safe_to_print(line)}"
+            for node, line in self._telling_log_lines()
+            if line not in complaint
+        ]
+        return "\n".join([complaint, *quotes])
+
+    def _telling_log_lines(self) -> list[tuple[str, str]]:
+        """Return pairs (node, log line) that may explain a failed start, without the passwords of a compose file."""
+        system_file = tested_product(self.plan).system_file(self.plan)  # the user's definition of the system, if any
         folders = {node: self.folder.node(node) for node in self.topology.nodes}
-        secrets = secrets_in(plan_tables(self.plan))
-        file = tested_product(self.plan).system_file(self.plan)  # a compose file has further passwords
-        lines = [complaint]
-        for node, line in logged_lines(folders, self.system.declaration.log_files or USUAL_LOG_FILES):
-            line = line if file is None else file.masked(line)
-            if line not in complaint:
-                lines.append(f"{node} logged: {visible_line(masked_line(masked_text(line, secrets)))}")
-        return "\n".join(lines)
+        lines = logged_lines(folders, self._log_patterns())
+        return lines if system_file is None else [(node, system_file.masked(line)) for node, line in lines]
+
+    def _safe_to_print(self, line: str) -> str:
+        """Return a log line without secrets, and with its control characters made visible."""
+        without_plan_secrets = masked_text(line, secrets_in(plan_tables(self.plan)))
+        without_secret_settings = masked_line(without_plan_secrets)  # whatever follows a name such as "password"
+        return visible_line(without_secret_settings)
 
     def running_nodes(self) -> dict[str, int]:
         """Return the process ids of all nodes that run now, apart from the helpers of a compose file."""
@@ -267,7 +295,7 @@ class TestCluster:
     def stop_supervising(self) -> None:
         """Start no node again from now on that exits by itself."""
         self._is_supervising = False
-        for restart in self._restarts:
+        for restart in self._restart_tasks:
             restart.cancel()
 
     async def close(self) -> None:
@@ -285,10 +313,11 @@ class TestCluster:
     # --- inside
 
     async def _prepare_spares_and_network(self) -> None:
-        """Configure the spare nodes without starting them, and note the network's state as the one without faults."""
+        """Do the set-up that can overlap with the start of the first nodes."""
         for node in self.topology.spares:
-            self.supervisor.declare(self.system.prepare(node))
-        await self.infrastructure.connected()
+            spec = self.system.prepare(node)  # writes its configuration
+            self.supervisor.declare(spec)  # registers it without starting it
+        await self.infrastructure.connected()  # records the network's present state as the one without faults
 
     def _sample_extras(self, node: str) -> Mapping[str, object]:
         """Return what is added to a sample of a node's resource use: the number of its start and, if it reports them,
@@ -306,13 +335,18 @@ class TestCluster:
         if self.supervisor.spec(ended.node).is_program:
             return
         if not self._closed:
-            self.restarts.note_exit(ended)
-        is_worth_recording = ended.node not in (*self._startup.retried, *self.topology.helpers)
-        if self.on_exit is not None and is_worth_recording:
-            self.on_exit(ended)
-        if not self._closed and not self._has_active_fault(ended.node):
+            self.restarts.note_exit(ended)  # marks where the log of its next start will begin
+        self._notify_of_exit(ended)
+        has_other_cause = self._closed or self._has_active_fault(ended.node)  # than a failed recovery from a crash
+        if not has_other_cause:
             self.restarts.report_exit_during_recovery(ended)
         self._schedule_restart(ended)
+
+    def _notify_of_exit(self, ended: NodeExit) -> None:
+        """Call `on_exit`, except for a node whose first start is retried, and for a compose file's helper service."""
+        is_harmless = ended.node in self._startup.retried or ended.node in self.topology.helpers
+        if self.on_exit is not None and not is_harmless:
+            self.on_exit(ended)
 
     def _schedule_restart(self, ended: NodeExit) -> None:
         """Start a background task that brings an exited node back: with a repair if one applies, or else as its
@@ -321,8 +355,8 @@ class TestCluster:
         if restart is None and self.is_supervised(ended.node) and not ended.expected:
             restart = asyncio.get_running_loop().create_task(self._restart(ended.node))
         if restart is not None:
-            self._restarts.add(restart)
-            restart.add_done_callback(self._restarts.discard)
+            self._restart_tasks.add(restart)
+            restart.add_done_callback(self._restart_tasks.discard)
 
     def _has_active_fault(self, node: str) -> bool:
         """Return whether a fault acts on this node now."""

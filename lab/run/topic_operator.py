@@ -8,12 +8,15 @@ from typing import Final
 from checkers.text.formatting import plural
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
-from lab.systems.interface.contract import TopicChanges
+from lab.systems.interface.contract import TopicChanges, Views
 from nemesis.fault import MissedError
 from nemesis.topic_lever import TopicChange, TopicRequest
 from nemesis.world import LeverError
 
 OTHER_TOPIC: Final = "brokerlab-other-{number}"
+# What a broker reports about a topic or a consumer group:
+_PRESENT: Final = 1
+_ABSENT: Final = 0
 
 
 class TopicOperator:
@@ -21,32 +24,35 @@ class TopicOperator:
     something whatever became of earlier ones."""
 
     def __init__(self, cluster: RunningCluster, roles: Roles, calls: TopicChanges) -> None:
+        """``calls`` is the system's admin API for topics. The counters give each request a new value or a new name."""
         self._cluster = cluster
         self._roles = roles
-        self._calls = calls
+        self._admin_api = calls
         self.lock = asyncio.Lock()
-        self._limits_set = 0
+        self._limit_change_count = 0
         self._partitions_added = 0
-        self._topics_named = 0
-        self._creations: defaultdict[TopicChange, list[TopicRequest]] = defaultdict(list)  # without a deletion so far
+        self._creation_count = 0
+        self._undeleted_creations_by_kind: defaultdict[TopicChange, list[TopicRequest]] = defaultdict(list)
         self._leaders: list[str] = []
 
     async def brokers(self) -> Sequence[str]:
-        """Find the leader of each group for `send`, and return the brokers that may have the topic; none while a group
-        has no leader.
+        """Prepare for `send` by looking up the leaders. Return the brokers in use; none while a group has no leader."""
+        has_all_leaders = await self._refresh_leaders()
+        return self._brokers_in_use() if has_all_leaders else ()
 
-        In a system without leaders, any broker that answers stands for one.
-        """
-        views = await self._roles.ask_all()
-        has_leaders = self._cluster.system.has_leaders
-        leaders = []
-        for group in self._roles.used_groups():
-            leading = [view for view in views[group.name].values() if view.leads or not has_leaders]
-            if not leading:
-                return ()
-            leaders.append(max(leading, key=lambda view: view.term or 0).node)
+    async def _refresh_leaders(self) -> bool:
+        """Ask the brokers, and store each group's leader. If a group has none, store nothing and return False."""
+        statuses_by_group = await self._roles.ask_all()
+        leaders = [self._newest_leader(statuses_by_group[group.name]) for group in self._roles.used_groups()]
+        if not all(leaders):
+            return False
         self._leaders = list(dict.fromkeys(leaders))
-        return self._brokers()
+        return True
+
+    def _newest_leader(self, status_by_node: Views) -> str:
+        """Return the leader with the newest term, or "". In a system without leaders, any broker stands for one."""
+        leading = [status for status in status_by_node.values() if status.leads or not self._cluster.system.has_leaders]
+        return max(leading, key=lambda status: status.term or 0).node if leading else ""
 
     async def requests(self, change: TopicChange) -> Sequence[TopicRequest]:
         """Return the requests that make a change now, in their order. If there is no other topic to delete, one is
@@ -59,42 +65,42 @@ class TopicOperator:
             case TopicChange.PARTITIONS:
                 return [self._partition_request()]
             case TopicChange.CREATE_TOPIC | TopicChange.CREATE_GROUP:
-                return [self._creation_request(change)]
+                return [self._remembered_creation(change)]
             case TopicChange.DELETE_TOPIC:
                 return await self._deletion_requests(change, TopicChange.CREATE_TOPIC)
             case TopicChange.DELETE_GROUP:
                 return await self._deletion_requests(change, TopicChange.CREATE_GROUP)
 
     async def send(self, request: TopicRequest) -> None:
-        """Send a request to the leaders that `brokers` has found. After a LeverError they are looked up again, for the
-        next attempt."""
+        """Send a request to the known leaders. After a LeverError they are looked up again, for the next attempt."""
         try:
-            await self._calls.send(request, self._leaders, self._brokers())
+            await self._admin_api.send(request, self._leaders, self._brokers_in_use())
         except LeverError:
-            await self.brokers()
+            await self._refresh_leaders()
             raise
 
     async def reported(self, request: TopicRequest, node: str) -> int | None:
         """Return a broker's current value of what the request changes, such as the number of partitions; None if that
         broker need not know it."""
-        return await self._calls.reported(request, node)
+        return await self._admin_api.reported(request, node)
 
     def _noun(self, change: TopicChange) -> str:
         """Return the word for what a change creates or deletes, such as "stream"."""
         return "consumer group" if change.is_of_group else self._cluster.system.declaration.words.topic
 
-    def _brokers(self) -> list[str]:
+    def _brokers_in_use(self) -> list[str]:
         """Return the brokers of the groups in use, including those without a replica."""
         groups = self._roles.used_groups()
         nodes = dict.fromkeys(node for group in groups for node in (*group.nodes, *self._roles.members(group)))
         return [node for node in nodes if node not in self._roles.excluded() and node not in self._roles.left]
 
     def _limit_request(self) -> TopicRequest:
-        """Return a request that sets the topic's limit to a harmless value that it has not had before."""
-        self._limits_set += 1
+        """Return a request that changes a limit of the load's topic, such as its maximum size, to a new value that is
+        too high to affect the run."""
+        self._limit_change_count += 1
         topic = self._roles.topic
-        (setting, harmless) = self._calls.limit
-        value = harmless + self._limits_set
+        setting, harmless_value = self._admin_api.limit
+        value = harmless_value + self._limit_change_count
         return TopicRequest(TopicChange.LIMIT, topic, value, f"set {setting} to {value} for {topic}")
 
     def _replicas_request(self) -> TopicRequest:
@@ -105,7 +111,7 @@ class TopicOperator:
         topic = self._roles.topic
         brokers = self._cluster.topology.brokers
         groups = self._roles.used_groups()
-        if set(self._brokers()) != set(brokers):
+        if set(self._brokers_in_use()) != set(brokers):
             raise MissedError("brokers have joined or left the cluster")
         if all(set(self._roles.replicas(group)) == set(brokers) for group in groups):
             raise MissedError(f"every broker has a replica of {topic} already")
@@ -123,25 +129,32 @@ class TopicOperator:
         return TopicRequest(TopicChange.PARTITIONS, topic, count, f"raise the {queues} of {topic} to {count}")
 
     def _creation_request(self, change: TopicChange) -> TopicRequest:
-        """Return a request that creates a topic or a group with a new name, and remember it for a later deletion."""
-        self._topics_named += 1
-        name = OTHER_TOPIC.format(number=self._topics_named)
-        request = TopicRequest(change, name, 1, f"create the {self._noun(change)} {name}")
-        self._creations[change].append(request)
+        """Return a request that creates a topic or a group with a new name."""
+        self._creation_count += 1
+        name = OTHER_TOPIC.format(number=self._creation_count)
+        return TopicRequest(change, name, value=_PRESENT, text=f"create the {self._noun(change)} {name}")
+
+    def _remembered_creation(self, change: TopicChange) -> TopicRequest:
+        """Return a request that creates a topic or a group, and remember it for a later deletion."""
+        request = self._creation_request(change)
+        self._undeleted_creations_by_kind[change].append(request)
         return request
 
-    async def _deletion_requests(self, deletion: TopicChange, creation: TopicChange) -> list[TopicRequest]:
+    async def _deletion_requests(self, deletion_kind: TopicChange, creation_kind: TopicChange) -> list[TopicRequest]:
         """Return the requests that delete the newest topic or group of the lab, after creating one if none exists."""
-        earlier_creations = self._creations[creation]
-        requests = []
-        if not earlier_creations or not await self._exists(earlier_creations[-1]):
-            requests.append(self._creation_request(creation))  # this also appends it to `earlier_creations`
-        name = earlier_creations.pop().topic
-        requests.append(TopicRequest(deletion, name, value=0, text=f"delete the {self._noun(deletion)} {name}"))
-        return requests
+        earlier_creations = self._undeleted_creations_by_kind[creation_kind]
+        if earlier_creations and await self._exists(earlier_creations[-1]):
+            return [self._deletion_of(earlier_creations.pop(), deletion_kind)]
+        creation = self._creation_request(creation_kind)
+        return [creation, self._deletion_of(creation, deletion_kind)]
+
+    def _deletion_of(self, creation: TopicRequest, kind: TopicChange) -> TopicRequest:
+        """Return a request that deletes the topic or the consumer group that ``creation`` creates."""
+        name = creation.topic  # this field names a group, too
+        return TopicRequest(kind, name, value=_ABSENT, text=f"delete the {self._noun(kind)} {name}")
 
     async def _exists(self, creation: TopicRequest) -> bool:
-        """Return whether some broker has what a request has created. Only then does its absence prove a deletion."""
-        queries = (self._calls.reported(creation, node) for node in self._brokers())
+        """Return whether some broker reports that the topic or consumer group of a creation request is present."""
+        queries = (self._admin_api.reported(creation, node) for node in self._brokers_in_use())
         reported_values = await asyncio.gather(*queries, return_exceptions=True)
-        return creation.value in reported_values
+        return _PRESENT in reported_values

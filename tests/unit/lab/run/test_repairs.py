@@ -41,7 +41,7 @@ async def refuse(cluster, line):
     processes.states[NODE] = NodeState.DEAD
     processes.on_exit(NodeExit(NODE, 5, processes.incarnation(NODE), 1, None, False, None, 0))
     is_awaited = cluster.restarts.is_supervised(NODE) and not cluster.restarts.has_failed(NODE)
-    await asyncio.gather(*cluster._restarts)
+    await asyncio.gather(*cluster._restart_tasks)
     return is_awaited
 
 
