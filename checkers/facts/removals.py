@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -50,10 +50,20 @@ class Removals:
 def removable_by(queue: StoredMessages, step: Window) -> Mask:
     """Mark the messages that an operator's command may delete: all that were sent by its end, or only the consumed
     ones, as its `may_remove` says. Any other step may delete none."""
-    if not removing_commands([step]):
+    is_deleting_command = bool(removing_commands([step]))
+    if not is_deleting_command:
         return np.zeros(len(queue.values), dtype=bool)
-    removable_from = queue.sent if recorded_command(step).may_remove == ALL else queue.consumed
+    removable_from = queue.sent_at if recorded_command(step).may_remove == ALL else queue.consumed_at
     return removable_from <= step.inject_end
+
+
+def _first_removable_at(queue: StoredMessages, commands: Sequence[Window]) -> Int:
+    """Return for each message the beginning of the first command that may delete it; NEVER if none may."""
+    removable_at = np.full(len(queue.values), NEVER, dtype=np.int64)
+    for command in commands:
+        is_newly_removable = removable_by(queue, command) & (removable_at == NEVER)
+        removable_at[is_newly_removable] = command.inject_begin
+    return removable_at
 
 
 class QueueRemovals:
@@ -64,149 +74,169 @@ class QueueRemovals:
         self._queue = queue
         self._sightings = sightings
         self._commands = removing_commands(queue.windows)
-        self.allowed_from = np.full_like(queue.sent, NEVER)
-        self._suspect_number = np.full_like(queue.sent, -1)  # by message: an index into the commands; -1 for none
-        self._suspect_end = np.full_like(queue.sent, -NEVER)  # by message: when that command ended
+        self.allowed_from = _first_removable_at(queue, self._commands)
+        self._command_by_message, self._command_end_by_message = self._deleting_commands()
+
+    def _deleting_commands(self) -> tuple[Int, Int]:
+        """Return for each message the number and the end time of the command that may have deleted it; -1 and -NEVER
+        without one. A later command replaces an earlier one that the message survived."""
+        numbers = np.full_like(self._queue.values, -1)
+        end_times = np.full_like(self._queue.values, -NEVER)
         for number, command in enumerate(self._commands):
-            is_removable = removable_by(queue, command)
-            is_newly_removable = is_removable & (self.allowed_from == NEVER)
-            self.allowed_from[is_newly_removable] = command.inject_begin
-            survived_earlier_commands = self._was_present_after_command()
-            began_before_gone = command.inject_begin + MIN_PROGRAM_START_NS <= sightings.gone_by
-            is_suspect = is_removable & survived_earlier_commands & began_before_gone
-            self._suspect_number[is_suspect] = number
-            self._suspect_end[is_suspect] = command.inject_end
+            survived_so_far = self._sightings.known_present_until >= end_times
+            is_suspect = survived_so_far & self._may_have_deleted(command)
+            numbers[is_suspect] = number
+            end_times[is_suspect] = command.inject_end
+        return numbers, end_times
+
+    def _may_have_deleted(self, command: Window) -> Mask:
+        """Mark the messages that a command was allowed to delete, and that were not gone before it could act."""
+        acts_from = command.inject_begin + MIN_PROGRAM_START_NS
+        return removable_by(self._queue, command) & (acts_from <= self._sightings.gone_by)
 
     def explained(self, expired: Mask) -> Mask:
         """Mark the missing messages that an operator's command may have deleted: no client skipped them before it, and
         nothing points to another cause. `expired` marks those that a retention limit explains."""
-        queue = self._queue
-        is_missing = ~queue.logs.in_final_read_by_value[queue.values]
-        skipped_at = queue.missed_by_readers()
-        if queue.history.meta.claims.consuming_removes:  # such a queue delivers the oldest message first
-            skipped_at = np.minimum(skipped_at, queue.skipped_by_consumers())
-            is_missing &= queue.consumed == NEVER
-        has_suspect_command = self._suspect_number >= 0
-        is_in_time = skipped_at >= self.allowed_from - OVERTAKING_NS
-        explained: Mask = is_missing & has_suspect_command & is_in_time & ~self._has_other_cause(expired)
-        return explained
+        has_command = self._command_by_message >= 0
+        is_ruled_out = self._is_before_command(self._skipped_at()) | self._has_other_cause(expired)
+        return self._is_missing() & has_command & ~is_ruled_out
+
+    def _is_missing(self) -> Mask:
+        """Mark the messages that the final read lacks, except those that consumers took out of a work queue."""
+        is_missing = ~self._queue.is_in_final_read
+        if self._queue.history.meta.claims.consuming_removes:
+            is_missing &= self._queue.consumed_at == NEVER
+        return is_missing
+
+    def _skipped_at(self) -> Int:
+        """Return for each message when a client that reads in order first skipped it; NEVER if none did."""
+        skipped_at = self._queue.skipped_by_readers_at()
+        if self._queue.history.meta.claims.consuming_removes:  # such a queue delivers the oldest message first
+            skipped_at = np.minimum(skipped_at, self._queue.skipped_by_consumers_at())
+        return skipped_at
+
+    def _is_before_command(self, skipped_at: Int) -> Mask:
+        """Mark the messages that were skipped clearly before any command was allowed to delete them. The margin is for
+        deliveries that overtake each other."""
+        return skipped_at < self.allowed_from - OVERTAKING_NS
 
     def _has_other_cause(self, expired: Mask) -> Mask:
-        """Mark the missing messages that the suspected command has not deleted.
+        """Mark the missing messages that something else than an operator's command has removed. `expired` marks those
+        that a retention limit explains."""
+        outlived_command = self._was_present_after_command()
+        vanished_at_other_time = outlived_command | self.count_fell_before_commands()
+        # The time alone proves nothing: brokers may delete with a delay. But then they delete the oldest first.
+        vanished_out_of_order = vanished_at_other_time & self._has_older_survivor()
+        return vanished_out_of_order | (outlived_command & expired)
 
-        Brokers may delete with a delay, oldest first. So a message that left at another time than the command is marked
-        only if an older one has stayed, or if it left later and a retention limit explains that (`expired`).
-        """
-        left_later = self._was_present_after_command()
-        may_have_left_earlier = self.uncounted_before()
-        has_older_survivor = self._is_counted_behind_survivor()
-        has_other_cause: Mask = (left_later & expired) | ((left_later | may_have_left_earlier) & has_older_survivor)
-        return has_other_cause
-
-    def uncounted_before(self) -> Mask:
+    def count_fell_before_commands(self) -> Mask:
         """Mark the messages that may have been lost before the first deleting command began, since the queue's message
         count was already too low."""
-        count_too_low_at = self._sightings.count_fell_at
         first_command_begin = min(command.inject_begin for command in self._commands)
-        return count_too_low_at < first_command_begin + MIN_PROGRAM_START_NS
+        earliest_deletion = first_command_begin + MIN_PROGRAM_START_NS
+        return self._sightings.count_fell_at < earliest_deletion
 
-    def rivals(self) -> Iterator[tuple[Window, Mask]]:
-        """Yield each fault or command with a mask of the messages that it may have lost, so that their absence cannot
-        be put down to an allowed deletion with certainty."""
-        queue = self._queue
-        for step in queue.windows:
-            began_before_gone = step.inject_begin <= self._sightings.gone_by
-            was_exposed = began_before_gone & (queue.sent <= end_of(step) + MAX_EFFECT_DELAY_NS)
-            if hits_only_clients(queue.history, step):
-                yield step, was_exposed & self._may_have_been_dropped(step)
-            elif queue.is_hit_by(step):
-                survived_step = self._sightings.known_present_until >= end_of(step)
-                is_ruled_out = survived_step | self._left_during_command(step)
-                is_allowed = removable_by(queue, step) | self._is_interrupted_by(step)
-                yield step, was_exposed & ~is_ruled_out & ~is_allowed
+    def possible_losses(self) -> Iterator[tuple[Window, Mask]]:
+        """Yield each step of the plan (a fault or a command) with a mask of the messages that it may have lost."""
+        for step in self._queue.windows:
+            if hits_only_clients(self._queue.history, step):
+                yield step, self._was_exposed_to(step) & self._may_have_been_dropped(step)
+            elif self._queue.is_hit_by(step):
+                yield step, self._was_exposed_to(step) & ~self._is_no_loss_by(step)
+
+    def _was_exposed_to(self, step: Window) -> Mask:
+        """Mark the messages that may have been in the queue while a fault or command had an effect."""
+        effect_end = end_of(step) + MAX_EFFECT_DELAY_NS
+        return (step.inject_begin <= self._sightings.gone_by) & (self._queue.sent_at <= effect_end)
+
+    def _is_no_loss_by(self, step: Window) -> Mask:
+        """Mark the messages that a fault or command did not remove, or whose removal by it would do no harm."""
+        has_survived = self._sightings.known_present_until >= end_of(step)
+        is_deleted_by_other = self._vanished_at_command() & self._vanished_while_inactive(step)
+        is_dispensable = removable_by(self._queue, step) | self._is_deletion_interrupted_by(step)
+        return has_survived | is_deleted_by_other | is_dispensable
 
     def fill(self, removals: Removals, explained: Mask, contested: Mask) -> None:
         """Copy this queue's results into the run's `removals`. `explained` marks the missing messages that a command
         may have deleted, and `contested` those that something else may have lost instead."""
-        queue = self._queue
+        values = self._queue.values
         is_rightly_deleted = explained & ~contested
-        was_never_consumed = queue.consumed == NEVER
-        was_skipped_before_command = queue.skipped_by_consumers() < self.allowed_from - OVERTAKING_NS
-        removals.allowed_from[queue.values] = self.allowed_from
-        removals.command[queue.values] = np.where(explained, self._suspect_number, -1)
-        removals.excused[queue.values] = is_rightly_deleted
-        removals.unverified[queue.values] = is_rightly_deleted & was_never_consumed
-        removals.unowed[queue.values] = explained & ~was_skipped_before_command
+        was_skipped_earlier = self._is_before_command(self._queue.skipped_by_consumers_at())
+        removals.allowed_from[values] = self.allowed_from
+        removals.command[values] = np.where(explained, self._command_by_message, -1)
+        removals.excused[values] = is_rightly_deleted
+        removals.unverified[values] = is_rightly_deleted & (self._queue.consumed_at == NEVER)
+        removals.unowed[values] = explained & ~was_skipped_earlier  # consumers need not get them
 
     def _was_present_after_command(self) -> Mask:
         """Mark the messages that were still there after the command suspected of deleting them, or have no suspect."""
-        return self._sightings.known_present_until >= self._suspect_end
+        return self._sightings.known_present_until >= self._command_end_by_message
 
-    def _is_counted_behind_survivor(self) -> Mask:
-        """Mark the messages that are newer than one which the final read found. Nothing is marked unless a snapshot of
-        the queue (extent) has a message count, since its first and last offset do not show a deletion between them."""
-        has_counts = any(extent.count is not None for extent in self._sightings.extents)
-        return self._queue.follows_survivor & has_counts
+    def _has_older_survivor(self) -> Mask:
+        """Mark the messages that are newer than one in the final read, if a snapshot could tell when they vanished."""
+        if all(snapshot.count is None for snapshot in self._sightings.extents):
+            return np.zeros(len(self._queue.values), dtype=bool)  # only a count shows a deletion in mid-queue
+        return self._queue.follows_survivor
 
     def _may_have_been_dropped(self, fault: Window) -> Mask:
         """Mark the unhandled messages that a consumer may have dropped because a fault hit it before the deleting
         command ended. The queue does not show such a loss."""
-        queue = self._queue
-        is_unhandled: Mask = (queue.consumed == NEVER) & (fault.inject_begin <= self._suspect_end)
-        return is_unhandled & hits_consumer(queue.history, fault)
+        is_unhandled: Mask = self._queue.consumed_at == NEVER
+        began_before_deletion = fault.inject_begin <= self._command_end_by_message
+        return is_unhandled & began_before_deletion & hits_consumer(self._queue.history, fault)
 
-    def _left_during_command(self, step: Window) -> Mask:
-        """Mark the messages that `step` cannot have lost, because they vanished right at the command that may delete
-        them.
+    def _vanished_at_command(self) -> Mask:
+        """Mark the messages that were last seen before their deleting command ended, and were gone right after that."""
+        was_gone_soon = self._sightings.gone_by <= self._sightings.known_present_until + MAX_EFFECT_DELAY_NS
+        return was_gone_soon & ~self._was_present_after_command()
 
-        They must have vanished between two close snapshots of the queue. Meanwhile `step` was a fault that neither
-        began nor ended, or another command that was asleep.
-        """
-        last_seen = self._sightings.known_present_until
-        gone_by = self._sightings.gone_by
-        vanished_at_command = ~self._was_present_after_command() & (gone_by <= last_seen + MAX_EFFECT_DELAY_NS)
+    def _vanished_while_inactive(self, step: Window) -> Mask:
+        """Mark the messages that vanished while a step changed nothing: a command's process was idle, or a fault was
+        fully injected and not yet being healed."""
+        sightings = self._sightings
         if step.is_command:
-            return vanished_at_command & self._sightings.left_during_sleep_of(step)
-        was_fault_unchanged = (step.inject_end <= last_seen) & (gone_by <= step.heal_begin)
-        return vanished_at_command & was_fault_unchanged
+            return sightings.vanished_while_idle(step)
+        return (step.inject_end <= sightings.known_present_until) & (sightings.gone_by <= step.heal_begin)
 
-    def _is_interrupted_by(self, fault: Window) -> Mask:
-        """Mark the consumed messages whose deleting command failed because this fault struck while it ran. Nobody needs
-        them any more, and no snapshot of the queue could tell which of the two removed them."""
-        interrupted = [
+    def _is_deletion_interrupted_by(self, fault: Window) -> Mask:
+        """Mark the consumed messages that vanished during a deleting command which this fault made fail."""
+        has_failed_command = np.isin(self._command_by_message, self._commands_failed_during(fault))
+        was_consumed = self._queue.consumed_at <= self._command_end_by_message
+        return has_failed_command & was_consumed & ~self._was_present_after_command()
+
+    def _commands_failed_during(self, fault: Window) -> list[int]:
+        """Return the numbers of the deleting commands that were running when a fault struck, and failed."""
+        return [
             number
             for number, command in enumerate(self._commands)
             if command.covers(fault.inject_begin) and recorded_command(command).exit_code != 0
         ]
-        is_consumed = self._queue.consumed <= self._suspect_end
-        return np.isin(self._suspect_number, interrupted) & is_consumed & ~self._was_present_after_command()
 
 
-def rivals_of_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> Iterator[tuple[Window, Mask]]:
+def losses_hidden_by_limits(queue: StoredMessages, sightings: Sightings, due: Int) -> Iterator[tuple[Window, Mask]]:
     """Yield each fault or command after which nobody looked at the queue, with a mask of the messages that it may have
     lost unnoticed. `due` is the time from which a retention limit may delete each message."""
     for step in queue.windows:
-        if hits_only_clients(queue.history, step) or not queue.is_hit_by(step):
-            continue
-        if not _was_inspected_after(queue, sightings, step):
-            was_in_queue = (queue.sent <= step.inject_end) & (step.inject_begin < due)
-            was_seen_afterwards = sightings.known_present_until >= end_of(step)
-            yield step, was_in_queue & ~was_seen_afterwards & ~removable_by(queue, step)
+        hits_queue = not hits_only_clients(queue.history, step) and queue.is_hit_by(step)
+        if hits_queue and not _was_inspected_after(queue, sightings, step):
+            was_in_queue = (queue.sent_at <= step.inject_end) & (step.inject_begin < due)
+            has_survived = sightings.known_present_until >= end_of(step)
+            is_allowed_deletion = removable_by(queue, step)
+            yield step, was_in_queue & ~has_survived & ~is_allowed_deletion
 
 
 def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Window) -> bool:
-    """Tell whether the queue was looked at after a fault or command, before retention could hide a loss.
-
-    A snapshot of the queue (extent) counts if it comes soon, or still has a message from before the step. A read of
-    such a message counts only after a fault, which loses the newest messages or all; a command may delete just the
-    oldest.
-    """
-    predates_step = queue.answered <= step.inject_begin
-    old_message_last_seen = int(sightings.known_present_until[predates_step].max(initial=-1))
-    step_end = end_of(step)
-    snapshot_deadline = max(step_end + MAX_EFFECT_DELAY_NS, old_message_last_seen)
-    if any(step_end <= snapshot.t_asked <= snapshot_deadline for snapshot in sightings.extents):
+    """Tell whether a snapshot or a read after a fault or command would have shown a loss of the messages before it."""
+    is_old = queue.acknowledged_at <= step.inject_begin
+    old_seen_until = int(sightings.known_present_until[is_old].max(initial=-1))
+    if _has_timely_snapshot(sightings, end_of(step), old_seen_until):
         return True
-    is_in_final_read = queue.logs.in_final_read_by_value[queue.values[predates_step]]
-    was_old_message_read = old_message_last_seen >= step.inject_end or bool(is_in_final_read.any())
-    return was_old_message_read and not step.is_command
+    if step.is_command:
+        return False  # unlike a fault, it may delete just the oldest messages, so reading another proves nothing
+    return old_seen_until >= step.inject_end or bool(queue.is_in_final_read[is_old].any())
+
+
+def _has_timely_snapshot(sightings: Sightings, step_end: int, old_seen_until: int) -> bool:
+    """Tell whether a snapshot of the queue was requested soon after a step, or while older messages were still seen."""
+    deadline = max(step_end + MAX_EFFECT_DELAY_NS, old_seen_until)
+    return any(step_end <= snapshot.t_asked <= deadline for snapshot in sightings.extents)

@@ -14,26 +14,26 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Final
 
 import numpy as np
 
-from checkers.claims import Limit
+from checkers.facts.array_search import suffix_maxima
 from checkers.facts.client_absences import cluster_faults, hits_only_clients
-from checkers.facts.clock_errors import largest_clock_error_ns
 from checkers.facts.commands import removing_commands
 from checkers.facts.deliveries_under_way import hits_consumer, under_way
 from checkers.facts.drain import Drain
+from checkers.facts.expiry import MAX_LIMIT, Expiry, earliest_expiry, expiry_under
 from checkers.facts.extents import extents_by_queue
-from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.queue_logs import QueueLogs
-from checkers.facts.removals import QueueRemovals, Removals, rivals_of_limits
+from checkers.facts.removals import QueueRemovals, Removals, losses_hidden_by_limits
 from checkers.facts.sightings import Sightings, sightings_of
 from checkers.facts.stored_messages import StoredMessages
 from checkers.history.columns import NEVER, OK, History, Int, Mask, mask_of
 
-LONGEST_NS: Final = int(NEVER) // 2
+LONGEST_NS: Final = MAX_LIMIT  # the released name
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -66,10 +66,12 @@ class Retention:
     sightings: list[tuple[Int, Sightings]]  # of each queue, with the values of their rows
 
     def events_showing(self, covered: Mask) -> list[int]:
-        """Return the event indices of the queue snapshots which show when the messages in a mask left their queues."""
+        """Return the event indices of the queue snapshots which show when some messages left their queues. `covered`
+        marks these messages among all of the run."""
         events = []
-        for values, sightings in self.sightings:
-            events += sightings.events_showing(covered[values])
+        for queue_values, queue_sightings in self.sightings:
+            is_wanted_in_queue = covered[queue_values]
+            events += queue_sightings.events_showing(is_wanted_in_queue)
         return sorted(events)
 
     def last_sighting(self, wanted: Int) -> int:
@@ -95,29 +97,35 @@ def judge_retention(history: History, windows: Sequence[Window], drain: Drain, l
     """Return which missing messages were deleted by a retention limit or by an operator's command, and so are not
     lost."""
     result = _empty_retention(len(history.values))
-    extents = extents_by_queue(history)
+    snapshots_by_queue = extents_by_queue(history)
     faults = cluster_faults(history, windows)
     for queue in _queues_to_judge(history, windows, drain, logs):
-        snapshots = extents.get(history.queues[queue.number], ())
-        sightings = sightings_of(queue, snapshots, faults, queue.earliest_expiry())
-        result.sightings.append((queue.values, sightings))
-        if history.meta.claims.limits:
-            queue.judge(result, sightings)
-        if removing_commands(windows):
-            _judge_commands(result, queue, sightings)
-        _contest_expired(result, queue, sightings)
-    np.minimum(result.due, result.by_commands.allowed_from, out=result.due)
-    _record_hidden_losses(result)
+        snapshots = snapshots_by_queue.get(history.queues[queue.queue_number], ())
+        _judge_queue(result, queue, sightings_of(queue, snapshots, faults, earliest_expiry(queue)))
+    result.due[:] = np.minimum(result.due, result.by_commands.allowed_from)  # a deleting command counts like a limit
+    result.by_commands.hidden.update(_losses_hidden_by_commands(result))
     return result
 
 
-def _record_hidden_losses(result: Retention) -> None:
-    """Record for each fault or command the messages that it may have lost unnoticed, because an operator's command was
-    allowed to delete them. `result.rivals` has all the messages that each may have lost."""
-    is_explained_by_command = result.by_commands.command >= 0
-    for step_id, possibly_lost in result.rivals.items():
-        is_possibly_lost = mask_of(possibly_lost, len(is_explained_by_command))
-        result.by_commands.hidden[step_id] = is_possibly_lost & is_explained_by_command
+def _judge_queue(result: Retention, queue: _Queue, sightings: Sightings) -> None:
+    """Record in `result` what retention limits and operators' commands deleted from one queue. `sightings` says when
+    each of its messages was there."""
+    result.sightings.append((queue.values, sightings))
+    if queue.history.meta.claims.limits:
+        queue.judge_limits(result, sightings)
+    if removing_commands(queue.windows):
+        _judge_commands(result, queue, sightings)
+    _doubt_expired(result, queue, sightings)
+
+
+def _losses_hidden_by_commands(result: Retention) -> dict[str, Mask]:
+    """Return by the id of each fault or command the messages that it may have lost, but that an allowed deletion
+    explains just as well."""
+    has_deleting_command = result.by_commands.command >= 0  # -1 stands for none
+    return {
+        step_id: mask_of(possibly_lost, len(has_deleting_command)) & has_deleting_command
+        for step_id, possibly_lost in result.rivals.items()
+    }
 
 
 def _empty_retention(count: int) -> Retention:
@@ -137,27 +145,27 @@ def _empty_retention(count: int) -> Retention:
     )
 
 
-def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> list[_Queue]:
+def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> Iterable[_Queue]:
     """Return the queues that stored messages, except retry queues and the like; none if nothing may delete any."""
-    may_delete = history.meta.claims.limits or removing_commands(windows)
-    if not may_delete or history.meta.traits.from_programs:  # a test's topic is read whole or not at all
+    if history.meta.traits.from_programs:
+        return []  # the topic of a user's own program is read whole or not at all
+    retention_limits = history.meta.claims.limits
+    if not retention_limits and not removing_commands(windows):
         return []
-    queues = [
-        _Queue(history, windows, drain, logs, number)
-        for number in np.flatnonzero(~logs.holds_duplicates_by_queue).tolist()
-    ]
-    return [queue for queue in queues if len(queue.values)]
+    numbers = np.flatnonzero(~logs.holds_duplicates_by_queue).tolist()
+    queues = (_Queue(history, windows, drain, logs, number) for number in numbers)
+    return (queue for queue in queues if len(queue.values))  # one at a time, since each caches large arrays
 
 
-def _contest_expired(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
+def _doubt_expired(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
     """Mark as undecided the consumed messages that seem to have expired, if a fault may have lost them earlier."""
-    is_removed_by_limit = result.removed & ~result.by_commands.excused
-    is_expired = is_removed_by_limit[queue.values]
-    if is_expired.any():
-        is_expired &= queue.consumed < NEVER  # a limit is no excuse for the others in any case
-        expiry_times = result.due[queue.values]
-        suspected_faults = rivals_of_limits(queue, sightings, expiry_times)
-        _contest(result, queue, is_expired, suspected_faults)
+    is_deleted_by_command = result.by_commands.excused[queue.values]
+    is_expired = result.removed[queue.values] & ~is_deleted_by_command
+    if not is_expired.any():
+        return
+    was_consumed = queue.consumed_at < NEVER  # expiry never excuses an unconsumed message anyway
+    for step, may_have_lost in losses_hidden_by_limits(queue, sightings, due=result.due[queue.values]):
+        _record_possible_loss(result, step, queue.values[is_expired & was_consumed & may_have_lost])
 
 
 def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
@@ -165,26 +173,26 @@ def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightin
     may have lost become undecided."""
     removals = QueueRemovals(queue, sightings)
     is_deleted = removals.explained(expired=result.removed[queue.values])
-    deleted = queue.values[is_deleted]
-    result.perhaps_gone[deleted] = np.minimum(result.perhaps_gone[deleted], removals.allowed_from[is_deleted])
-    result.removed[deleted] = True
-    result.doubtful[deleted] = False
-
-    suspected_faults = removals.rivals()
-    _contest(result, queue, is_deleted, suspected_faults)
-    may_be_lost_earlier = is_deleted & removals.uncounted_before()
-    _mark_undecided(result, queue.values[may_be_lost_earlier])
-    removals.fill(result.by_commands, is_deleted, result.contested[queue.values])
+    _mark_deleted(result, queue.values[is_deleted], since=removals.allowed_from[is_deleted])
+    for step, may_have_lost in removals.possible_losses():
+        _record_possible_loss(result, step, queue.values[is_deleted & may_have_lost])
+    _mark_undecided(result, queue.values[is_deleted & removals.count_fell_before_commands()])
+    removals.fill(result.by_commands, explained=is_deleted, contested=result.contested[queue.values])
 
 
-def _contest(result: Retention, queue: StoredMessages, covered: Mask, rivals: Iterable[tuple[Window, Mask]]) -> None:
-    """Mark as undecided the messages that seem rightly deleted (`covered`), but that a fault or command may have lost.
-    `rivals` has each such step with a mask of the messages that it may have lost."""
-    for step, may_have_lost in rivals:
-        values = queue.values[covered & may_have_lost]
-        if len(values):
-            result.rivals[step.id] = np.union1d(result.rivals.get(step.id, values), values)
-            _mark_undecided(result, values)
+def _mark_deleted(result: Retention, values: Int, since: Int) -> None:
+    """Record that these messages were rightly deleted, and may have been gone `since` the given times."""
+    result.perhaps_gone[values] = np.minimum(result.perhaps_gone[values], since)
+    result.removed[values] = True
+    result.doubtful[values] = False
+
+
+def _record_possible_loss(result: Retention, step: Window, values: Int) -> None:
+    """Add these messages to those that a fault or command may have lost (`result.rivals`), and mark them undecided."""
+    if len(values):
+        recorded = result.rivals.get(step.id, np.zeros(0, dtype=np.int64))
+        result.rivals[step.id] = np.union1d(recorded, values)
+        _mark_undecided(result, values)
 
 
 def _mark_undecided(result: Retention, values: Int) -> None:
@@ -194,230 +202,216 @@ def _mark_undecided(result: Retention, values: Int) -> None:
     result.removed[values] = False
 
 
-def _times_at(times: Int, indices: Int) -> Int:
-    """Return `times[indices]`, with NEVER for an index past the end."""
-    selected: Int = np.append(times, NEVER)[np.minimum(indices, len(times))]
-    return selected
+def _has_disputed_offset(logs: QueueLogs, rows: Int) -> Mask:
+    """Mark the `rows` of one queue's log that share their offset with an acknowledged message, or that share it with
+    any message and were never read."""
+    offsets = logs.offset[rows]
+    shares_with_acknowledged = _shares_offset(offsets, with_rows=logs.is_acknowledged_by_row[rows])
+    shares_with_any = _shares_offset(offsets, with_rows=np.ones(len(rows), dtype=bool))
+    return shares_with_acknowledged | (shares_with_any & ~logs.observed[rows])
+
+
+def _shares_offset(offsets: Int, with_rows: Mask) -> Mask:
+    """Mark the rows that have the same offset as another row, which is marked in `with_rows`."""
+    _, offset_number = np.unique(offsets, return_inverse=True)
+    marked_count_by_offset = np.bincount(offset_number, weights=with_rows)
+    other_count = marked_count_by_offset[offset_number] - with_rows  # a row does not count itself
+    is_shared: Mask = other_count > 0
+    return is_shared
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class _Expiry:
-    """From when on some limit certainly allows the removal of each message of a queue, and from when on one may."""
+class _ExpiryByLimit:
+    """From when on a limit certainly allows a removal, and from when on it may. Indexed by [limit, message]."""
 
     certainly_at: Int
     possibly_at: Int
-    possible_by_limit: Int  # with a row for each limit
+
+    def earliest(self) -> Expiry:
+        """Return when each message expires under the first limit that it reaches."""
+        return Expiry(self.certainly_at.min(axis=0), self.possibly_at.min(axis=0))
+
+    def first_limit(self) -> Int:
+        """Return for each message the number of the limit that it certainly, or else possibly, reaches first."""
+        is_certain = self.certainly_at.min(axis=0) < NEVER
+        return np.where(is_certain, self.certainly_at.argmin(axis=0), self.possibly_at.argmin(axis=0))
 
 
 class _Queue(StoredMessages):
     """The messages of one queue, compared with the limits of its topic."""
 
-    def judge(self, result: Retention, sightings: Sightings) -> None:
+    def judge_limits(self, result: Retention, sightings: Sightings) -> None:
         """Record in `result` when retention limits may delete each message of this queue, and which ones they did."""
-        expiry = self._record_expiry(result)
+        self._record_expiry(result)
         run_end = self.history.events.time[-1]
-        if expiry.possibly_at.min() > run_end:
+        may_have_expired = self._expiry.possibly_at <= run_end
+        if not may_have_expired.any():
             return
-        final_reads = self._complete_final_reads()
-        if len(final_reads):
-            self._judge_missing(result, sightings, final_reads, expiry)
-        else:  # the replicas may still show what is missing
-            is_missing = ~self.logs.in_final_read_by_value[self.values]
-            result.doubtful[self.values] = is_missing & (expiry.possibly_at <= run_end)
+        if len(self._complete_final_reads):
+            self._judge_missing(result, sightings)
+        else:  # a partial read cannot show that a message was deleted
+            result.doubtful[self.values] = may_have_expired & ~self.is_in_final_read
 
-    def _record_expiry(self, result: Retention) -> _Expiry:
-        """Return when each message certainly and possibly expires under the first retention limit that it reaches.
-        Record these times and the number of that limit in `result`."""
-        expiries = [self._expiry_under(limit) for limit in self.history.meta.claims.limits]
-        certain_by_limit, possible_by_limit = np.array(expiries).swapaxes(0, 1)  # each indexed by [limit, message]
-        certain = certain_by_limit.min(axis=0)
-        possible = possible_by_limit.min(axis=0)
-        first_limit = np.where(certain < NEVER, certain_by_limit.argmin(axis=0), possible_by_limit.argmin(axis=0))
-        result.due[self.values] = certain
-        result.perhaps_gone[self.values] = possible
-        result.limit[self.values] = first_limit
-        return _Expiry(certain, possible, possible_by_limit)
+    @cached_property
+    def _expiry_by_limit(self) -> _ExpiryByLimit:
+        """When each message expires under each of the topic's retention limits."""
+        expiries = [expiry_under(self, limit) for limit in self.history.meta.claims.limits]
+        return _ExpiryByLimit(
+            certainly_at=np.array([expiry.certainly_at for expiry in expiries]),
+            possibly_at=np.array([expiry.possibly_at for expiry in expiries]),
+        )
 
+    @cached_property
+    def _expiry(self) -> Expiry:
+        """When each message expires under the first retention limit that it reaches."""
+        return self._expiry_by_limit.earliest()
+
+    @cached_property
+    def _overtaken_at(self) -> Int:
+        """For each message the time at which a consumer first got a newer one, or NEVER."""
+        return self._earliest_among_newer(self.received_at)
+
+    def _record_expiry(self, result: Retention) -> None:
+        """Record in the run's `result` when each message of this queue expires, and under which retention limit."""
+        result.due[self.values] = self._expiry.certainly_at
+        result.perhaps_gone[self.values] = self._expiry.possibly_at
+        result.limit[self.values] = self._expiry_by_limit.first_limit()
+
+    @cached_property
     def _complete_final_reads(self) -> Int:
-        """Return the rows of the successful reads of this whole queue at the end of the run."""
+        """The rows of the successful reads of this whole queue at the end of the run."""
         reads = self.history.reads
         is_complete = (reads.complete == 1) & (reads.type == OK)
-        return np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.number) & is_complete)
+        return np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.queue_number) & is_complete)
 
-    def _judge_missing(self, result: Retention, sightings: Sightings, final_reads: Int, expiry: _Expiry) -> None:
-        """Record which messages that the last read lacks were deleted by a retention limit, and which may have been.
+    def _judge_missing(self, result: Retention, sightings: Sightings) -> None:
+        """Record which messages that the last read lacks were deleted by a retention limit, and which may have been."""
+        is_deleted, may_be_deleted = self._deleted_by_limits(sightings)
+        result.removed[self.values] = is_deleted
+        result.doubtful[self.values] = may_be_deleted & ~is_deleted
+        survivors = self.values[self._is_in_last_read]
+        result.perhaps_gone[survivors] = NEVER
+        result.too_late[self.values] = self._expired_before_delivery(is_deleted)
+        result.perhaps_too_late[self.values] = self._perhaps_expired_before_delivery(is_deleted)
 
-        A limit has deleted a message if no older one has stayed, and it had expired by the time it was gone.
-        """
-        has_stayed = self._is_in_last_read(final_reads)
-        result.perhaps_gone[self.values[has_stayed]] = NEVER
-        gone_ns = self._missed_by_final_reads(final_reads)
-        overtaken_ns = self._earliest_among_newer(self.received)
-        requeued = np.zeros(len(self.values), dtype=bool)
-        missing = ~has_stayed
+    def _deleted_by_limits(self, sightings: Sightings) -> tuple[Mask, Mask]:
+        """Mark the missing messages that a retention limit certainly deleted, and those that it possibly did. A limit
+        deletes only expired messages, and the oldest first."""
+        is_missing = self._is_missing()
+        has_expired, may_have_expired = self._expired_before_gone(sightings)
+        precedes_survivors = ~self.is_newer_than_any(self._is_in_last_read)
+        certainly = precedes_survivors & has_expired & ~self._may_be_overwritten()
+        possibly = (precedes_survivors & may_have_expired) | self._may_be_dropped_after_requeue
+        return is_missing & certainly, is_missing & possibly
+
+    def _is_missing(self) -> Mask:
+        """Mark the messages that the last read lacks, except those that a work queue has given to a consumer."""
+        is_missing = ~self._is_in_last_read
         if self.history.meta.claims.consuming_removes:
-            # Only what waits counts towards a limit, and the group takes the oldest first.
-            requeued = missing & self._may_drop_requeued(expiry.possible_by_limit <= gone_ns, self.received, has_stayed)
-            missing &= self.received == NEVER
-            gone_ns = np.minimum(gone_ns, overtaken_ns)
+            is_missing &= self.received_at == NEVER
+        return is_missing
 
-        has_expired, may_have_expired = self._expired_before_gone(sightings, expiry, gone_ns)
-        precedes_survivors = self.place <= self.last_place[has_stayed].min(initial=NEVER)
-        removed = missing & precedes_survivors & has_expired & ~self._may_be_overwritten()
-        may_be_removed = (precedes_survivors & may_have_expired) | requeued
-        result.removed[self.values] = removed
-        result.doubtful[self.values] = missing & may_be_removed & ~removed
-        self._judge_consumers(result, expiry, overtaken_ns, removed=removed, requeued=requeued)
+    def _missed_by_final_read_at(self) -> Int:
+        """Return for each missing message when a final read showed that it was gone. That is the end of the first such
+        read, or of the last if one of them still found the message."""
+        completions = self.history.reads.returned[self._complete_final_reads]
+        read_ends = self.history.events.time[completions]
+        return np.where(self.is_in_final_read, read_ends.max(), read_ends.min())
 
-    def _missed_by_final_reads(self, final_reads: Int) -> Int:
-        """Return for each message by when it was gone, provided that the last of the final reads lacks it: the end of
-        that read if an earlier one still found the message, and otherwise the end of the first."""
-        read_ends = self.history.events.time[self.history.reads.returned[final_reads]]
-        was_found = self.logs.in_final_read_by_value[self.values]
-        gone_by: Int = np.where(was_found, read_ends.max(), read_ends.min())
-        return gone_by
+    def _missed_by_clients_at(self) -> Int:
+        """Return for each missing message when a final read first lacked it, or a client skipped it."""
+        missed_at: Int = np.minimum(self._missed_by_final_read_at(), self.skipped_by_readers_at())
+        if self.history.meta.claims.consuming_removes:  # such a queue delivers the oldest message first
+            missed_at = np.minimum(missed_at, self._overtaken_at)
+        return missed_at
 
-    def _expired_before_gone(self, sightings: Sightings, expiry: _Expiry, gone_ns: Int) -> tuple[Mask, Mask]:
+    def _expired_before_gone(self, sightings: Sightings) -> tuple[Mask, Mask]:
         """Mark the messages that had certainly expired by the time they were gone, and those that possibly had.
 
-        That time is `gone_ns`, unless a reader skipped the message earlier, or a snapshot of the queue (`sightings`)
-        lacked it before it could expire. A message count that fell too early leaves only "possibly".
+        That is the time at which clients missed them, unless a snapshot (`sightings`) lacked them too early.
         """
-        earliest_expiry = self.earliest_expiry()
-        gone_ns = np.minimum(gone_ns, self.missed_by_readers())
-        gone_ns = np.where(sightings.gone_by < earliest_expiry, sightings.gone_by, gone_ns)
-        first_command = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
-        count_fell_early = sightings.count_fell_at < np.minimum(earliest_expiry, first_command)
-        return (expiry.certainly_at <= gone_ns) & ~count_fell_early, expiry.possibly_at <= gone_ns
+        must_stay_until = earliest_expiry(self)
+        gone_at = np.where(sightings.gone_by < must_stay_until, sightings.gone_by, self._missed_by_clients_at())
+        certainly = (self._expiry.certainly_at <= gone_at) & ~self._count_fell_early(sightings, must_stay_until)
+        return certainly, self._expiry.possibly_at <= gone_at
 
-    def _is_in_last_read(self, read_rows: Int) -> Mask:
-        """Mark the messages that were returned by the one of these reads that ended last."""
+    def _count_fell_early(self, sightings: Sightings, expires_at: Int) -> Mask:
+        """Mark the messages for which the queue's count was too low before a limit or a command could delete them."""
+        first_command_at = min((command.inject_begin for command in removing_commands(self.windows)), default=NEVER)
+        fell_early: Mask = sightings.count_fell_at < np.minimum(expires_at, first_command_at)
+        return fell_early
+
+    @cached_property
+    def _is_in_last_read(self) -> Mask:
+        """Marks the messages that were returned by the complete final read that ended last."""
         reads = self.history.reads
+        read_rows = self._complete_final_reads
         last = read_rows[reads.returned[read_rows].argmax()]
         return np.isin(self.values, self.history.entries.value[reads.start[last] : reads.stop[last]])
 
-    def _judge_consumers(
-        self, result: Retention, expiry: _Expiry, overtaken_ns: Int, *, removed: Mask, requeued: Mask
-    ) -> None:
-        """Record which messages expired before the consumers came to them, as opposed to being skipped by them.
+    def _expired_before_delivery(self, is_deleted: Mask) -> Mask:
+        """Mark the messages that a limit deleted before consumers came to them, so that these did not skip them."""
+        was_received = self.received_at < NEVER
+        is_too_late = is_deleted & ~was_received & (self._expiry.certainly_at <= self._overtaken_at)
+        if self.is_acknowledged_on_delivery:  # then nothing is delivered again
+            return is_too_late
+        return is_too_late | (was_received & self._expired_before_redelivery(is_deleted))
 
-        `overtaken_ns` is when a consumer first got a newer message. `removed` marks what a limit has deleted, and
-        `requeued` what it may have deleted after a fault had returned it to the queue.
-        """
-        is_received = self.received < NEVER
-        is_removed_unread = removed & ~is_received
-        too_late = is_removed_unread & (expiry.certainly_at <= overtaken_ns)
-        is_unclear = is_removed_unread & ~too_late
-        result.perhaps_too_late[self.values] = is_unclear & (expiry.possibly_at <= overtaken_ns)
-        redelivers_after_faults = not self.history.meta.claims.to_acknowledge_late
-        if redelivers_after_faults:
-            expired_before_redelivery = expiry.possibly_at <= np.maximum(overtaken_ns, self._redelivered_by())
-            too_late |= is_received & ((removed & expired_before_redelivery) | requeued)
-            result.perhaps_too_late[self.values[is_unclear]] |= self._in_delivery_during_fault(self.rows[is_unclear])
-        result.too_late[self.values] = too_late
+    def _expired_before_redelivery(self, is_deleted: Mask) -> Mask:
+        """Mark the messages that a limit may have deleted before the broker would have delivered them again."""
+        redelivery_at: Int = np.maximum(self._overtaken_at, self._redelivered_by())
+        return (is_deleted & (self._expiry.possibly_at <= redelivery_at)) | self._may_be_dropped_after_requeue
 
-    def earliest_expiry(self) -> Int:
-        """Return from when on a limit may remove each message if no clock is wrong. A wrong clock may explain an
-        earlier removal, but is no evidence for it."""
-        earliest = np.full_like(self.sent, NEVER)
-        for limit in self.history.meta.claims.limits:
-            certain, possible = self._expiry_under(limit)
-            is_age_limit = limit.messages is None  # only a wrong clock makes its two times differ
-            earliest = np.minimum(earliest, certain if is_age_limit else possible)
-        return earliest
-
-    def _expiry_under(self, limit: Limit) -> tuple[Int, Int]:
-        """Return from when on a limit certainly allows the removal of each message, and from when on it may."""
-        if limit.messages is None:
-            return self._expiry_by_age(limit.age_s)
-        max_messages = min(limit.messages, LONGEST_NS)  # capped, so that sums do not overflow
-        if self.has_positions:
-            certain, possible = self._displaced_by_position(max_messages)
-        else:
-            certain, possible = self._displaced_by_time(max_messages)
-        return np.maximum(certain, self.sent), np.maximum(possible, self.sent)
-
-    def _expiry_by_age(self, age_s: float | None) -> tuple[Int, Int]:
-        """Return when each message reaches an age, and the earliest time at which a shifted clock may say so."""
-        max_age_ns = LONGEST_NS if age_s is None else int(min(LONGEST_NS, age_s * 1e9))
-        expiry = self.sent + max_age_ns
-        shifts = (fault.inject_begin for fault in self.windows if fault.has(Effect.SHIFTS_CLOCK))
-        first_shift = min(shifts, default=NEVER)
-        by_wrong_clock = np.maximum(expiry - largest_clock_error_ns(self.windows), np.maximum(self.sent, first_shift))
-        return expiry, np.minimum(expiry, by_wrong_clock)
-
-    def _displaced_by_time(self, max_messages: int) -> tuple[Int, Int]:
-        """Return when each message had `max_messages` newer ones, going by the times of the sends: first counting only
-        those known to be stored, and then also those with an unknown outcome."""
-        send_times = np.sort(self.sent)
-        older_count = np.searchsorted(np.sort(self.answered), self.sent)  # acknowledged before each was sent
-        needed_beside_unknown = max(0, max_messages - self.unknown_sends)
-        certain = _times_at(send_times, older_count + max_messages)
-        possible = _times_at(send_times, older_count + needed_beside_unknown)
-        return certain, possible
-
-    def _displaced_by_position(self, max_messages: int) -> tuple[Int, Int]:
-        """Return when each message had `max_messages` newer ones, going by their positions in the log: first counting
-        only those known to be stored, and then also those with an unknown outcome."""
-        positions, rank = np.unique(self.place, return_inverse=True)
-        filled_at = self._fill_times(rank, len(positions))
-        certain = _times_at(filled_at, rank + max_messages)
-        rank_if_unknown_stored = rank + max(0, max_messages - self.unknown_sends)
-        if self.logs.may_be_truncated_by_queue[self.number]:  # positions may be of two logs, so times count too
-            _, possible_by_time = self._displaced_by_time(max_messages)
-            return certain, np.minimum(_times_at(filled_at, rank_if_unknown_stored), possible_by_time)
-        needed_position = self.place + max_messages  # each unknown message needs a free position
-        needed_rank = np.searchsorted(positions, needed_position, side="right") - 1
-        possible = _times_at(filled_at, np.maximum(rank_if_unknown_stored, needed_rank))
-        return certain, np.where(needed_position > positions[-1], NEVER, possible)
-
-    def _fill_times(self, position_by_message: Int, position_count: int) -> Int:
-        """Return for each position of the log, numbered from 0 without gaps, the earliest time at which it can have
-        been filled: when messages had been sent for it and for all positions before it."""
-        first_sent = np.full(position_count, NEVER, dtype=np.int64)
-        np.minimum.at(first_sent, position_by_message, self.sent)
-        filled_at: Int = np.maximum.accumulate(first_sent)
-        return filled_at
+    def _perhaps_expired_before_delivery(self, is_deleted: Mask) -> Mask:
+        """Mark the deleted, undelivered messages of which it is open whether consumers skipped them or came late."""
+        is_undelivered = is_deleted & (self.received_at == NEVER)
+        seems_skipped = is_undelivered & (self._overtaken_at < self._expiry.certainly_at)
+        is_open: Mask = seems_skipped & (self._expiry.possibly_at <= self._overtaken_at)
+        if not self.is_acknowledged_on_delivery:  # a message may expire while it waits for its redelivery
+            is_open[seems_skipped] |= self._in_delivery_during_fault(self.send_rows[seems_skipped])
+        return is_open
 
     def _may_be_overwritten(self) -> Mask:
-        """Mark the messages that may have been overwritten: their offset was promised to another message, or it is
-        shared with one and no read returned them there."""
-        logs = self.logs
-        rows = self.log_rows
+        """Mark the messages that another message at the same offset may have replaced."""
         if not self.has_positions:
             return np.zeros(len(self.values), dtype=bool)
-        _, offset_rank = np.unique(logs.offset[rows], return_inverse=True)
-        is_promised = logs.is_acknowledged_by_row[rows]
-        messages_at_offset = np.bincount(offset_rank)[offset_rank]
-        other_promises_at_offset = np.bincount(offset_rank, weights=is_promised)[offset_rank] - is_promised
-        is_shared_and_unread = (messages_at_offset > 1) & ~logs.observed[rows]
-        is_contested = (other_promises_at_offset > 0) | is_shared_and_unread
-        return np.isin(self.values, logs.value[rows[is_contested]])
+        disputed_rows = self.log_rows[_has_disputed_offset(self.logs, self.log_rows)]
+        return np.isin(self.values, self.logs.value[disputed_rows])
 
-    def _may_drop_requeued(self, is_due: Mask, received: Int, has_stayed: Mask) -> Mask:
-        """Mark the messages that a fault may have returned from a consumer to a queue whose limit then dropped them.
+    @cached_property
+    def _may_be_dropped_after_requeue(self) -> Mask:
+        """Marks the messages that a fault may have returned from a consumer to a work queue, which dropped them."""
+        if not self.history.meta.claims.consuming_removes:
+            return np.zeros(len(self.values), dtype=bool)
+        last_healing = max((fault.heal_end for fault in self.windows), default=-1)
+        may_be_requeued = self.sent_at <= last_healing
+        return may_be_requeued & ~self._is_in_last_read & self._may_have_reached_limit()
 
-        `is_due[limit, message]` says whether the message may have expired under that limit. A length limit also needs a
-        backlog of that length at some later time.
-        """
-        longest_backlog = self._longest_later_backlog(received, has_stayed)
-        max_lengths = np.array([min(limit.messages or 0, LONGEST_NS) for limit in self.history.meta.claims.limits])
-        was_queue_full = longest_backlog >= max_lengths[:, np.newaxis]
-        is_limit_reached = (is_due & was_queue_full).any(axis=0)
-        last_healing = max((window.heal_end for window in self.windows), default=-1)
-        may_be_dropped: Mask = is_limit_reached & (self.sent <= last_healing)
-        return may_be_dropped
+    def _may_have_reached_limit(self) -> Mask:
+        """Mark the messages of a work queue that may have expired by the final read. A length limit also needs a
+        backlog of that length."""
+        gone_at = self._missed_by_final_read_at()
+        backlog = self._longest_later_backlog()
+        is_reached = np.zeros(len(self.values), dtype=bool)
+        for limit, expires_at in zip(self.history.meta.claims.limits, self._expiry_by_limit.possibly_at, strict=True):
+            needed_backlog = min(limit.messages or 0, MAX_LIMIT)  # an age limit needs none
+            is_reached |= (expires_at <= gone_at) & (backlog >= needed_backlog)
+        return is_reached
 
-    def _longest_later_backlog(self, received: Int, has_stayed: Mask) -> Int:
-        """Return for each message the greatest length that the queue had from its send on. Only those messages count
-        that a consumer got (at the times `received`), or that stayed to the end."""
-        is_counted = (received < NEVER) | has_stayed
-        send_times = np.sort(self.sent[is_counted])
-        taken_counts = np.searchsorted(np.sort(received[is_counted]), send_times)
-        backlog_at_send = np.arange(1, len(send_times) + 1) - taken_counts
-        suffix_maximum = np.append(np.maximum.accumulate(backlog_at_send[::-1])[::-1], 0)
-        longest: Int = suffix_maximum[np.searchsorted(send_times, self.sent)]
-        return longest
+    def _longest_later_backlog(self) -> Int:
+        """Return for each message the greatest length that the queue had from its send on."""
+        send_times, backlogs = self._backlog_over_time()
+        own_send = np.searchsorted(send_times, self.sent_at)
+        return suffix_maxima(backlogs)[own_send]
+
+    def _backlog_over_time(self) -> tuple[Int, Int]:
+        """Return the sorted times of the sends, and the queue's length after each. Only those messages count that a
+        consumer got, or that stayed to the end."""
+        is_counted = (self.received_at < NEVER) | self._is_in_last_read
+        send_times = np.sort(self.sent_at[is_counted])
+        sent_so_far = np.arange(1, len(send_times) + 1)
+        received_so_far = np.searchsorted(np.sort(self.received_at[is_counted]), send_times)
+        return send_times, sent_so_far - received_so_far
 
     def _in_delivery_during_fault(self, rows: Int) -> Mask:
         """Mark the sends whose messages a fault may have caught on their way to a consumer."""
@@ -439,5 +433,5 @@ class _Queue(StoredMessages):
         for fault in self.windows:
             if fault.touches(meta.clients):
                 redelivery = fault.heal_end + int((meta.claims.redelivery_s or 0) * 1e9)
-                deadlines = np.where(self.sent <= fault.heal_end, np.maximum(deadlines, redelivery), deadlines)
+                deadlines = np.where(self.sent_at <= fault.heal_end, np.maximum(deadlines, redelivery), deadlines)
         return deadlines

@@ -7,7 +7,7 @@ missing in the end were still there, or none of them.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 import numpy as np
@@ -34,19 +34,29 @@ class Sightings:
     def events_showing(self, rows: Mask) -> list[int]:
         """Return the event indices of the last queue snapshots with the marked messages, and of the first without
         them."""
-        with_them = set(np.unique(self.known_present_until[rows]).tolist())
-        without_them = set(np.unique(self.gone_by[rows]).tolist())
-        return [extent.index for extent in self.extents if extent.t_asked in with_them or extent.time in without_them]
+        # A snapshot proves presence at the time of its request, and absence at the time of its answer.
+        request_times = set(np.unique(self.known_present_until[rows]).tolist())
+        answer_times = set(np.unique(self.gone_by[rows]).tolist())
+        return [
+            snapshot.index
+            for snapshot in self.extents
+            if snapshot.t_asked in request_times or snapshot.time in answer_times
+        ]
 
-    def left_during_sleep_of(self, command: Window) -> Mask:
-        """Mark the messages that a command cannot have deleted, since its process was asleep from when they were last
-        seen until they were gone. Each snapshot of the queue (extent) records since when it had slept."""
-        asleep = [extent for extent in self.extents if command.id in extent.asleep_since]
-        end_by_begin = {extent.asleep_since[command.id]: extent.time for extent in asleep}
-        has_left = np.zeros(len(self.gone_by), dtype=bool)
-        for sleep_begin, sleep_end in end_by_begin.items():
-            has_left |= (sleep_begin <= self.known_present_until) & (self.gone_by <= sleep_end)
-        return has_left
+    def vanished_while_idle(self, command: Window) -> Mask:
+        """Mark the messages that vanished while a command's process was not running, so it did not delete them."""
+        has_vanished = np.zeros(len(self.gone_by), dtype=bool)
+        for idle_from, idle_until in self._idle_spans(command):
+            has_vanished |= (idle_from <= self.known_present_until) & (self.gone_by <= idle_until)
+        return has_vanished
+
+    def _idle_spans(self, command: Window) -> list[tuple[int, int]]:
+        """Return the (begin, end) of each time in which a command's process slept, as the queue's snapshots record."""
+        end_by_begin = {}
+        for snapshot in self.extents:
+            if command.id in snapshot.asleep_since:
+                end_by_begin[snapshot.asleep_since[command.id]] = snapshot.time  # a later snapshot extends the span
+        return list(end_by_begin.items())
 
 
 def sightings_of(
@@ -58,14 +68,17 @@ def sightings_of(
     cluster, and `expiry` says from when on a retention limit may delete each message.
     """
     comparison = _Comparison(queue, extents, faults, expiry)
-    for extent in extents:
-        comparison.add(extent, is_fault_free=not faults_during(faults, extent.t_asked, extent.time))
-    sightings = comparison.sightings
-    # A consumer's library may deliver from its buffer what the queue no longer has, so extents are preferred.
-    read_at = queue.last_reads(with_consumers=not extents)
-    read_before_gone_at = np.where(read_at < sightings.gone_by, read_at, -1)
-    np.maximum(sightings.known_present_until, read_before_gone_at, out=sightings.known_present_until)
-    return sightings
+    for snapshot in extents:
+        active_faults = faults_during(faults, begin=snapshot.t_asked, end=snapshot.time)
+        comparison.add(snapshot, is_fault_free=not active_faults)
+    # A consumer may get from its buffer what the queue no longer has, so consumers count only without snapshots.
+    return _with_reads(comparison.sightings, read_at=queue.last_reads(with_consumers=not extents))
+
+
+def _with_reads(sightings: Sightings, read_at: Int) -> Sightings:
+    """Return sightings in which each message is present until it was read, unless it was known to be gone by then."""
+    trusted_read_at = np.where(read_at < sightings.gone_by, read_at, -1)
+    return replace(sightings, known_present_until=np.maximum(sightings.known_present_until, trusted_read_at))
 
 
 def _overlapped_by_later(extents: Sequence[RecordedExtent]) -> set[int]:
@@ -79,73 +92,90 @@ def _overlapped_by_later(extents: Sequence[RecordedExtent]) -> set[int]:
     return overlapped
 
 
-def _initial_sightings(queue: StoredMessages, extents: Sequence[RecordedExtent]) -> Sightings:
-    """Return sightings in which no message is gone. Nothing is lost before it is stored, so each message counts as
-    intact until the last snapshot of the queue (extent) before that, or until -1 without one."""
-    snapshot_times = np.array([-1, *sorted(extent.t_asked for extent in extents)], dtype=np.int64)
-    stored_at = np.where(queue.answered < NEVER, queue.answered, queue.sent)
-    previous_snapshot = np.searchsorted(snapshot_times, stored_at) - 1
+def _initial_sightings(queue: StoredMessages, snapshots: Sequence[RecordedExtent]) -> Sightings:
+    """Return what is known at the outset: no message is gone, and none was lost before it was stored."""
     return Sightings(
-        extents=extents,
-        known_present_until=snapshot_times[previous_snapshot],
-        gone_by=np.full_like(stored_at, NEVER),
-        count_fell_at=np.full_like(stored_at, NEVER),
+        extents=snapshots,
+        known_present_until=_last_request_before(snapshots, queue.stored_at),
+        gone_by=np.full(len(queue.values), NEVER, dtype=np.int64),
+        count_fell_at=np.full(len(queue.values), NEVER, dtype=np.int64),
     )
+
+
+def _last_request_before(snapshots: Sequence[RecordedExtent], times: Int) -> Int:
+    """Return for each of the `times` when the last snapshot before it was requested; -1 without one."""
+    request_times = np.array([-1, *sorted(snapshot.t_asked for snapshot in snapshots)], dtype=np.int64)
+    return request_times[np.searchsorted(request_times, times) - 1]
 
 
 class _Comparison:
     """Fills in `sightings` from one extent after the other. Each costs time for the messages that the queue held."""
 
     def __init__(
-        self, queue: StoredMessages, extents: Sequence[RecordedExtent], faults: Sequence[Window], expiry: Int
+        self, queue: StoredMessages, snapshots: Sequence[RecordedExtent], faults: Sequence[Window], expiry: Int
     ) -> None:
-        """Prepare to compare a queue's messages with its snapshots (`extents`). At first no message counts as gone."""
+        """Prepare to compare a queue's messages with its snapshots. At first no message counts as gone."""
         self._queue = queue
+        self._concurrent_snapshots = _overlapped_by_later(snapshots)
+
+        # What the clients' operations show, with an element for each message:
         self._expiry = expiry
-        self.sightings = _initial_sightings(queue, extents)
-        self._overwritten_at = queue.replaced_at()
-        self._truncated_at = queue.rewound_at()
+        self._overwritten_at = queue.overwritten_at()
+        self._truncated_at = queue.truncated_at()
         self._offsets_jumped_at = queue.jumped_at(faults)
-        self._consumed_from, self._consumed_by = queue.consumption_span()
-        self._is_finally_missing = ~queue.logs.in_final_read_by_value[queue.values] & (self._consumed_by == NEVER)
+        self._earliest_consumed_at, self._latest_consumed_at = queue.consumption_span()
+        self._is_finally_missing = ~queue.is_in_final_read & (self._latest_consumed_at == NEVER)
+
+        # What changes with each snapshot:
+        self.sightings = _initial_sightings(queue, snapshots)
         self._queued_rows = np.zeros(0, dtype=np.int64)  # of the messages that are sent, and not known to be trimmed
         self._sent_count = 0
-        self._overlapped = _overlapped_by_later(extents)
-        self._fault_free_extents: list[RecordedExtent] = []  # the extents with positions that no fault has met
+        self._fault_free_extents: list[RecordedExtent] = []
 
-    def add(self, extent: RecordedExtent, *, is_fault_free: bool) -> None:
-        """Note which messages the next snapshot of the queue shows as present or gone, by its offsets, values or count.
+    def add(self, snapshot: RecordedExtent, *, is_fault_free: bool) -> None:
+        """Note which messages the next snapshot of the queue shows as present or gone.
 
         During a fault it may come from a node that is behind the others, so a low end or count proves nothing then.
         """
-        self._enqueue_sent_before(extent.time)
-        if self._queue.has_positions and extent.first is not None and extent.end is not None:
-            rows = self._between_ends(extent, extent.first, extent.end, is_fault_free=is_fault_free)
-            count_shows_holes = extent.count is not None and extent.count != extent.end - extent.first
-            if not count_shows_holes:
-                self._note_present(self._proven_by_offsets(rows, extent), extent)
-                return
+        self._enqueue_sent_before(snapshot.time)
+        if self._queue.has_positions and snapshot.first is not None and snapshot.end is not None:
+            self._compare_offsets(snapshot, range(snapshot.first, snapshot.end), is_fault_free=is_fault_free)
         else:
-            self._forget_expired(extent.time)
-            rows = self._queued_rows
-        if extent.values is not None:
-            self._compare_values(rows, extent, extent.values, is_fault_free=is_fault_free)
-        elif extent.count is not None:
-            not_yet_gone = rows[self.sightings.gone_by[rows] > extent.t_asked]
-            self._compare_count(not_yet_gone, extent, extent.count, is_fault_free=is_fault_free)
+            self._forget_expired(snapshot.time)
+            self._compare_content(self._queued_rows, snapshot, is_fault_free=is_fault_free)
+
+    def _compare_offsets(self, snapshot: RecordedExtent, offsets: range, *, is_fault_free: bool) -> None:
+        """Note which messages are present or gone, given the range of `offsets` that a snapshot of the queue has."""
+        candidates = (
+            self._follow_ends(snapshot, offsets) if is_fault_free else self._trim_below(offsets.start, snapshot)
+        )
+        rows = candidates[self._is_before_end(candidates, offsets.stop, snapshot.time)]
+        has_holes = snapshot.count is not None and snapshot.count != offsets.stop - offsets.start
+        if has_holes:
+            self._compare_content(rows, snapshot, is_fault_free=is_fault_free)
+        else:
+            self._note_present(self._proven_by_offsets(rows, snapshot), snapshot)
+
+    def _compare_content(self, rows: Int, snapshot: RecordedExtent, *, is_fault_free: bool) -> None:
+        """Compare the messages in `rows` with the values that a snapshot of the queue lists, or else with its count."""
+        if snapshot.values is not None:
+            self._compare_values(rows, snapshot, snapshot.values, is_fault_free=is_fault_free)
+        elif snapshot.count is not None:
+            not_yet_gone = rows[self.sightings.gone_by[rows] > snapshot.t_asked]
+            self._compare_count(not_yet_gone, snapshot, snapshot.count, is_fault_free=is_fault_free)
 
     def _enqueue_sent_before(self, time: int) -> None:
         """Add the messages that were sent since the last call and before `time` to those that the queue may hold."""
-        sent_count = int(np.searchsorted(self._queue.sent, time))
+        sent_count = int(np.searchsorted(self._queue.sent_at, time))
         self._queued_rows = np.append(self._queued_rows, np.arange(self._sent_count, sent_count))
         self._sent_count = sent_count
 
     def _forget_expired(self, time: int) -> None:
-        """Stop tracking the messages that may have expired by `time`. A queue from which consuming removes messages
-        keeps them all, since an expiry depends on the backlog there."""
-        if not self._queue.history.meta.claims.consuming_removes:
-            is_unexpired = self._expiry[self._queued_rows] > time
-            self._queued_rows = self._queued_rows[is_unexpired]
+        """Stop tracking the messages that may have expired by `time`."""
+        if self._queue.history.meta.claims.consuming_removes:
+            return  # consumers make room in a work queue, so it may never reach its limit
+        is_unexpired = self._expiry[self._queued_rows] > time
+        self._queued_rows = self._queued_rows[is_unexpired]
 
     def _proven_by_offsets(self, rows: Int, snapshot: RecordedExtent) -> Int:
         """Of the messages between a snapshot's first and last offset (`rows`), return those that were certainly there.
@@ -154,33 +184,39 @@ class _Comparison:
         """
         may_be_gone = self._truncated_at[rows] <= snapshot.time
         if snapshot.count is None:  # only a count rules out holes
-            may_be_in_hole = self._queue.follows_survivor[rows] | (self._offsets_jumped_at[rows] <= snapshot.time)
-            may_be_gone |= may_be_in_hole
+            may_be_gone |= self._may_be_in_hole(rows, snapshot.time)
         is_doubtful = self._is_finally_missing[rows] & may_be_gone
         present: Int = rows[~is_doubtful]
         return present
 
-    def _between_ends(
-        self, snapshot: RecordedExtent, first_offset: int, end_offset: int, *, is_fault_free: bool
-    ) -> Int:
-        """Note the messages that are gone from either end of the queue, and return the rows of those in between.
+    def _may_be_in_hole(self, rows: Int, time: int) -> Mask:
+        """Mark the messages whose loss by `time` would not have moved the queue's first or last offset: an older
+        message stayed to the end, or the offsets had jumped ahead during a fault."""
+        may_be_in_hole: Mask = self._queue.follows_survivor[rows] | (self._offsets_jumped_at[rows] <= time)
+        return may_be_in_hole
 
-        The end may lag behind the acknowledgements, so it shows a removal only if it has moved back. If the
-        beginning moves back, messages have become visible, for example those of a transaction that was open.
-        """
-        queue = self._queue
+    def _follow_ends(self, snapshot: RecordedExtent, offsets: range) -> Int:
+        """Note the messages that left either end of the queue since the previous fault-free snapshot. Return the rows
+        of the messages from the first offset on."""
         previous = self._previous_fault_free(snapshot)
-        if is_fault_free and first_offset < (previous.first or 0):
+        self._fault_free_extents.append(snapshot)
+        if offsets.start < (previous.first or 0):  # older messages became visible, as after a commit: track all again
             self._queued_rows = np.arange(self._sent_count)
-        rows = self._trim_below(first_offset, snapshot)
-        is_inside = (queue.place[rows] < end_offset) & (self._overwritten_at[rows] > snapshot.time)
-        if is_fault_free and end_offset < (previous.end or 0):
-            was_acknowledged = queue.answered[rows] < snapshot.t_asked
-            self._note_gone(rows[was_acknowledged & ~is_inside], snapshot)
-        if is_fault_free:
-            self._fault_free_extents.append(snapshot)
-        inside: Int = rows[is_inside]
-        return inside
+        rows = self._trim_below(offsets.start, snapshot)
+        if offsets.stop < (previous.end or 0):  # an end that merely lags behind proves nothing
+            self._note_truncated(rows, offsets.stop, snapshot)
+        return rows
+
+    def _note_truncated(self, rows: Int, end_offset: int, snapshot: RecordedExtent) -> None:
+        """Note as gone the messages that were acknowledged before a snapshot, and lie beyond its end."""
+        was_acknowledged = self._queue.acknowledged_at[rows] < snapshot.t_asked
+        is_cut_off = ~self._is_before_end(rows, end_offset, snapshot.time)
+        self._note_gone(rows[was_acknowledged & is_cut_off], snapshot)
+
+    def _is_before_end(self, rows: Int, end_offset: int, time: int) -> Mask:
+        """Mark the messages whose offset is below `end_offset`, and was not given to another message by `time`."""
+        is_inside: Mask = (self._queue.min_position[rows] < end_offset) & (self._overwritten_at[rows] > time)
+        return is_inside
 
     def _previous_fault_free(self, snapshot: RecordedExtent) -> RecordedExtent:
         """Return the last fault-free snapshot that was answered before this one was requested, or else this one."""
@@ -188,12 +224,12 @@ class _Comparison:
         return next(earlier, snapshot)
 
     def _trim_below(self, first_offset: int, snapshot: RecordedExtent) -> Int:
-        """Note the messages below a snapshot's first offset as gone, and return the rows of the others."""
-        is_trimmed = self._queue.place[self._queued_rows] < first_offset
+        """Note the messages below a snapshot's first offset as gone, and stop tracking them. Return the others."""
+        is_trimmed = self._queue.min_position[self._queued_rows] < first_offset
         self._note_gone(self._queued_rows[is_trimmed], snapshot)
         remaining: Int = self._queued_rows[~is_trimmed]
-        if snapshot.index not in self._overlapped:  # a concurrent snapshot may still count the trimmed messages
-            self._queued_rows = self._queued_rows[~is_trimmed]
+        if snapshot.index not in self._concurrent_snapshots:  # otherwise the next one may still count them
+            self._queued_rows = remaining
         return remaining
 
     def _compare_values(
@@ -205,43 +241,53 @@ class _Comparison:
         is_listed = np.isin(queue.values[rows], [queue.history.value_numbers.get(value, -1) for value in values])
         self._note_present(rows[is_listed], snapshot)
         if is_fault_free:
-            is_acknowledged_and_missing = self._is_finally_missing[rows] & (queue.answered[rows] < snapshot.t_asked)
+            is_acknowledged_and_missing = self._is_finally_missing[rows] & (
+                queue.acknowledged_at[rows] < snapshot.t_asked
+            )
             self._note_gone(rows[is_acknowledged_and_missing & ~is_listed], snapshot)
 
     def _compare_count(self, rows: Int, snapshot: RecordedExtent, count: int, *, is_fault_free: bool) -> None:
-        """Note what the message `count` in a snapshot of the queue proves about the messages in `rows`.
-
-        A full count shows that all were present. Without a fault, a count that leaves no room for those missing in the
-        end shows that they were gone, and one in between only that some message was.
-        """
-        unconsumed = rows[self._consumed_by[rows] >= snapshot.t_asked - ACKNOWLEDGING_NS]
+        """Note the unconsumed messages in `rows` as present if a snapshot's message `count` has room for them all.
+        A lower count is trusted only without a fault."""
+        counted_since = snapshot.t_asked - ACKNOWLEDGING_NS  # a message that was just consumed may still be counted
+        unconsumed = rows[self._latest_consumed_at[rows] >= counted_since]
         if count >= len(unconsumed):
             self._note_present(unconsumed, snapshot)
         elif is_fault_free:
-            expected = self._expected_in(snapshot, rows)
-            is_missing = self._is_finally_missing[expected]
-            is_acknowledged = self._queue.logs.is_acknowledged_by_value[self._queue.values[expected]]
-            if count <= np.count_nonzero(~is_missing):
-                self._note_gone(expected[is_missing], snapshot)
-            elif count < np.count_nonzero(is_acknowledged):
-                np.minimum.at(self.sightings.count_fell_at, expected, snapshot.time)
+            self._note_low_count(self._expected_in(snapshot, rows), snapshot, count)
+
+    def _note_low_count(self, expected: Int, snapshot: RecordedExtent, count: int) -> None:
+        """Note what it proves that a snapshot's message `count` is too low for the `expected` messages."""
+        is_missing = self._is_finally_missing[expected]
+        is_acknowledged = self._queue.logs.is_acknowledged_by_value[self._queue.values[expected]]
+        if count <= np.count_nonzero(~is_missing):  # the survivors alone fill the count
+            self._note_gone(expected[is_missing], snapshot)
+        elif count < np.count_nonzero(is_acknowledged):  # some message is gone, but nothing tells which
+            np.minimum.at(self.sightings.count_fell_at, expected, snapshot.time)
 
     def _expected_in(self, snapshot: RecordedExtent, rows: Int) -> Int:
-        """Return those of the messages in `rows` that a snapshot of the queue should count: acknowledged before it, and
-        not yet consumed. Those that may have expired while a consumer was handling them are left out."""
-        queue = self._queue
-        waiting = rows[(queue.answered[rows] < snapshot.t_asked) & (self._consumed_from[rows] > snapshot.time)]
-        may_have_expired_in_handling = np.maximum(self._expiry[waiting], queue.received[waiting]) <= snapshot.time
-        is_never_consumed = self._consumed_by[waiting] == NEVER
-        expected: Int = waiting[is_never_consumed | ~may_have_expired_in_handling]
+        """Return the messages in `rows` that a snapshot of the queue should count: they were acknowledged before its
+        request, and neither consumed nor expired at a consumer by its answer."""
+        was_acknowledged = self._queue.acknowledged_at[rows] < snapshot.t_asked
+        waiting = rows[was_acknowledged & (self._earliest_consumed_at[rows] > snapshot.time)]
+        expected: Int = waiting[~self._may_have_expired_in_handling(waiting, snapshot.time)]
         return expected
 
-    def _note_present(self, rows: Int, extent: RecordedExtent) -> None:
+    def _may_have_expired_in_handling(self, rows: Int, time: int) -> Mask:
+        """Mark the messages that had both reached a consumer and expired by `time`, and were consumed in the end."""
+        is_received_and_expired = (self._queue.received_at[rows] <= time) & (self._expiry[rows] <= time)
+        may_have_expired: Mask = is_received_and_expired & (self._latest_consumed_at[rows] != NEVER)
+        return may_have_expired
+
+    def _note_present(self, rows: Int, snapshot: RecordedExtent) -> None:
         """Note that a snapshot of the queue had these messages, which refutes earlier signs that they were gone."""
-        np.maximum.at(self.sightings.known_present_until, rows, extent.t_asked)
-        for missed_at in (self.sightings.gone_by, self.sightings.count_fell_at):
-            is_refuted = missed_at[rows] <= extent.t_asked
-            missed_at[rows[is_refuted]] = NEVER
+        sightings = self.sightings
+        present_at = snapshot.t_asked
+        np.maximum.at(sightings.known_present_until, rows, present_at)
+        seemed_gone = rows[sightings.gone_by[rows] <= present_at]
+        sightings.gone_by[seemed_gone] = NEVER
+        seemed_uncounted = rows[sightings.count_fell_at[rows] <= present_at]
+        sightings.count_fell_at[seemed_uncounted] = NEVER
 
     def _note_gone(self, rows: Int, extent: RecordedExtent) -> None:
         """Note that these messages were gone by the time of a snapshot of the queue, unless an earlier time is

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import heapq
-from collections import deque
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 import numpy as np
 
+from checkers.facts.array_search import least_above, suffix_minima
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.drain import Drain, split_queue
 from checkers.facts.fault_groups import groups_hit
@@ -22,39 +22,86 @@ from checkers.history.columns import FAIL, HANDLE, NEVER, OK, POLL, History, Int
 class StoredMessages:
     """The messages that one queue is known to have stored. All arrays have a row for each of them.
 
-    Message B is certainly newer than message A if `place[B] > last_place[A]`. These are positions, or in a system
-    without positions the times at which a send began and ended.
+    Message B is certainly newer than message A if `min_position[B] > max_position[A]`. These are offsets,
+    or in a system without positions the times at which a send began and ended.
     """
 
     def __init__(self, history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs, number: int) -> None:
-        """Select the sends that the queue `number` is known to have stored, with their times and positions. Count in
-        `unknown_sends` how many further records it may hold."""
+        """Select the sends that the queue with this `number` is known to have stored."""
         self.history = history
         self.windows = windows
         self.drain = drain
         self.logs = logs
-        self.number = number
+        self.queue_number = number
         self.has_positions = history.meta.abilities.has_positions
-        log_rows = np.arange(*logs.span(number))
-        self.log_rows = log_rows[logs.value[log_rows] >= 0]  # without unreadable messages
-        offset = self._highest_offsets()
-
-        sends = history.sends
         self.send_queue = named_queues(history)
-        may_be_stored = (self.send_queue == number) & (sends.type != FAIL)
-        is_stored = (
-            offset[sends.value] >= 0 if self.has_positions else (sends.type == OK) | logs.was_read_by_value[sends.value]
-        )
-        self.rows = rows = np.flatnonzero(may_be_stored & is_stored)
-        unknown_outcomes = int(np.count_nonzero(may_be_stored & ~is_stored))
-        self.unknown_sends = unknown_outcomes + self._further_copies() + _transaction_record_count(history)
+        self.send_rows, self._unconfirmed_count = self._stored_sends()
+        self.values = history.sends.value[self.send_rows].astype(np.int64)
 
-        time = history.events.time
-        self.values = sends.value[rows].astype(np.int64)
-        self.sent = time[sends.invoked[rows]]
-        self.answered = np.where(sends.type[rows] == OK, time[sends.returned[rows]], NEVER)
-        self.place: Int = offset[self.values] if self.has_positions else self.sent
-        self.last_place: Int = self.place if self.has_positions else self.answered
+    def _stored_sends(self) -> tuple[Int, int]:
+        """Return the rows of the sends that this queue certainly stored, and how many others it may have stored."""
+        may_be_stored = (self.send_queue == self.queue_number) & (self.history.sends.type != FAIL)
+        is_confirmed = self._is_confirmed_by_send()
+        return np.flatnonzero(may_be_stored & is_confirmed), int(np.count_nonzero(may_be_stored & ~is_confirmed))
+
+    def _is_confirmed_by_send(self) -> Mask:
+        """Mark the sends that have an offset in this queue; without offsets, those that were acknowledged or read."""
+        sends = self.history.sends
+        if self.has_positions:
+            return self._highest_offsets()[sends.value] >= 0
+        is_confirmed: Mask = (sends.type == OK) | self.logs.was_read_by_value[sends.value]
+        return is_confirmed
+
+    @cached_property
+    def log_rows(self) -> Int:
+        """The rows of `logs` that belong to this queue, without unreadable messages (value -1)."""
+        rows = np.arange(*self.logs.span(self.queue_number))
+        readable: Int = rows[self.logs.value[rows] >= 0]
+        return readable
+
+    @cached_property
+    def unknown_sends(self) -> int:
+        """How many records the queue may hold besides its known messages. They count towards a length limit."""
+        return self._unconfirmed_count + self._duplicate_count() + _transaction_record_count(self.history)
+
+    @cached_property
+    def sent_at(self) -> Int:
+        """For each message the time at which its send began, in ascending order."""
+        send_events = self.history.sends.invoked[self.send_rows]
+        return self.history.events.time[send_events]
+
+    @cached_property
+    def acknowledged_at(self) -> Int:
+        """For each message the time of its acknowledgement, or NEVER."""
+        sends = self.history.sends
+        answered_at = self.history.events.time[sends.returned[self.send_rows]]
+        return np.where(sends.type[self.send_rows] == OK, answered_at, NEVER)
+
+    @property
+    def stored_at(self) -> Int:
+        """For each message the time of its acknowledgement, or without one that of its send."""
+        return np.where(self.acknowledged_at < NEVER, self.acknowledged_at, self.sent_at)
+
+    @cached_property
+    def min_position(self) -> Int:
+        """A lower bound for each message's place in the queue: its offset, or without offsets its send time."""
+        return self._highest_offsets()[self.values] if self.has_positions else self.sent_at
+
+    @property
+    def max_position(self) -> Int:
+        """An upper bound for each message's place in the queue: its offset, or else the time of its acknowledgement."""
+        return self.min_position if self.has_positions else self.acknowledged_at
+
+    @property
+    def is_in_final_read(self) -> Mask:
+        """Marks the messages that a read at the end of the run returned."""
+        return self.logs.in_final_read_by_value[self.values]
+
+    def is_newer_than_any(self, marked: Mask) -> Mask:
+        """Mark the messages that are certainly newer than at least one of the `marked` ones."""
+        oldest_marked_position = self.max_position[marked].min(initial=NEVER)
+        is_newer: Mask = self.min_position > oldest_marked_position
+        return is_newer
 
     def _highest_offsets(self) -> Int:
         """Return for each message of the run (by value number) its highest offset in this queue; -1 if it has none."""
@@ -62,63 +109,62 @@ class StoredMessages:
         np.maximum.at(offsets, self.logs.value[self.log_rows], self.logs.offset[self.log_rows])
         return offsets
 
-    def _further_copies(self) -> int:
-        """Count the second and later copies of messages that the queue is known to have stored. A limit counts them."""
+    def _duplicate_count(self) -> int:
+        """Count the second and later copies of messages in this queue. Without offsets, only a single read of the
+        whole queue can tell a copy from a message that was read twice."""
+        listings = [self.logs.value[self.log_rows]] if self.has_positions else self._values_by_final_read()
+        return max((len(values) - len(np.unique(values)) for values in listings), default=0)
+
+    def _values_by_final_read(self) -> list[Int]:
+        """Return for each read of this queue at the end of the run the messages that it returned."""
         reads = self.history.reads
-        entries = self.history.entries
-        if self.has_positions:
-            queue_contents = [self.logs.value[self.log_rows]]
-        else:
-            final_reads = np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.number)).tolist()
-            queue_contents = [entries.value[reads.start[read] : reads.stop[read]] for read in final_reads]
-        return max((len(values) - len(np.unique(values)) for values in queue_contents), default=0)
+        final_reads = np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.queue_number)).tolist()
+        return [self.history.entries.value[reads.start[read] : reads.stop[read]] for read in final_reads]
 
     def _first_reads(self, reads: Mask) -> Int:
         """Return when one of these rows of `Reads` first returned each message; NEVER if none did. A delivery to a
         consumer need not name its queue."""
         is_by_consumer = self.history.reads.group >= 0
-        is_of_this_queue = self.history.reads.queue == self.number
+        is_of_this_queue = self.history.reads.queue == self.queue_number
         return _first_read_times(self.history, reads & (is_of_this_queue | is_by_consumer))[self.values]
 
     def _earliest_among_newer(self, times: Int) -> Int:
         """Given a time for each message, such as that of its delivery, return for each the earliest time among the
         messages that are certainly newer; NEVER if there is none."""
-        oldest_first = np.argsort(self.place, kind="stable")
-        first_newer = np.searchsorted(self.place[oldest_first], self.last_place, side="right")
-        return _suffix_minima(times[oldest_first])[first_newer]
+        return least_above(keys=self.min_position, values=times, bounds=self.max_position)
 
-    def skipped_by_consumers(self) -> Int:
-        """Return for each message that no consumer received when one got a newer message; NEVER for all others."""
+    def skipped_by_consumers_at(self) -> Int:
+        """Return for each message when the first consumer group skipped it; NEVER if any consumer received it."""
+        skipped_at = np.full(len(self.values), NEVER, dtype=np.int64)
+        for group_number in range(len(self.history.groups)):
+            skipped_at = np.minimum(skipped_at, self._newer_received_at(group_number))
+        return np.where(self.received_at == NEVER, skipped_at, NEVER)
+
+    def _newer_received_at(self, group_number: int) -> Int:
+        """Return for each message when a consumer group first got a newer one; NEVER unless it subscribes to it."""
         reads = self.history.reads
-        is_receipt = (reads.kind == POLL) | (reads.kind == HANDLE)
-        skipped_at = np.full_like(self.sent, NEVER)
-        for number, group in enumerate(self.history.groups):
-            received_at = self._first_reads(is_receipt & (reads.group == number))
-            is_subscribed = ~unsubscribed_values(self.history, group)[self.values]
-            np.minimum(skipped_at, self._earliest_among_newer(received_at), out=skipped_at, where=is_subscribed)
-        return np.where(self.received == NEVER, skipped_at, NEVER)
+        is_delivery = (reads.kind == POLL) | (reads.kind == HANDLE)
+        received_at = self._first_reads(is_delivery & (reads.group == group_number))
+        is_unsubscribed = unsubscribed_values(self.history, self.history.groups[group_number])[self.values]
+        return np.where(is_unsubscribed, NEVER, self._earliest_among_newer(received_at))
 
-    def missed_by_readers(self) -> Int:
+    def skipped_by_readers_at(self) -> Int:
         """Return when the lab's sequential readers skipped each message; NEVER if they did not.
 
         They skipped it if they got an older and a newer message, and nobody ever read the message itself.
         """
-        reads = self.history.reads
-        is_sequential_read = (reads.group < 0) & (reads.kind == POLL) & (reads.gaps_allowed == 0)
-        read_at = self._first_reads(is_sequential_read)
-        oldest_read_place = self.last_place[read_at < NEVER].min(initial=NEVER)
-        was_older_read = self.place > oldest_read_place
+        read_at = self._first_reads(_is_sequential_read(self.history))
+        was_older_read = self.is_newer_than_any(read_at < NEVER)
         is_never_read = ~self.logs.was_read_by_value[self.values]
         newer_read_at = self._earliest_among_newer(read_at)
-        was_sent_by_then = newer_read_at > self.sent  # may be false if a deposed leader was further ahead
+        was_sent_by_then = newer_read_at > self.sent_at  # not always so, since a new leader may reuse offsets
         return np.where(is_never_read & was_older_read & was_sent_by_then, newer_read_at, NEVER)
 
     def is_hit_by(self, fault: Window) -> bool:
-        """Tell whether a fault of the cluster can have disturbed the group of this queue."""
+        """Tell whether a fault can have disturbed this queue's broker group. Any fault may hit an unknown group."""
         meta = self.history.meta
-        spared = meta.groups.keys() - groups_hit(meta, fault)
-        group = split_queue(self.history.queues[self.number]).group
-        return group not in spared
+        group = split_queue(self.history.queues[self.queue_number]).group
+        return group not in meta.groups or group in groups_hit(meta, fault)
 
     def last_reads(self, *, with_consumers: bool) -> Int:
         """Return for each message when the last read began that returned it; -1 if none did."""
@@ -126,96 +172,105 @@ class StoredMessages:
         is_wanted_read = (reads.group < 0) | with_consumers  # the lab's own readers have no consumer group
         return _last_read_times(self.history, is_wanted_read, reads.invoked)[self.values]
 
-    def replaced_at(self) -> Int:
+    def overwritten_at(self) -> Int:
         """Return for each message when the next send began that got the same position; NEVER if none did."""
-        order = np.argsort(self.place, kind="stable")
-        shares_position_with_next = np.diff(self.place[order]) == 0
+        order = np.argsort(self.min_position, kind="stable")
+        shares_position_with_next = np.diff(self.min_position[order]) == 0
         overwritten = order[:-1][shares_position_with_next]
         successors = order[1:][shares_position_with_next]
-        replaced = np.full_like(self.sent, NEVER)
-        replaced[overwritten] = self.sent[successors]
+        replaced = np.full_like(self.sent_at, NEVER)
+        replaced[overwritten] = self.sent_at[successors]
         return replaced
 
-    def rewound_at(self) -> Int:
+    def truncated_at(self) -> Int:
         """Return for each message when the log was seen to be truncated below it; NEVER if it was not.
 
         That is the beginning of the first send after its acknowledgement that got the same or a lower position.
         """
-        rewound = np.full_like(self.sent, NEVER)
-        first_send_after_ack = np.searchsorted(self.sent, self.answered, side="right")
-        for row, later_row in _next_at_or_below(self.place, first_send_after_ack):
-            rewound[row] = self.sent[later_row]
-        return rewound
+        truncated_at = np.full(len(self.values), NEVER, dtype=np.int64)
+        next_send = np.searchsorted(self.sent_at, self.acknowledged_at, side="right")  # messages are in send order
+        for message, later_message in _next_at_or_below(self.min_position, search_from=next_send):
+            truncated_at[message] = self.sent_at[later_message]
+        return truncated_at
 
     def jumped_at(self, faults: Sequence[Window]) -> Int:
-        """Return for each message the beginning of the first fault during which later positions jumped; NEVER if none.
+        """Return for each message the beginning of the first fault during which later offsets jumped; NEVER if none.
 
-        A jump is a larger step between two positions than any without a fault. Where positions are timestamps or
-        sequences, a loss looks like this, since they never move back.
+        Where offsets never move back, as with timestamps, a loss shows only as such a jump.
         """
-        order = np.argsort(self.place, kind="stable")
-        distances = np.diff(self.place[order])
-        fault_begin = self._first_fault_between(order[:-1], order[1:], faults)
+        oldest_first = np.argsort(self.min_position, kind="stable")
+        jumped_at = np.empty(len(self.values), dtype=np.int64)
+        jumped_at[oldest_first] = suffix_minima(self._jump_times(oldest_first, faults))  # NEVER for the newest
+        return jumped_at
+
+    def _jump_times(self, oldest_first: Int, faults: Sequence[Window]) -> Int:
+        """Return for each pair of neighbouring messages when a fault between them began, if their offsets are further
+        apart than those of any pair without a fault; otherwise NEVER."""
+        distances = np.diff(self.min_position[oldest_first])
+        fault_begin = self._first_fault_between(oldest_first[:-1], oldest_first[1:], faults)
         usual_distance = distances[fault_begin == NEVER].max(initial=1)
-        jump_times = np.where(distances > usual_distance, fault_begin, NEVER)
-        jumped = np.full_like(self.sent, NEVER)
-        jumped[order] = _suffix_minima(jump_times)
-        return jumped
+        return np.where(distances > usual_distance, fault_begin, NEVER)
 
     def _first_fault_between(self, older_rows: Int, newer_rows: Int, faults: Sequence[Window]) -> Int:
         """Return for each pair of messages when the first fault began that was active between the send of the older
         and the acknowledgement of the newer one; NEVER if none was. Operators' commands do not count."""
-        older_sent = self.sent[older_rows]
-        newer_answered = np.where(self.answered < NEVER, self.answered, self.sent)[newer_rows]
-        fault_begin = np.full(len(older_rows), NEVER, dtype=np.int64)
+        since = self.sent_at[older_rows] - MAX_EFFECT_DELAY_NS  # a fault may act shortly after its end
+        until = self.stored_at[newer_rows]
+        first_begin = np.full(len(older_rows), NEVER, dtype=np.int64)
         for fault in faults:
             if not fault.is_command:
-                is_between = (older_sent - MAX_EFFECT_DELAY_NS <= end_of(fault)) & (
-                    fault.disturbs_from <= newer_answered
-                )
-                fault_begin[is_between] = np.minimum(fault_begin[is_between], fault.disturbs_from)
-        return fault_begin
+                overlaps = (since <= end_of(fault)) & (fault.disturbs_from <= until)
+                first_begin[overlaps] = np.minimum(first_begin[overlaps], fault.disturbs_from)
+        return first_begin
 
     @cached_property
     def follows_survivor(self) -> Mask:
         """Marks the messages that are newer than one in the final read."""
-        is_in_final_read = self.logs.in_final_read_by_value[self.values]
-        oldest_survivor_place = self.last_place[is_in_final_read].min(initial=NEVER)
-        is_newer: Mask = self.place > oldest_survivor_place
-        return is_newer
+        return self.is_newer_than_any(self.is_in_final_read)
 
     @cached_property
-    def received(self) -> Int:
+    def received_at(self) -> Int:
         """For each message the time at which a consumer first got it, or NEVER."""
         reads = self.history.reads
         return self._first_reads((reads.group >= 0) & ((reads.kind == POLL) | (reads.kind == HANDLE)))
 
     @cached_property
-    def consumed(self) -> Int:
+    def consumed_at(self) -> Int:
         """For each message the time by which every consumer group had handled it, or NEVER."""
         return _consumed_at(self.history)[self.values]
 
     def consumption_span(self) -> tuple[Int, Int]:
         """Return for each message the earliest and the latest time at which a consumer took it out of the queue. Both
         are NEVER if none did, as in every log. A message that was delivered again was in the queue until then."""
-        claims = self.history.meta.claims
-        if not claims.consuming_removes:
-            return np.full_like(self.sent, NEVER), np.full_like(self.sent, NEVER)
-        acknowledges_after_handling = not claims.to_acknowledge_late  # no setting is lacking for that
-        if acknowledges_after_handling:
-            return self.consumed, np.maximum(self.consumed, self._last_deliveries())
-        received = self._first_reads(self.history.reads.group >= 0)
-        earliest = np.where(received < NEVER, self.sent, NEVER)  # it may have waited in the consumer's library
-        latest = np.maximum(received, self._last_deliveries(POLL))
-        return earliest, latest
+        if not self.history.meta.claims.consuming_removes:
+            return np.full_like(self.sent_at, NEVER), np.full_like(self.sent_at, NEVER)
+        if self.is_acknowledged_on_delivery:
+            return self._delivery_span()
+        return self.consumed_at, np.maximum(self.consumed_at, self._last_deliveries())
+
+    @property
+    def is_acknowledged_on_delivery(self) -> bool:
+        """Whether consumers acknowledge a message before they have handled it."""
+        missing_settings = self.history.meta.claims.to_acknowledge_late  # what it would take to acknowledge afterwards
+        return bool(missing_settings)
+
+    def _delivery_span(self) -> tuple[Int, Int]:
+        """Return for each message the earliest and the latest time at which the broker handed it to a consumer."""
+        is_by_consumer = self.history.reads.group >= 0
+        received_at = self._first_reads(is_by_consumer)
+        earliest = np.where(received_at < NEVER, self.sent_at, NEVER)  # it may have waited in the consumer's library
+        return earliest, np.maximum(received_at, self._last_deliveries(kind=POLL))
 
     def _last_deliveries(self, kind: int | None = None) -> Int:
-        """Return for each message when a consumer's last read of this kind, or of any, ended; -1 without one."""
+        """Return for each message when a consumer last got it; -1 if none did. `kind` selects reads, such as POLL."""
         reads = self.history.reads
-        is_wanted = (reads.group >= 0) & (reads.returned >= 0)
+        is_by_consumer = reads.group >= 0
+        is_completed = reads.returned >= 0
+        is_wanted = is_by_consumer & is_completed
         if kind is not None:
             is_wanted &= reads.kind == kind
-        return _last_read_times(self.history, is_wanted, reads.returned)[self.values]
+        time_by_value = _last_read_times(self.history, is_wanted, event_by_read=reads.returned)
+        return time_by_value[self.values]
 
 
 def _consumed_at(history: History) -> Int:
@@ -227,6 +282,13 @@ def _consumed_at(history: History) -> Int:
         handled_at = _first_handled_at(history, group)
         np.maximum(latest, handled_at, out=latest, where=~unsubscribed_values(history, group))
     return np.where(latest == no_subscriber, NEVER, latest)
+
+
+def _is_sequential_read(history: History) -> Mask:
+    """Mark the polls of the lab's own readers, which have no consumer group (-1) and must get every message."""
+    reads = history.reads
+    is_sequential: Mask = (reads.group < 0) & (reads.kind == POLL) & (reads.gaps_allowed == 0)
+    return is_sequential
 
 
 def _first_handled_at(history: History, group: str) -> Int:
@@ -271,24 +333,24 @@ def _transaction_record_count(history: History) -> int:
     return sum(len(event.value["values"]) + 1 for event in history.lab("transaction"))
 
 
-def _suffix_minima(numbers: Int) -> Int:
-    """Return the minimum of each `numbers[i:]`, with NEVER for the empty one: [3, 1, 2] gives [1, 1, 2, NEVER]."""
-    minima: Int = np.append(np.minimum.accumulate(numbers[::-1])[::-1], NEVER)
-    return minima
-
-
 def _next_at_or_below(positions: Int, search_from: Int) -> Iterator[tuple[int, int]]:
-    """Yield (row, match), where `match` is the first index from `search_from[row]` on with `positions[match] <=
-    positions[row]`. Rows without one are left out. One pass serves all rows, with a heap of those that search."""
-    rows_with_match = np.flatnonzero(_suffix_minima(positions)[search_from] <= positions)
-    pending = deque(rows_with_match[np.argsort(search_from[rows_with_match])].tolist())
-    if not pending:
+    """Yield each row with the first row from `search_from[row]` on whose position is not higher, if there is one."""
+    rows_by_start = _successful_searches(positions, search_from)
+    if not rows_by_start:
         return
-    searching: list[tuple[int, int]] = []  # (-position, row), so that the highest position is on top
-    for index in range(len(positions)):
-        while pending and search_from[pending[0]] <= index:
-            row = pending.popleft()
+    searching: list[tuple[int, int]] = []  # a heap of (-position, row): the highest position is on top
+    for candidate in range(len(positions)):
+        for row in rows_by_start.get(candidate, ()):
             heapq.heappush(searching, (-int(positions[row]), row))
-        while searching and -searching[0][0] >= positions[index]:
+        while searching and -searching[0][0] >= positions[candidate]:
             _, row = heapq.heappop(searching)
-            yield row, index
+            yield row, candidate
+
+
+def _successful_searches(positions: Int, search_from: Int) -> dict[int, list[int]]:
+    """Return the rows for which the same or a lower position occurs from `search_from[row]` on, by that start."""
+    lowest_ahead = suffix_minima(positions)[search_from]
+    rows_by_start: dict[int, list[int]] = {}
+    for row in np.flatnonzero(lowest_ahead <= positions).tolist():
+        rows_by_start.setdefault(int(search_from[row]), []).append(row)
+    return rows_by_start

@@ -1,0 +1,122 @@
+"""Works out from when on a retention limit, on age or on length, allows the removal of each message of a queue."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from checkers.claims import Limit
+from checkers.facts.clock_errors import largest_clock_error_ns
+from checkers.facts.fault_effects import Effect
+from checkers.facts.stored_messages import StoredMessages
+from checkers.history.columns import NEVER, Int
+
+MAX_LIMIT: Final = int(NEVER) // 2
+"""Limits, in nanoseconds or in messages, are capped at this number, so that sums do not overflow."""
+
+
+class Expiry(NamedTuple):
+    """From when on a limit certainly allows the removal of each message of a queue, and from when on it may."""
+
+    certainly_at: Int
+    possibly_at: Int
+
+
+def earliest_expiry(queue: StoredMessages) -> Int:
+    """Return from when on any retention limit may remove each message, if all clocks are right."""
+    earliest = np.full(len(queue.values), NEVER, dtype=np.int64)
+    for limit in queue.history.meta.claims.limits:
+        if limit.messages is None:
+            expires_at = _age_reached_at(queue, limit.age_s)
+        else:
+            expires_at = _expiry_by_length(queue, limit.messages).possibly_at
+        earliest = np.minimum(earliest, expires_at)
+    return earliest
+
+
+def expiry_under(queue: StoredMessages, limit: Limit) -> Expiry:
+    """Return when each message expires under a limit on the queue's length or on the age of its messages."""
+    if limit.messages is not None:
+        return _expiry_by_length(queue, limit.messages)
+    expires_at = _age_reached_at(queue, limit.age_s)
+    return Expiry(
+        certainly_at=expires_at, possibly_at=np.minimum(expires_at, _expiry_by_wrong_clock(queue, expires_at))
+    )
+
+
+def _age_reached_at(queue: StoredMessages, age_s: float | None) -> Int:
+    """Return when each message reaches an age; a time far beyond the run for None."""
+    age_ns = MAX_LIMIT if age_s is None else int(min(MAX_LIMIT, age_s * 1e9))
+    return queue.sent_at + age_ns
+
+
+def _expiry_by_wrong_clock(queue: StoredMessages, expires_at: Int) -> Int:
+    """Return how early a shifted clock may make each message expire: not before its send, nor before the shift."""
+    faults = queue.windows
+    first_shift_at = min((fault.inject_begin for fault in faults if fault.has(Effect.SHIFTS_CLOCK)), default=NEVER)
+    not_before = np.maximum(queue.sent_at, first_shift_at)
+    earliest: Int = np.maximum(expires_at - largest_clock_error_ns(faults), not_before)
+    return earliest
+
+
+def _expiry_by_length(queue: StoredMessages, max_messages: int) -> Expiry:
+    """Return when each message had `max_messages` newer ones, but no time before its own send."""
+    max_messages = min(max_messages, MAX_LIMIT)
+    expiry = (
+        _expiry_by_offsets(queue, max_messages) if queue.has_positions else _expiry_by_send_order(queue, max_messages)
+    )
+    return Expiry(np.maximum(expiry.certainly_at, queue.sent_at), np.maximum(expiry.possibly_at, queue.sent_at))
+
+
+def _expiry_by_send_order(queue: StoredMessages, max_messages: int) -> Expiry:
+    """Return when each message had `max_messages` newer ones, in a queue without offsets. With a limit of 100, a
+    message that has 5 older ones expires with the send number 105."""
+    send_times = np.sort(queue.sent_at)
+    older_count = np.searchsorted(np.sort(queue.acknowledged_at), queue.sent_at)  # acknowledged before each was sent
+    return Expiry(
+        certainly_at=_times_at(send_times, older_count + max_messages),
+        possibly_at=_times_at(send_times, older_count + _least_room(queue, max_messages)),
+    )
+
+
+def _least_room(queue: StoredMessages, max_messages: int) -> int:
+    """Return how many known messages fit into a queue if it has also stored all sends with an unknown outcome."""
+    return max(0, max_messages - queue.unknown_sends)
+
+
+def _expiry_by_offsets(queue: StoredMessages, max_messages: int) -> Expiry:
+    """Return when each message had `max_messages` newer ones, going by their offsets."""
+    log = _GrowingLog(queue)
+    possibly_at = log.followed_at(newer_count=_least_room(queue, max_messages))
+    if queue.logs.may_be_truncated_by_queue[queue.queue_number]:  # offsets may be reused, so the send order counts too
+        possibly_at = np.minimum(possibly_at, _expiry_by_send_order(queue, max_messages).possibly_at)
+    else:  # sends with an unknown outcome need offsets too, so the log must have grown that far
+        possibly_at = np.maximum(possibly_at, log.reached_at(queue.min_position + max_messages))
+    return Expiry(certainly_at=log.followed_at(newer_count=max_messages), possibly_at=possibly_at)
+
+
+class _GrowingLog:
+    """The earliest times at which a queue's log can have reached each of its known offsets."""
+
+    def __init__(self, queue: StoredMessages) -> None:
+        """Find for each distinct offset when messages had been sent for it and for all offsets before it."""
+        self._offsets, self._rank_by_message = np.unique(queue.min_position, return_inverse=True)
+        first_sent_at = np.full(len(self._offsets), NEVER, dtype=np.int64)
+        np.minimum.at(first_sent_at, self._rank_by_message, queue.sent_at)
+        self._filled_at: Int = np.maximum.accumulate(first_sent_at)
+
+    def followed_at(self, newer_count: int) -> Int:
+        """Return for each message when so many known offsets after it were filled; NEVER if they never were."""
+        return _times_at(self._filled_at, self._rank_by_message + newer_count)
+
+    def reached_at(self, offsets: Int) -> Int:
+        """Return when the log was filled up to each of these offsets; NEVER for one beyond its end."""
+        last_known = np.searchsorted(self._offsets, offsets, side="right") - 1
+        return np.where(offsets > self._offsets[-1], NEVER, self._filled_at[np.maximum(last_known, 0)])
+
+
+def _times_at(times: Int, indices: Int) -> Int:
+    """Return `times[indices]`, with NEVER for an index past the end."""
+    selected: Int = np.append(times, NEVER)[np.minimum(indices, len(times))]
+    return selected
