@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
+from checkers.facts.observations import Status
 from checkers.history.columns import NEVER
 
 
@@ -29,38 +30,66 @@ class Leadership:
 def leaderships(facts: Facts, group: str) -> list[Leadership]:
     """Return the periods in which a node reported itself as the leader of a group, in the order of their beginnings.
     They overlap where a deposed leader does not know of its successor."""
-    periods: list[Leadership] = []
-    open_periods: dict[str, int] = {}  # for each node that leads, the index in `periods`
-    last_polled_at: dict[str, int] = {}
+    tracker = _LeaderTracker()
     for status in facts.observed.of_group(group):
-        node = status.node
-        if node in open_periods:
-            index = open_periods[node]
-            still_leads = status.leads and status.term == periods[index].term
-            if still_leads:
-                periods[index] = replace(periods[index], last=status.time)
-            else:
-                periods[index] = replace(periods[index], before=status.time)
-                del open_periods[node]
-        if status.leads and node not in open_periods:
-            open_periods[node] = len(periods)
-            previous_poll = last_polled_at.get(node, 0)
-            periods.append(Leadership(node, status.term or 0, first=status.time, last=status.time, after=previous_poll))
-        last_polled_at[node] = status.asked_at
-    return periods
+        tracker.add(status)
+    return tracker.periods
+
+
+class _LeaderTracker:
+    """Builds the `periods` of a group's leaders from one status after the other."""
+
+    def __init__(self) -> None:
+        self.periods: list[Leadership] = []
+        self._open_index_by_node: dict[str, int] = {}  # into `periods`, for each node that leads now
+        self._last_polled_at: dict[str, int] = {}
+
+    def add(self, status: Status) -> None:
+        """Extend, close or open a period of leadership according to a node's next status."""
+        if status.node in self._open_index_by_node:
+            self._extend_or_close(status)
+        if status.leads and status.node not in self._open_index_by_node:
+            self._open(status)
+        self._last_polled_at[status.node] = status.asked_at
+
+    def _open(self, status: Status) -> None:
+        """Begin a period for a node that now leads. It took over at some time `after` its previous poll."""
+        previous_poll_at = self._last_polled_at.get(status.node, 0)
+        self._open_index_by_node[status.node] = len(self.periods)
+        self.periods.append(
+            Leadership(status.node, status.term or 0, first=status.time, last=status.time, after=previous_poll_at)
+        )
+
+    def _extend_or_close(self, status: Status) -> None:
+        """Extend a node's period if it still leads the same term. Otherwise the period ended `before` this status."""
+        index = self._open_index_by_node[status.node]
+        period = self.periods[index]
+        if status.leads and status.term == period.term:
+            self.periods[index] = replace(period, last=status.time)
+        else:
+            self.periods[index] = replace(period, before=status.time)
+            del self._open_index_by_node[status.node]
 
 
 def failovers_s(facts: Facts) -> dict[str, float]:
-    """Return the failover time of each fault that hit a leader, by its id: the seconds until another node said that it
-    led. A fault is left out if it was healed and the next one began before that."""
-    leaders_by_group = [leaderships(facts, group) for group in facts.history.meta.groups] if facts.windows else []
+    """Return by fault id the seconds from a fault of a leader until another node said that it led."""
+    if not facts.windows:
+        return {}
+    leaders_by_group = [leaderships(facts, group) for group in facts.history.meta.groups]
     seconds_by_fault = {}
     for fault in facts.windows:
-        later_injections = (other.inject_begin for other in facts.windows if other.inject_begin > fault.heal_end)
-        replaced_at = min((_replaced_at(leaders, fault) for leaders in leaders_by_group), default=int(NEVER))
-        if replaced_at < min(later_injections, default=int(NEVER)):
-            seconds_by_fault[fault.id] = round(max(0, replaced_at - fault.inject_end) / 1e9, 3)
+        failover_at = _failover_at(facts, fault, leaders_by_group)
+        if failover_at is not None:
+            seconds_by_fault[fault.id] = round(max(0, failover_at - fault.inject_end) / 1e9, 3)
     return seconds_by_fault
+
+
+def _failover_at(facts: Facts, fault: Window, leaders_by_group: list[list[Leadership]]) -> int | None:
+    """Return when a leader that a fault hit was first replaced; None if none was before the next fault began."""
+    later_injections = (other.inject_begin for other in facts.windows if other.inject_begin > fault.heal_end)
+    next_fault_at = min(later_injections, default=int(NEVER))
+    replacement_times = (_replaced_at(leaders, fault) for leaders in leaders_by_group)
+    return min((time for time in replacement_times if time < next_fault_at), default=None)
 
 
 def _replaced_at(leaders: list[Leadership], fault: Window) -> int:

@@ -12,7 +12,7 @@ import numpy as np
 from checkers.facts.facts import Facts
 from checkers.facts.node_samples import all_samples
 from checkers.history.calls import calls_of_load
-from checkers.history.columns import INFO, INVOKE, OK, History, Int
+from checkers.history.columns import INFO, INVOKE, OK, History, Int, Mask
 
 MIN_SHARE: Final = 0.9
 """Share of the requested rate that counts as reached."""
@@ -76,24 +76,43 @@ def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
     Before the first fault nothing but the machine, or brokers at their limit, holds clients back. `until` is an instant
     from which on something else held them back. Idle time ends the measurement, too.
     """
-    history = facts.history
-    requested = history.meta.rate
-    if requested is None or requested <= 0 or history.meta.traits.from_programs:
+    meta = facts.history.meta
+    if meta.rate is None or meta.rate <= 0 or meta.traits.from_programs:  # a user's programs set their own pace
         return None
-    start_times = _start_times(history)
-    load_begin = facts.idle.first_load
-    measured_until = _undisturbed_until(facts, last_operation=int(start_times.max(initial=0)))
+    managed, measured_until = _managed_rate(facts, until)
+    if (
+        managed is None
+        or managed >= MIN_SHARE * meta.rate
+        or _is_slow_without_overload(facts, meta.rate, measured_until)
+    ):
+        return None
+    # CPU samples reach beyond the span that they cover, so a second is left out at both ends.
+    bottleneck = _bottleneck(facts, begin=facts.idle.first_load + SECOND, end=measured_until - SECOND)
+    return Shortfall(meta.rate, managed, bottleneck, unit=_rate_unit(facts.history))
+
+
+def _rate_unit(history: History) -> str:
+    """Return what the plan's rate counts: "sends" if the scheduled clients only send messages, else "operations"."""
+    traits = history.meta.traits
+    return "sends" if traits.sends_messages and not traits.senders_read else "operations"
+
+
+def _managed_rate(facts: Facts, until: int | None) -> tuple[float | None, int]:
+    """Return the operations a second of the undisturbed load (None if it was too short), and the end of that
+    measurement, which is `until` at the latest."""
+    start_times = _start_times(facts.history)
+    end = _undisturbed_until(facts, last_operation=int(start_times.max(initial=0)))
     if until is not None:
-        measured_until = min(measured_until, until)
-    managed = _rate_in_whole_seconds(start_times, load_begin, measured_until)
-    if managed is None or managed >= MIN_SHARE * requested or _were_clients_blocked_by_timeouts(facts, measured_until):
-        return None
-    has_calls = not history.meta.traits.sends_messages
-    if has_calls and _are_calls_on_time(history, requested, measured_until):
-        return None
-    bottleneck = _bottleneck(facts, load_begin + SECOND, measured_until - SECOND)
-    unit = "operations" if has_calls or history.meta.traits.senders_read else "sends"
-    return Shortfall(requested, managed, bottleneck, unit)
+        end = min(end, until)
+    return _rate_in_whole_seconds(start_times, begin=facts.idle.first_load, end=end), end
+
+
+def _is_slow_without_overload(facts: Facts, requested_rate: float, until: int) -> bool:
+    """Tell whether a low rate has another reason than overload: clients waited for timeouts, or had nothing to do."""
+    if _were_clients_blocked_by_timeouts(facts, until):
+        return True
+    # A workload of calls may leave some clients without work. The calls that it does make are then on time.
+    return not facts.history.meta.traits.sends_messages and _are_calls_on_time(facts.history, requested_rate, until)
 
 
 def _rate_in_whole_seconds(times: Int, begin: int, end: int) -> float | None:
@@ -114,25 +133,37 @@ def _undisturbed_until(facts: Facts, last_operation: int) -> int:
 
 
 def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
-    """Tell whether nearly all calls began before their client's next turn. If the rate is low nevertheless, the
-    workload had nothing to do for some clients."""
-    period_ns = (history.meta.threads or 1) * SECOND / rate
-    delays = [call.time - call.intended for call in calls_of_load(history) if call.intended and call.time < until]
-    return bool(delays) and sum(delay < period_ns for delay in delays) >= MIN_SHARE * len(delays)
+    """Tell whether nearly all scheduled calls before `until` began before their client's next call was due."""
+    interval_ns = (history.meta.threads or 1) * SECOND / rate
+    delays = _start_delays_ns(history, until)
+    on_time_count = sum(delay < interval_ns for delay in delays)
+    return bool(delays) and on_time_count >= MIN_SHARE * len(delays)
+
+
+def _start_delays_ns(history: History, until: int) -> list[int]:
+    """Return how late each call before `until` began. Calls without a scheduled time (`intended`) are left out."""
+    return [call.time - call.intended for call in calls_of_load(history) if call.intended and call.time < until]
 
 
 def _start_times(history: History) -> Int:
-    """Return when each operation of the schedule began: the sends, the rollbacks, and the reads of the senders."""
+    """Return when each operation began that counts towards the plan's rate."""
     if not history.meta.traits.sends_messages:
         return _call_start_times(history)
-    events = history.events
     send_events = history.sends.invoked[history.sends.is_from_workload]
-    if history.meta.traits.senders_read:
-        thread_of_event = events.process % history.meta.threads if history.meta.threads else events.process
-        is_of_sender = (events.process >= 0) & np.isin(thread_of_event, thread_of_event[send_events])
-        return events.time[np.flatnonzero(is_of_sender & (events.type == INVOKE))]
+    if history.meta.traits.senders_read:  # their reads count too
+        return _start_times_of_senders(history, send_events)
     rollbacks = [event.index for event in history.lab("rollback") if event.type == "invoke"]
-    return np.concatenate([events.time[send_events], events.time[rollbacks]])
+    return np.concatenate([history.events.time[send_events], history.events.time[rollbacks]])
+
+
+def _start_times_of_senders(history: History, send_events: Int) -> Int:
+    """Return when the client threads that made these sends began any of their operations."""
+    events = history.events
+    # As in Jepsen, a thread's process number grows by the number of threads after each crash.
+    thread_by_event = events.process % history.meta.threads if history.meta.threads else events.process
+    sending_threads = thread_by_event[send_events]
+    is_client_invocation = (events.process >= 0) & (events.type == INVOKE)
+    return events.time[np.flatnonzero(is_client_invocation & np.isin(thread_by_event, sending_threads))]
 
 
 def _call_start_times(history: History) -> Int:
@@ -148,22 +179,29 @@ def _bottleneck(facts: Facts, begin: int, end: int) -> Bottleneck | None:
     """Return what limited the load from `begin` to `end`, judging by the CPU time of the clients' processes and of the
     nodes; None if no client was sampled."""
     cpu = _cpu_use(facts.history, begin, end)
-    if not cpu.client_demands:
+    if not cpu.cpus_wanted_by_client:
         return None
-    if max(cpu.client_demands) < BUSY:  # the clients mostly waited for answers
-        return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.sends_messages else Bottleneck.CALL_LATENCY
-    if max(cpu.clients, cpu.servers) < BUSY:  # the clients wanted CPU time, and other programs got it
+    if max(cpu.cpus_wanted_by_client) >= BUSY:
+        return _main_cpu_user(cpu)
+    # No client was short of CPU time, so they mostly waited for answers.
+    return Bottleneck.SERVER_LATENCY if facts.history.meta.traits.sends_messages else Bottleneck.CALL_LATENCY
+
+
+def _main_cpu_user(cpu: _CpuUse) -> Bottleneck:
+    """Return who took the CPU time that the clients lacked. A process that uses `BUSY` CPUs is at its limit."""
+    if max(cpu.client_cpus, cpu.server_cpus) < BUSY:  # neither of them, so other programs did
         return Bottleneck.MACHINE
-    are_clients_saturated = cpu.clients >= BUSY * len(cpu.client_demands)
-    return Bottleneck.CLIENTS if are_clients_saturated or cpu.clients >= cpu.servers else Bottleneck.SERVER_CPU
+    client_count = len(cpu.cpus_wanted_by_client)
+    are_clients_at_limit = cpu.client_cpus >= BUSY * client_count
+    return Bottleneck.CLIENTS if are_clients_at_limit or cpu.client_cpus >= cpu.server_cpus else Bottleneck.SERVER_CPU
 
 
 class _CpuUse(NamedTuple):
     """How many CPUs all clients and all servers used on average."""
 
-    clients: float
-    servers: float
-    client_demands: list[float]  # for each client process, the share of the time in which it ran or waited for a CPU
+    client_cpus: float
+    server_cpus: float
+    cpus_wanted_by_client: list[float]  # the share of the time in which each process ran or waited for a CPU
 
 
 def _cpu_use(history: History, begin: int, end: int) -> _CpuUse:
@@ -187,14 +225,19 @@ def _cpu_use(history: History, begin: int, end: int) -> _CpuUse:
 def _were_clients_blocked_by_timeouts(facts: Facts, until: int) -> bool:
     """Tell whether, before `until`, many sends got no answer while the answered ones were quick. That is no sign of
     overload, which would first make the answers slow."""
-    history = facts.history
     sends = facts.history.sends
-    begun = history.events.time[sends.invoked]
-    answered = history.events.time[sends.returned]
-    is_early = (begun < until) & (sends.returned >= 0)
-    latencies = (answered - begun)[is_early & (sends.type == OK) & (answered < until)]
-    is_quick = (
-        len(latencies) < FEW_ANSWERS or np.median(latencies) < QUICK_TIMEOUT_SHARE * history.meta.operation_timeout_ns
-    )
-    unanswered_count = np.count_nonzero(is_early & (sends.type == INFO))
-    return bool(is_quick and unanswered_count > SILENT_SHARE * np.count_nonzero(is_early))
+    has_ended = sends.returned >= 0  # by an answer or by a timeout
+    is_counted = has_ended & (facts.history.events.time[sends.invoked] < until)
+    timeout_count = np.count_nonzero(is_counted & (sends.type == INFO))
+    has_many_timeouts = bool(timeout_count > SILENT_SHARE * np.count_nonzero(is_counted))
+    return has_many_timeouts and not _were_answers_slow(facts.history, is_counted, until)
+
+
+def _were_answers_slow(history: History, is_counted: Mask, until: int) -> bool:
+    """Tell whether the counted sends that succeeded before `until` typically took a notable share of the timeout."""
+    sent_at = history.events.time[history.sends.invoked]
+    answered_at = history.events.time[history.sends.returned]
+    latencies = (answered_at - sent_at)[is_counted & (history.sends.type == OK) & (answered_at < until)]
+    if len(latencies) < FEW_ANSWERS:
+        return False  # too few to tell
+    return bool(np.median(latencies) >= QUICK_TIMEOUT_SHARE * history.meta.operation_timeout_ns)

@@ -95,12 +95,11 @@ def _direct_faults(facts: Facts, group: str) -> list[Window]:
 
 
 def _indirect_faults(facts: Facts, group: str) -> list[Window]:
-    """Return the faults of the cluster that may affect a group even without acting on its nodes."""
+    """Return the faults that may affect a group in any way, such as through a name server. For a group that the run
+    does not describe, none can be ruled out."""
     meta = facts.history.meta
-    faults = [window for window in facts.cluster_windows if not window.is_command]
-    if group not in meta.groups:
-        return faults
-    return [fault for fault in faults if group in groups_hit(meta, fault)]
+    faults = [fault for fault in facts.cluster_windows if not fault.is_command]  # commands are blamed elsewhere
+    return [fault for fault in faults if group not in meta.groups or group in groups_hit(meta, fault)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -117,29 +116,28 @@ _TERM_STARTS_CACHE: Final[WeakKeyDictionary[Facts, dict[str, list[_TermStart]]]]
 
 
 def _term_starts(facts: Facts) -> dict[str, list[_TermStart]]:
-    """Return for each group the beginnings of its terms, in order.
-
-    They follow from all evidence for who led which term. Where the replicas' logs have a table of terms, only the terms
-    in it count, since a term without a record has replaced nothing. For groups without known leaders, the first
-    acknowledgement of each term counts as its beginning.
-    """
-    starts_by_group: dict[str, list[_TermStart]] = {}
-    leadership_evidence = claims(facts, acknowledgements(facts))
-    for group, terms in timeline(leadership_evidence).items():
-        terms_in_logs = {term.number for term in terms if LOG in term.kinds}
-        starts_by_group[group] = [
-            _term_start(term) for term in terms if not terms_in_logs or term.number in terms_in_logs
-        ]
+    """Return for each group the beginnings of its terms, in order. Where no leader is known, a term begins with its
+    first acknowledgement."""
+    terms_by_group = timeline(evidence=claims(facts, acknowledgements(facts)))
+    starts = {group: _starts_of_writing_terms(terms) for group, terms in terms_by_group.items()}
     for group, first_acks in _first_acks(facts).items():
-        starts_by_group.setdefault(group, [_TermStart(group, term, at, at) for term, at in first_acks])
-    return starts_by_group
+        if group not in starts:
+            starts[group] = [_TermStart(group, number, earliest=time, latest=time) for number, time in first_acks]
+    return starts
+
+
+def _starts_of_writing_terms(terms: Sequence[Term]) -> list[_TermStart]:
+    """Return the beginnings of the terms that a replica's log lists, since a term without a record has replaced
+    nothing. If the logs list no terms, all count."""
+    in_replica_logs = [term for term in terms if LOG in term.kinds]
+    return [_term_start(term) for term in in_replica_logs or terms]
 
 
 def _term_start(term: Term) -> _TermStart:
     """Return the interval in which a term began. Its lower end is -1 if that is not known."""
     certainly_led_at = [instant for instant in (term.first_served_at, term.first_led_at) if instant is not None]
     earliest = -1 if term.may_have_led_from is None else term.may_have_led_from
-    return _TermStart(term.group, term.number, earliest, min(certainly_led_at, default=earliest))
+    return _TermStart(term.group, term.number, earliest=earliest, latest=min(certainly_led_at, default=earliest))
 
 
 def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
@@ -161,12 +159,18 @@ def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
 
 
 def _cause_by_next_term(faults: Sequence[Window], term_starts: Sequence[_TermStart], term: int) -> Cause | None:
-    """Return the fault to blame for messages lost from a leader's `term`: the last one that was active when the next
-    term began, or else the last before that. None without such a fault or a known beginning of a next term."""
-    start = next((later for later in term_starts if later.term > term >= 0), None)
-    if start is None or start.earliest < 0:
+    """Blame the messages lost from a leader's `term` on the fault under which the next term began; None if unknown."""
+    if term < 0:  # the acknowledgement named none
         return None
-    begun = [fault for fault in faults if fault.inject_begin <= start.latest]
-    still_active = [fault for fault in begun if fault.heal_end >= start.earliest]
-    chosen = max(still_active or begun, key=lambda fault: fault.inject_begin, default=None)
-    return None if chosen is None else Cause(chosen.id, start.group, start.term, (start.earliest, start.latest))
+    start = next((later for later in term_starts if later.term > term), None)
+    if start is None or start.earliest < 0:  # no later term, or none with a known time
+        return None
+    fault = _last_fault_at(faults, begin=start.earliest, end=start.latest)
+    return None if fault is None else Cause(fault.id, start.group, term=start.term, at=(start.earliest, start.latest))
+
+
+def _last_fault_at(faults: Sequence[Window], begin: int, end: int) -> Window | None:
+    """Return the last injected fault that overlaps a span, or else the last one before it."""
+    begun = [fault for fault in faults if fault.inject_begin <= end]
+    overlapping = [fault for fault in begun if fault.heal_end >= begin]
+    return max(overlapping or begun, key=lambda fault: fault.inject_begin, default=None)

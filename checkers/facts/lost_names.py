@@ -8,14 +8,21 @@ UNSYNCED_FOLDER: Final = "nothing: its folder was not synced"
 
 
 def lost_names(evidence: Mapping[str, object]) -> dict[str, tuple[str, ...]]:
-    """Return by node the paths in its store that a power cut removed because their folder was not synced, from the
-    fault's recorded `evidence`. Only POSIX allows that loss, so other nodes than those marked "posix" are left out."""
-    of_injection = evidence.get("inject")
-    if not isinstance(of_injection, Mapping):
+    """Return by node the paths that a power cut removed because their folder was not synced.
+
+    The fault's `evidence` looks like {"inject": {node: {"arises": "posix", "files": {path: what was kept}}}}.
+    """
+    reports = evidence.get("inject")
+    if not isinstance(reports, Mapping):
         return {}
-    names = {}
-    for node, state in of_injection.items():
-        files = state.get("files") if isinstance(state, Mapping) else None
-        if isinstance(files, Mapping) and state.get("arises") == "posix":
-            names[node] = tuple(path for path, kept in files.items() if kept == UNSYNCED_FOLDER)
-    return names
+    return {node: _unsynced_paths(report["files"]) for node, report in reports.items() if _lists_posix_losses(report)}
+
+
+def _lists_posix_losses(report: object) -> bool:
+    """Tell whether a node's report of a power cut lists files, and the cut lost all that POSIX allows to be lost."""
+    return isinstance(report, Mapping) and isinstance(report.get("files"), Mapping) and report.get("arises") == "posix"
+
+
+def _unsynced_paths(outcome_by_path: Mapping[str, object]) -> tuple[str, ...]:
+    """Return the paths that a power cut removed because their folder was not synced."""
+    return tuple(path for path, outcome in outcome_by_path.items() if outcome == UNSYNCED_FOLDER)

@@ -41,10 +41,13 @@ class PollSchedule:
         next_poll = int(np.searchsorted(self.asked_at, begin, side="right"))
         if not 0 < next_poll < len(self.asked_at):
             return False
-        due = int(self.over[next_poll - 1]) + self.pause
+        return begin <= self._overdue_at(next_poll) <= end <= int(self.asked_at[next_poll])
+
+    def _overdue_at(self, poll: int) -> int:
+        """Return from when on a poll is late: the usual pause after the one before it, plus a tolerance."""
+        previous_ended_at = int(self.over[poll - 1])
         tolerance = MIN_PAUSE_NS // 2  # processes do not all stop at the same instant
-        was_due = begin - tolerance <= due <= end - tolerance
-        return was_due and bool(self.asked_at[next_poll] >= end)
+        return previous_ended_at + self.pause + tolerance
 
 
 def machine_pauses(facts: Facts) -> tuple[Span, ...]:
@@ -52,18 +55,23 @@ def machine_pauses(facts: Facts) -> tuple[Span, ...]:
     the lab missed its own regular polls. A simulated run has none."""
     if facts.history.meta.simulated:
         return ()
-    observed = facts.observed
-    name_server_polls = _poll_schedules(
-        (f"{answer.name_server} {answer.source}", answer.asked_at, answer.time) for answer in observed.routes
-    )
-    broker_polls = _poll_schedules(
-        (answer.node, answer.asked_at, answer.time) for answer in (*observed.statuses, *observed.appointed)
-    )
-    if not name_server_polls and not broker_polls:
-        return ()
+    name_server_polls = _name_server_schedules(facts)
+    broker_polls = _broker_schedules(facts)
     poll_times = [polls.asked_at for polls in (*name_server_polls, *broker_polls)]
-    silences = _silences([facts.history.events.time, *poll_times])
+    silences = _silences([facts.history.events.time, *poll_times]) if poll_times else []
     return tuple(span for span in silences if _lab_was_late(name_server_polls, broker_polls, span))
+
+
+def _name_server_schedules(facts: Facts) -> list[PollSchedule]:
+    """Return when the lab asked for routes, with a schedule for each pair of name server and asking host."""
+    return _poll_schedules(
+        (f"{route.name_server} {route.source}", route.asked_at, route.time) for route in facts.observed.routes
+    )
+
+
+def _broker_schedules(facts: Facts) -> list[PollSchedule]:
+    """Return when the lab asked for statuses, with a schedule for each broker."""
+    return _poll_schedules((status.node, status.asked_at, status.time) for status in facts.observed.all_statuses)
 
 
 def _silences(activity_times: list[Int]) -> list[Span]:

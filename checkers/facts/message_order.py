@@ -7,99 +7,118 @@ from typing import Final, NamedTuple
 
 import numpy as np
 
+from checkers.facts.array_search import least_above
 from checkers.facts.subscriptions import subscribed_sends
-from checkers.history.columns import HANDLE, NEVER, OK, POLL, READ, History, Int
+from checkers.history.columns import HANDLE, NEVER, OK, POLL, READ, History, Int, Mask
 
 IN_FLIGHT_NS: Final = 1_000_000_000
 """An acknowledgement that was on its way when a fault struck reaches its client at most this much later."""
 
 
 def first_of_later(history: History, queue: Int, rows: Int, others: Int, times: Int) -> Int:
-    """Return for each send in `rows` when something, such as a delivery, first happened to a later message of its
-    queue; NEVER if it did not. It happened to the sends `others` at `times`. `queue` has every send's queue.
+    """Return for each send in `rows` when a later message of its queue first overtook it; NEVER if none did.
 
-    A send is later if it began after the other's answer, or has a higher offset. Offsets may be assigned twice, so they
-    are ignored where they give a time before the send.
+    `others` are the sends that may overtake, and `times` says when each did, for example by being delivered. `queue`
+    has the queue number of every send of the history.
     """
-    first = np.full(len(rows), NEVER, dtype=np.int64)
+    overtaken_at = np.full(len(rows), NEVER, dtype=np.int64)
     for number in np.unique(queue[rows]).tolist():
-        in_queue = queue[rows] == number
-        other_in_queue = queue[others] == number
-        first[in_queue] = _first_of_later_in_queue(
-            history, rows[in_queue], others[other_in_queue], times[other_in_queue]
-        )
-    return first
+        is_row_in_queue = queue[rows] == number
+        is_other_in_queue = queue[others] == number
+        arrivals = _Arrivals(send=others[is_other_in_queue], time=times[is_other_in_queue])
+        overtaken_at[is_row_in_queue] = _overtaken_at(history, rows[is_row_in_queue], arrivals)
+    return overtaken_at
 
 
-def _first_of_later_in_queue(history: History, rows: Int, others: Int, times: Int) -> Int:
-    """Given a time for each of the sends `others`, return for each send in `rows` the least time of a later one; NEVER
-    without any. All went to one queue. A send is later if it began after the other's answer, or has a higher offset."""
-    sends = history.sends
-    event_time = history.events.time
-    sent_at = event_time[sends.invoked[rows]]
-    answered_at = event_time[sends.returned[rows]]
-    others_sent_at = event_time[sends.invoked[others]]
-    by_send_order = _least_above(keys=others_sent_at, values=times, bounds=answered_at)
-    by_offset = _least_above(keys=sends.offset[others], values=times, bounds=sends.offset[rows])
-    lacks_offset = sends.offset[rows] < 0
-    is_offset_reused = by_offset < sent_at  # a higher offset existed before the send began
-    by_offset[lacks_offset | is_offset_reused] = NEVER
-    earliest: Int = np.minimum(by_send_order, by_offset)
+class _Arrivals(NamedTuple):
+    """Messages of one queue, by the rows of their sends, and when each was delivered or acknowledged."""
+
+    send: Int
+    time: Int
+
+
+def _overtaken_at(history: History, send_rows: Int, arrivals: _Arrivals) -> Int:
+    """Return for each send the first arrival of a message that was sent after its answer, or has a higher offset."""
+    answered_at = history.events.time[history.sends.returned[send_rows]]
+    arrivals_sent_at = history.events.time[history.sends.invoked[arrivals.send]]
+    by_send_order = least_above(keys=arrivals_sent_at, values=arrivals.time, bounds=answered_at)
+    earliest: Int = np.minimum(by_send_order, _higher_offset_arrived_at(history, send_rows, arrivals))
     return earliest
 
 
-def _least_above(keys: Int, values: Int, bounds: Int) -> Int:
-    """Return for each bound the least of the values whose key is greater; NEVER if there is none."""
-    order = np.argsort(keys, kind="stable")
-    suffix_minimum = np.minimum.accumulate(np.append(values[order].astype(np.int64), NEVER)[::-1])[::-1]
-    found: Int = suffix_minimum[np.searchsorted(keys[order], bounds, side="right")]
-    return found
+def _higher_offset_arrived_at(history: History, send_rows: Int, arrivals: _Arrivals) -> Int:
+    """Return for each send the first arrival of a higher offset; NEVER if its own offset is unknown or was reused."""
+    offsets = history.sends.offset
+    arrived_at = least_above(keys=offsets[arrivals.send], values=arrivals.time, bounds=offsets[send_rows])
+    sent_at = history.events.time[history.sends.invoked[send_rows]]
+    is_reused = arrived_at < sent_at  # the log was already longer before this send, so it has been truncated
+    return np.where((offsets[send_rows] < 0) | is_reused, NEVER, arrived_at)
 
 
 def receipts(history: History, group: str | None = None) -> tuple[Int, Int]:
     """Return two parallel arrays with an element for each time that a consumer of a group (None: of any group) got or
     handled a message: the row number of the message's send, and that of the consumer's read."""
-    sends = history.sends
+    entries = history.entries  # one for each message that a read returned
+    send_by_entry = _send_by_value(history)[entries.value]
+    is_wanted = _is_consumer_read(history, group)[entries.read] & (send_by_entry >= 0)
+    return send_by_entry[is_wanted], entries.read[is_wanted]
+
+
+def _is_consumer_read(history: History, group: str | None) -> Mask:
+    """Mark the completed reads in which a consumer of a group (None: of any group) got or handled messages."""
     reads = history.reads
-    entries = history.entries
     group_numbers = [number for number, name in enumerate(history.groups) if group in (None, name)]
-    is_receipt = np.isin(reads.group, group_numbers) & np.isin(reads.kind, (POLL, HANDLE)) & (reads.returned >= 0)
-    send_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # one more for the value -1 (unreadable)
-    send_by_value[sends.value] = np.arange(len(sends))
-    send_of_entry = send_by_value[entries.value]  # an entry is one message that a read returned
-    is_received = is_receipt[entries.read] & (send_of_entry >= 0)
-    return send_of_entry[is_received], entries.read[is_received]
+    return np.isin(reads.group, group_numbers) & np.isin(reads.kind, (POLL, HANDLE)) & (reads.returned >= 0)
+
+
+def _send_by_value(history: History) -> Int:
+    """Return for each value number the row of its send; -1 if nobody sent it."""
+    send_rows = np.full(len(history.values) + 1, -1, dtype=np.int64)  # one more for the value -1 (unreadable)
+    send_rows[history.sends.value] = np.arange(len(history.sends))
+    return send_rows
 
 
 def passed_by_consumers(history: History, queue: Int, rows: Int, group: str | None = None) -> Int:
-    """Return for each send when a consumer group, or any, first got a later message of its queue; NEVER if never."""
-    routes = history.meta.traits.routes
-    if group is None and routes is not None:  # a group shows nothing about the messages that its filter rejects
-        first = np.full(len(rows), NEVER, dtype=np.int64)
-        for name in routes.groups:
-            passed = passed_by_consumers(history, queue, rows, name)
-            np.minimum(first, passed, out=first, where=subscribed_sends(history, name)[rows])
-        return first
+    """Return for each send in `rows` when a consumer group (None: any) first got a later message of its queue, or
+    NEVER. `queue` has the queue number of every send of the history."""
+    subscriptions = history.meta.traits.routes
+    if group is not None or subscriptions is None:
+        return _later_received_at(history, queue, rows, group)
+    earliest = np.full(len(rows), NEVER, dtype=np.int64)
+    for name in subscriptions.groups:  # each counts only for the messages that it subscribes to
+        is_subscribed = subscribed_sends(history, name)[rows]
+        earliest = np.minimum(earliest, np.where(is_subscribed, _later_received_at(history, queue, rows, name), NEVER))
+    return earliest
+
+
+def _later_received_at(history: History, queue_by_send: Int, send_rows: Int, group: str | None) -> Int:
+    """Return for each send when a consumer group (None: any) first got a later message, whatever its filter."""
     received_sends, read_rows = receipts(history, group)
     received_at = history.events.time[history.reads.returned[read_rows]]
-    return first_of_later(history, queue, rows, received_sends, received_at)
+    return first_of_later(history, queue_by_send, send_rows, others=received_sends, times=received_at)
 
 
 def skipping_reads(history: History, queue: Int, rows: Int) -> Int:
     """Return for each send in `rows` the first read that skipped its offset; -1 if none did. `queue` has the queue of
     every send. A read that ended before the send began does not count."""
-    sends = history.sends
-    reads = history.reads
     gaps = _offset_gaps(history)
+    by_offset = np.argsort(history.sends.offset[rows], kind="stable")
+    queue_numbers = queue[rows[by_offset]]
     first_read = np.full(len(rows), -1, dtype=np.int64)
-    for number in np.unique(queue[rows]).tolist():
-        in_queue = np.flatnonzero(queue[rows] == number)
-        by_offset = in_queue[np.argsort(sends.offset[rows[in_queue]], kind="stable")]
-        for read, skipped_part in _skipped_parts(history, gaps, number, sends.offset[rows[by_offset]]):
-            skipped = by_offset[skipped_part]  # indices into `rows`
-            was_sent = sends.invoked[rows[skipped]] < reads.returned[read]
-            is_first_skip = first_read[skipped] < 0
-            first_read[skipped[was_sent & is_first_skip]] = read
+    for number in np.unique(queue_numbers).tolist():
+        in_queue = by_offset[queue_numbers == number]
+        first_read[in_queue] = _skipping_reads_in_queue(history, gaps, number, send_rows=rows[in_queue])
+    return first_read
+
+
+def _skipping_reads_in_queue(history: History, gaps: _OffsetGaps, queue: int, send_rows: Int) -> Int:
+    """Return for each send to one queue, sorted by offset, the first read that skipped it after it began, or -1."""
+    invocations = history.sends.invoked[send_rows]
+    first_read = np.full(len(send_rows), -1, dtype=np.int64)
+    for read, skipped in _skipped_parts(history, gaps, queue, sorted_offsets=history.sends.offset[send_rows]):
+        was_sent = invocations[skipped] < history.reads.returned[read]
+        is_first_skip = first_read[skipped] < 0
+        first_read[skipped] = np.where(was_sent & is_first_skip, read, first_read[skipped])
     return first_read
 
 
@@ -122,22 +141,31 @@ class _OffsetGaps(NamedTuple):
 
 
 def _offset_gaps(history: History) -> _OffsetGaps:
-    """Return where reads under load skipped offsets, as one that returned 4 and then 7, or asked for 5 and got 7.
+    """Return where reads under load skipped offsets, as one that returned 4 and then 7, or asked for 5 and got 7."""
+    entries = history.entries  # one for each message that a read returned
+    rows = np.flatnonzero(_must_be_gapless(history)[entries.read])
+    expected = _expected_offsets(history, rows)
+    is_gap = (expected >= 0) & (entries.offset[rows] > expected)
+    after_gap = rows[is_gap]
+    return _OffsetGaps(
+        entries.read[after_gap], offset_before=expected[is_gap] - 1, offset_after=entries.offset[after_gap]
+    )
 
-    Members of a consumer group do not count, since they may share a queue.
-    """
+
+def _must_be_gapless(history: History) -> Mask:
+    """Mark the successful reads under load that may skip no offset. Members of a consumer group may share a queue."""
     reads = history.reads
-    entries = history.entries
-    is_successful = np.isin(reads.kind, (POLL, READ)) & (reads.type == OK)
-    must_be_gapless = is_successful & (reads.group < 0) & (reads.gaps_allowed == 0)
+    is_under_load = np.isin(reads.kind, (POLL, READ))
+    has_no_group = reads.group < 0
+    must_be_gapless: Mask = is_under_load & has_no_group & (reads.type == OK) & (reads.gaps_allowed == 0)
+    return must_be_gapless
 
-    # From here on, each array has an element for each message (entry) that those reads returned.
-    entry = np.flatnonzero(must_be_gapless[entries.read])
-    read = entries.read[entry]
-    offset = entries.offset[entry]
-    requested_offset = reads.requested_offset[read]
-    is_first_of_read = entry == reads.start[read]
-    previous_offset = np.where(is_first_of_read, requested_offset - 1, entries.offset[entry - 1])
-    is_previous_known = np.where(is_first_of_read, requested_offset >= 0, previous_offset >= 0)
-    is_gap = is_previous_known & (offset > previous_offset + 1)
-    return _OffsetGaps(read[is_gap], previous_offset[is_gap], offset[is_gap])
+
+def _expected_offsets(history: History, entry_rows: Int) -> Int:
+    """Return the offset that each of these read messages should have: the requested one for the first of a read, and
+    otherwise one more than the message before it. -1 stands for unknown."""
+    read_rows = history.entries.read[entry_rows]
+    is_first_of_read = entry_rows == history.reads.start[read_rows]
+    previous = history.entries.offset[entry_rows - 1]
+    following = np.where(previous >= 0, previous + 1, -1)
+    return np.where(is_first_of_read, history.reads.requested_offset[read_rows], following)

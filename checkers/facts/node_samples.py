@@ -68,18 +68,21 @@ def all_samples(history: History) -> tuple[list[NodeSamples], int]:
 
 
 def client_hosts(history: History, processes: Int) -> Int:
-    """Return for each client in `processes` a number that is the same for the clients of one host; -1 if not recorded.
+    """Return for each client process a number that is the same for the clients of one host; -1 if not recorded."""
+    thread_count = max(history.meta.threads, 1)
+    host_by_thread = np.full(thread_count, -1, dtype=np.int64)
+    for host_samples in history.lab(EVENT):  # a host has one such event, so its index identifies the host
+        host_by_thread[_client_threads(host_samples.value, thread_count)] = host_samples.index
+    threads: Int = processes % thread_count  # as in Jepsen, each crash adds the thread count to a process number
+    return host_by_thread[threads]
 
-    It is the index of the event with that host's samples. Clients of one host wait together while it lacks CPU or disk.
-    """
-    host_by_thread = np.full(max(history.meta.threads, 1), -1, dtype=np.int64)
-    for event in history.lab(EVENT):
-        clients = event.value.get("clients") if isinstance(event.value, Mapping) else None
-        if _is_number_list(clients):
-            threads = [int(client) for client in clients if client is not None and 0 <= client < len(host_by_thread)]
-            host_by_thread[threads] = event.index
-    host_numbers: Int = host_by_thread[processes % len(host_by_thread)]
-    return host_numbers
+
+def _client_threads(samples: Any, thread_count: int) -> list[int]:
+    """Return the valid numbers of the client threads that a host's samples list under "clients"."""
+    threads = samples.get("clients") if isinstance(samples, Mapping) else None
+    if not _is_number_list(threads):
+        return []
+    return [int(thread) for thread in threads if thread is not None and 0 <= thread < thread_count]
 
 
 def _parse_samples(index: int, value: Any) -> NodeSamples | None:

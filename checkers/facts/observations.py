@@ -156,6 +156,11 @@ class Observed:
         """Return the statuses of a group's nodes."""
         return [status for status in self.statuses or self.appointed if status.group == group]
 
+    @property
+    def all_statuses(self) -> tuple[Status, ...]:
+        """The statuses of the members of Raft groups, and those of masters and slaves (`appointed`)."""
+        return (*self.statuses, *self.appointed)
+
 
 def as_integer(value: Any) -> int | None:
     """Return `value` if it is an integer that fits into a column, and None for anything else."""
@@ -374,36 +379,43 @@ def _route(history: History, event: Event) -> Route | None:
 Kind = TypeVar("Kind")
 
 
-def _read(
-    history: History, name: str, read: Callable[[History, Event], Kind | None], unreadable: dict[str, int]
-) -> list[Kind]:
-    """Parse the lab's events of one name with `read`. Those that it rejects are counted in `unreadable`."""
-    observations: list[Kind] = []
-    for event in history.lab(name):
-        if isinstance(event.process, int):  # a client's own operation of that name is no observation
-            continue
-        observation = read(history, event)
-        if observation is None:
-            unreadable[name] = unreadable.get(name, 0) + 1
-        else:
-            observations.append(observation)
-    return observations
+class _EventReader:
+    """Parses the lab's events, and counts by name those that are `unreadable`."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self.unreadable: dict[str, int] = {}
+
+    def read(self, name: str, parse: Callable[[History, Event], Kind | None]) -> list[Kind]:
+        """Parse the lab's events of one name. Those for which `parse` returns None are counted as unreadable."""
+        observations: list[Kind] = []
+        for event in self._history.lab(name):
+            if isinstance(event.process, int):  # a client's own operation of that name is no observation
+                continue
+            observation = parse(self._history, event)
+            if observation is None:
+                self.unreadable[name] = self.unreadable.get(name, 0) + 1
+            else:
+                observations.append(observation)
+        return observations
+
+
+def _master_slave_statuses(history: History) -> list[Status]:
+    """Return the readable statuses of masters and slaves; none for a system whose nodes report Raft terms."""
+    return [] if history.meta.abilities.reports_terms else _EventReader(history).read("status", _master_status)
 
 
 def observe(history: History) -> Observed:
-    """Read all observations of a history.
-
-    Masters and slaves report other fields in `status` than members of Raft groups.
-    """
-    unreadable: dict[str, int] = {}
-    reports_terms = history.meta.abilities.reports_terms
+    """Read what the nodes and name servers of a history reported about themselves."""
+    reader = _EventReader(history)
+    raft_statuses = reader.read("status", _status) if history.meta.abilities.reports_terms else []
     return Observed(
-        statuses=_read(history, "status", _status, unreadable) if reports_terms else [],
-        appointed=[] if reports_terms else _read(history, "status", _master_status, {}),
-        ballots=_read(history, "election", _election_event, unreadable),
-        memberships=_read(history, "membership", _membership, unreadable),
-        routes=_read(history, "route", _route, unreadable),
-        unreadable=unreadable,
+        statuses=raft_statuses,
+        appointed=_master_slave_statuses(history),
+        ballots=reader.read("election", _election_event),
+        memberships=reader.read("membership", _membership),
+        routes=reader.read("route", _route),
+        unreadable=reader.unreadable,
     )
 
 

@@ -35,11 +35,11 @@ overlap it. All times are nanoseconds. docs/reference/verdicts.md publishes thes
 
 from __future__ import annotations
 
-from bisect import bisect_left
-from collections.abc import Iterator, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Final
 
 import numpy as np
@@ -103,11 +103,22 @@ class ScopeOperations:
     def failed(self) -> Mask:
         """Mark the operations that failed. A status that promises nothing, such as FLUSH_SLAVE_TIMEOUT, is no failure
         if it is the only one between two successes."""
-        failures_by_gap = np.bincount(self.gap_number[~self.good], minlength=len(self.done) + 1)
-        is_only_failure_in_gap = failures_by_gap[self.gap_number] == 1
-        is_tolerated = (self.answer == WEAKER) & is_only_failure_in_gap
-        failed: Mask = ~self.good & ~is_tolerated
+        is_unsuccessful = self.answer != PROMISED
+        has_weak_status = self.answer == WEAKER
+        failed: Mask = is_unsuccessful & ~(has_weak_status & self._has_one_in_gap(is_unsuccessful))
         return failed
+
+    def _has_one_in_gap(self, marked: Mask) -> Mask:
+        """Mark the operations in whose gap between two successes exactly one of the `marked` operations began."""
+        success_times = self.done
+        marked_count_by_gap = np.bincount(self.gap_number[marked], minlength=len(success_times) + 1)
+        has_one: Mask = marked_count_by_gap[self.gap_number] == 1
+        return has_one
+
+    def selected(self, is_kept: Mask) -> ScopeOperations:
+        """Return a copy with only the marked operations."""
+        due = None if self.due is None else self.due[is_kept]
+        return replace(self, begin=self.begin[is_kept], end=self.end[is_kept], answer=self.answer[is_kept], due=due)
 
     def success_before(self, instant: int) -> int:
         """Return the last success up to an instant; without one, the instant itself."""
@@ -183,20 +194,32 @@ def _fault_end(window: Window) -> int:
 
 
 def fault_periods(windows: Sequence[Window], load_end: int) -> list[FaultPeriod]:
-    """Return for each fault when it began and ended, and when the next injection or healing followed. Outages in that
-    period are attributed to the fault. It stops with the load, and `AFTERMATH_NS` after a command."""
+    """Return for each fault (window) the period whose outages are attributed to it. None goes beyond the load."""
+    event_times = _injection_and_healing_times(windows)
+    just_after_load = load_end + 1  # `next_event` is exclusive
+    return [
+        FaultPeriod(
+            begin=fault.inject_begin,
+            end=min(_fault_end(fault), load_end),
+            next_event=min(_aftermath_end(fault, event_times), just_after_load),
+        )
+        for fault in windows
+    ]
+
+
+def _injection_and_healing_times(windows: Sequence[Window]) -> list[int]:
+    """Return in order when faults other than promotions were injected or healed, followed by NEVER."""
     faults = disruptions(windows)
     injections = [fault.inject_begin for fault in faults]
     healings = [fault.heal_begin for fault in faults]
-    event_times = sorted([*injections, *healings, int(NEVER)])
-    periods = []
-    for window in windows:
-        end = _fault_end(window)
-        next_event = event_times[bisect_left(event_times, end + 1)]
-        if window.is_command:
-            next_event = min(next_event, end + AFTERMATH_NS)
-        periods.append(FaultPeriod(window.inject_begin, min(end, load_end), min(next_event, load_end + 1)))
-    return periods
+    return sorted([*injections, *healings, int(NEVER)])
+
+
+def _aftermath_end(fault: Window, event_times: Sequence[int]) -> int:
+    """Return the first of the sorted `event_times` after a fault's end; for a command at most `AFTERMATH_NS` later."""
+    end = _fault_end(fault)
+    next_event = event_times[bisect_right(event_times, end)]
+    return min(next_event, end + AFTERMATH_NS) if fault.is_command else next_event
 
 
 def outages(scope: ScopeOperations, windows: Sequence[Window], load: Span) -> list[Outage]:
@@ -205,30 +228,44 @@ def outages(scope: ScopeOperations, windows: Sequence[Window], load: Span) -> li
     If a fault came between the last success and the first unserved operation, the outage counts from that fault. `load`
     has the beginning and the end of the load.
     """
-    faults = disruptions(windows)
-    scope = _without_risk_windows(scope, faults)
-    injections = np.array([fault.inject_begin for fault in faults], dtype=np.int64)
-    unserved = _unserved_operations(scope, faults, injections, load)
-    return _backdated_to_faults(_observed_outages(unserved, injections), scope, faults, injections)
+    faults = _FaultTimeline(disruptions(windows))
+    operations = _without_lab_delays(scope, faults.faults)
+    unserved = _unserved_operations(operations, faults, load)
+    return [_backdated(outage, operations, faults) for outage in _observed_outages(unserved, faults.injection_times)]
 
 
-def _backdated_to_faults(
-    observed: Iterator[Outage], scope: ScopeOperations, faults: Sequence[Window], injection_times: Int
-) -> list[Outage]:
-    """Return the outages, each counted from the faults that were injected between the last success before it and its
-    first failed or waiting operation. An outage without such a fault is unchanged."""
-    end_of_faults_before = list(accumulate(map(_fault_end, faults), max, initial=-1))  # by the index of a fault
-    backdated = []
-    for outage in observed:
-        last_success, _ = outage.possible_span
-        first_failure, _ = outage.certain_span
-        first, stop = np.searchsorted(injection_times, [last_success, first_failure + 1]).tolist()
-        causes = [fault for fault in faults[first:stop] if fault.id not in scope.harmless]
-        if causes:
-            are_earlier_faults_over = end_of_faults_before[first] < last_success
-            outage = _counted_from_faults(outage, scope, causes, are_only_causes=are_earlier_faults_over)
-        backdated.append(outage)
-    return backdated
+class _FaultTimeline:
+    """The faults of a run in the order of their injection, for searches by time."""
+
+    def __init__(self, faults: Sequence[Window]) -> None:
+        """Index the faults by their injection times, and keep for each count n when the first n were all over."""
+        self.faults = faults
+        self.injection_times: Int = np.array([fault.inject_begin for fault in faults], dtype=np.int64)
+        end_times = [_fault_end(fault) for fault in faults]
+        self._all_over_by_count = list(accumulate(end_times, max, initial=-1))
+
+    def injected_between(self, begin: int, end: int) -> Sequence[Window]:
+        """Return the faults that were injected from `begin` to `end`, both included."""
+        first = int(np.searchsorted(self.injection_times, begin))
+        stop = int(np.searchsorted(self.injection_times, end, side="right"))
+        return self.faults[first:stop]
+
+    def are_earlier_over(self, time: int) -> bool:
+        """Tell whether all faults that were injected before a time had ended before it."""
+        earlier_count = int(np.searchsorted(self.injection_times, time))
+        return self._all_over_by_count[earlier_count] < time
+
+
+def _backdated(outage: Outage, operations: ScopeOperations, faults: _FaultTimeline) -> Outage:
+    """Return an outage counted from the faults that came between the last success and the first failure, if any did."""
+    last_success = outage.possible_begin
+    injected = faults.injected_between(last_success, outage.certain_begin)
+    causes = [fault for fault in injected if fault.id not in operations.harmless]
+    if not causes:
+        return outage
+    if faults.are_earlier_over(last_success):  # then nothing can have begun the outage before its first cause
+        outage = replace(outage, possible_span=(causes[0].inject_begin, outage.possible_end))
+    return _certain_since(outage, operations, causes[-1].inject_end)
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -236,95 +273,110 @@ class _Unserved:
     """The operations that failed or waited, in the order of their beginning."""
 
     begin: Int
-    until: Int  # the end of its wait; `begin` if it failed without waiting
+    wait_end: Int  # the end of its wait; `begin` if it failed without waiting
     failed: Mask
-    gap: Int  # the number of the gap between two successes in which it began
-    gap_begin: Int
-    gap_end: Int
+    gap_number: Int  # the number of the gap between two successes in which it began
+    previous_success: Int
+    next_success: Int
 
 
-def _unserved_operations(scope: ScopeOperations, faults: Sequence[Window], injections: Int, load: Span) -> _Unserved:
-    """Return the operations that show an outage: they failed, or waited for `MIN_OUTAGE_NS` while nothing succeeded."""
+def _unserved_operations(operations: ScopeOperations, faults: _FaultTimeline, load: Span) -> _Unserved:
+    """Return the operations that show an outage: they failed, or waited long while nothing succeeded."""
     load_begin, load_end = load
-    previous_success, next_success = _surrounding_successes(scope, load_begin)
-    wait_end = np.minimum(np.minimum(scope.end, next_success), load_end)
-    waited = (wait_end - scope.begin >= MIN_OUTAGE_NS) & (not scope.may_wait)
-
-    # A fault or the end of the load may fail an operation that began while the service was there.
-    is_interrupted = (scope.end > load_end) | _any_within(injections, scope.begin, scope.end)
-    failed = scope.failed & ~is_interrupted
-
-    rows = np.flatnonzero((failed | waited) & ~_is_lone_final_failure(scope, faults))
-    rows = rows[np.argsort(scope.begin[rows], kind="stable")]
+    next_success = _next_successes(operations)
+    long_wait_ns = _long_waits_ns(operations, until=np.minimum(next_success, load_end))
+    failed = operations.failed & ~_is_interrupted(operations, faults.injection_times, load_end)
+    is_unserved = (failed | (long_wait_ns > 0)) & ~_is_lone_final_failure(operations, faults.faults)
+    rows = _rows_by_time(is_unserved, operations.begin)
     return _Unserved(
-        begin=scope.begin[rows],
-        until=np.where(waited, wait_end, scope.begin)[rows],
+        begin=operations.begin[rows],
+        wait_end=operations.begin[rows] + long_wait_ns[rows],
         failed=failed[rows],
-        gap=scope.gap_number[rows],
-        gap_begin=previous_success[rows],
-        gap_end=next_success[rows],
+        gap_number=operations.gap_number[rows],
+        previous_success=_previous_successes(operations, load_begin)[rows],
+        next_success=next_success[rows],
     )
 
 
-def _surrounding_successes(scope: ScopeOperations, load_begin: int) -> tuple[Int, Int]:
-    """Return for each operation the time of the last success before it began, and that of the next success. Without
-    one, these are the beginning of the load and NEVER."""
-    first_instant = min(load_begin, int(scope.begin.min(initial=NEVER)))
-    success_times = np.concatenate([[first_instant], scope.done, [NEVER]])
-    earlier_success_count = scope.gap_number
-    return success_times[earlier_success_count], success_times[earlier_success_count + 1]
+def _rows_by_time(marked: Mask, times: Int) -> Int:
+    """Return the numbers of the marked rows, sorted by their times."""
+    rows = np.flatnonzero(marked)
+    return rows[np.argsort(times[rows], kind="stable")]
 
 
-def _observed_outages(unserved: _Unserved, injections: Int) -> Iterator[Outage]:
-    """Group unserved operations into outages. Each certainly lasts from its first operation to its last, and possibly
-    from the success before them to the one after."""
+def _long_waits_ns(operations: ScopeOperations, until: Int) -> Int:
+    """Return how long each operation waited for its answer before `until`; 0 if that is too short for an outage."""
+    if operations.may_wait:  # reads wait for messages even while the service is up
+        return np.zeros(len(operations), dtype=np.int64)
+    wait_ns = np.minimum(operations.end, until) - operations.begin
+    return np.where(wait_ns >= MIN_OUTAGE_NS, wait_ns, 0)
+
+
+def _is_interrupted(operations: ScopeOperations, injection_times: Int, load_end: int) -> Mask:
+    """Mark the operations that were in flight when a fault was injected or the load ended. Their failure does not show
+    that the service was down when they began."""
+    return (operations.end > load_end) | _any_within(injection_times, after=operations.begin, until=operations.end)
+
+
+def _previous_successes(operations: ScopeOperations, load_begin: int) -> Int:
+    """Return for each operation the time of the last success before it began. Without one, that is the beginning of
+    the load, or of the first operation if that is earlier."""
+    success_times = operations.done
+    start = min(load_begin, int(operations.begin.min(initial=NEVER)))
+    begin_by_gap: Int = np.append(start, success_times)
+    return begin_by_gap[operations.gap_number]
+
+
+def _next_successes(operations: ScopeOperations) -> Int:
+    """Return for each operation the time of the first success after it began, or NEVER."""
+    success_times = operations.done
+    end_by_gap: Int = np.append(success_times, NEVER)
+    return end_by_gap[operations.gap_number]
+
+
+def _observed_outages(unserved: _Unserved, injection_times: Int) -> list[Outage]:
+    """Group the failed or waiting operations into outages."""
     if not len(unserved.begin):
-        return
-    start_rows = _outage_start_rows(unserved.begin, unserved.gap, unserved.failed, unserved.gap_end, injections)
-    evident_at = np.where(unserved.failed, unserved.begin, unserved.begin + MIN_OUTAGE_NS)
-    # Each `reduceat` gives one value for each outage, from the rows of its operations.
-    certain_ends = np.maximum.reduceat(unserved.until, start_rows).tolist()
-    possible_ends = np.maximum.reduceat(unserved.gap_end, start_rows).tolist()
-    noticed = np.minimum.reduceat(evident_at, start_rows).tolist()
-    for number, start_row in enumerate(start_rows.tolist()):
-        certain = (int(unserved.begin[start_row]), certain_ends[number])
-        possible = (int(unserved.gap_begin[start_row]), possible_ends[number])
-        yield Outage(certain, possible, noticed[number])
+        return []
+    boundaries = [*_outage_start_rows(unserved, injection_times).tolist(), len(unserved.begin)]
+    return [_outage_shown_by(unserved, slice(start, stop)) for start, stop in pairwise(boundaries)]
 
 
-def _counted_from_faults(
-    outage: Outage, scope: ScopeOperations, causes: Sequence[Window], *, are_only_causes: bool
-) -> Outage:
-    """Move the beginning of an outage to its `causes`: the faults between the last success and the first unserved
-    operation. With `are_only_causes` no earlier fault was active, so the outage cannot have begun before them."""
-    certain_begin, certain_end = outage.certain_span
-    possible_begin, possible_end = outage.possible_span
-    if not scope.is_complete:  # the operations only sample the service, which was down before one of them showed it
-        first_load_after_faults = scope.idle.next_load(causes[-1].inject_end)
-        certain_begin = min(certain_begin, first_load_after_faults)
-    if are_only_causes:
-        possible_begin = causes[0].inject_begin
-    return Outage((certain_begin, certain_end), (possible_begin, possible_end), outage.noticed)
+def _outage_shown_by(unserved: _Unserved, rows: slice) -> Outage:
+    """Return the outage that some consecutive failed or waiting operations show. A failure shows it at once, and a
+    wait after `MIN_OUTAGE_NS`."""
+    begins = unserved.begin[rows]
+    noticed_at = np.where(unserved.failed[rows], begins, begins + MIN_OUTAGE_NS)
+    return Outage(
+        certain_span=(int(begins[0]), int(unserved.wait_end[rows].max())),
+        possible_span=(int(unserved.previous_success[rows.start]), int(unserved.next_success[rows].max())),
+        noticed=int(noticed_at.min()),
+    )
 
 
-def _without_risk_windows(scope: ScopeOperations, faults: Sequence[Window]) -> ScopeOperations:
-    """Return the operations without the delays that the lab caused by blocking replication or fsync before a fault.
+def _certain_since(outage: Outage, operations: ScopeOperations, injected_at: int) -> Outage:
+    """Return an outage that certainly began with the first load after a fault, although operations showed it later."""
+    if operations.is_complete:  # they are no mere samples: nobody needed the service before the first one
+        return outage
+    begin = min(outage.certain_begin, operations.idle.next_load(injected_at))
+    return replace(outage, certain_span=(begin, outage.certain_end))
 
-    A delayed operation begins at the end of the blocking, and is dropped if it failed before. One that had already
-    waited long enough to show an outage stays as it is.
-    """
-    spans = _blocked_spans(faults)
-    if not spans:
-        return scope
-    begin = scope.begin.copy()
-    is_kept = np.ones(len(scope), dtype=bool)
-    for blocked_from, blocked_until in spans:
-        is_delayed = (begin > blocked_from - MIN_OUTAGE_NS) & (begin < blocked_until) & (scope.end > blocked_from)
-        begin[is_delayed] = np.minimum(scope.end[is_delayed], blocked_until)
-        failed_while_blocked = is_delayed & ~scope.good & (scope.end <= blocked_until)
-        is_kept &= ~failed_while_blocked
-    due = None if scope.due is None else scope.due[is_kept]
-    return replace(scope, begin=begin[is_kept], end=scope.end[is_kept], answer=scope.answer[is_kept], due=due)
+
+def _without_lab_delays(operations: ScopeOperations, faults: Sequence[Window]) -> ScopeOperations:
+    """Return the operations without the delays that the lab caused by blocking replication or fsync before a fault."""
+    for blocked_from, blocked_until in _blocked_spans(faults):
+        operations = _postponed(operations, blocked_from, blocked_until)
+    return operations
+
+
+def _postponed(operations: ScopeOperations, blocked_from: int, blocked_until: int) -> ScopeOperations:
+    """Let the operations that a blocking delayed begin at its end, and drop those that failed during it."""
+    overlaps_blocking = (operations.begin < blocked_until) & (operations.end > blocked_from)
+    showed_outage_before = operations.begin + MIN_OUTAGE_NS <= blocked_from
+    is_delayed = overlaps_blocking & ~showed_outage_before
+    new_begin = np.where(is_delayed, np.minimum(operations.end, blocked_until), operations.begin)
+    failed_while_blocked = is_delayed & ~operations.good & (operations.end <= blocked_until)
+    return replace(operations, begin=new_begin).selected(~failed_while_blocked)
 
 
 def _blocked_spans(faults: Sequence[Window]) -> list[Span]:
@@ -343,14 +395,14 @@ def _is_lone_final_failure(scope: ScopeOperations, faults: Sequence[Window]) -> 
 
     Its failure is no outage, since no other operation shows whether the service was down.
     """
-    nothing = np.zeros(len(scope), dtype=bool)
-    if scope.is_complete or not len(scope.done):
-        return nothing
-    last_success = scope.done[-1]
-    if any(_fault_end(fault) >= last_success for fault in faults):
-        return nothing
-    is_after_last_success: Mask = scope.gap_number == len(scope.done)
-    return is_after_last_success if _is_one_operation(scope, is_after_last_success) else nothing
+    success_times = scope.done
+    only_samples_service = not scope.is_complete
+    has_recovered = len(success_times) > 0 and all(_fault_end(fault) < success_times[-1] for fault in faults)
+    if only_samples_service and has_recovered:
+        is_after_last_success: Mask = scope.begin >= success_times[-1]
+        if _is_one_operation(scope, is_after_last_success):
+            return is_after_last_success
+    return np.zeros(len(scope), dtype=bool)
 
 
 def _is_one_operation(scope: ScopeOperations, marked: Mask) -> bool:
@@ -370,21 +422,26 @@ def _any_within(instants: Int, after: Int, until: Int) -> Mask:
     return within
 
 
-def _outage_start_rows(begin: Int, gap: Int, failed: Mask, gap_end: Int, injections: Int) -> Int:
-    """Return the index of the first operation of each outage, given the failed or waiting operations in time order.
+def _outage_start_rows(unserved: _Unserved, injection_times: Int) -> Int:
+    """Return the rows of the operations that begin an outage: the first after a success, unless it is a relapse."""
+    follows_success = np.diff(unserved.gap_number, prepend=-1) > 0
+    return np.flatnonzero(follows_success & ~_continues_outage(unserved, injection_times))
 
-    Each `gap` between two successes is a new outage, unless failures resume within `STABLE_SERVICE_NS` and without a
-    new fault.
-    """
-    failed_rows = np.flatnonzero(failed)
-    failure = failed_rows[:-1]
-    next_failure = failed_rows[1:]
-    recovered_at = gap_end[failure]
-    has_new_fault = _any_within(injections, recovered_at - 1, begin[next_failure])
-    is_relapse = (begin[next_failure] - recovered_at < STABLE_SERVICE_NS) & ~has_new_fault
-    continues_outage = _mask_of_ranges(failure[is_relapse] + 1, next_failure[is_relapse] + 1, len(begin))
-    begins_gap = np.diff(gap, prepend=-1) > 0
-    return np.flatnonzero(begins_gap & ~continues_outage)
+
+def _continues_outage(unserved: _Unserved, injection_times: Int) -> Mask:
+    """Mark the operations after a failure up to and including the next failure, if that one is a relapse."""
+    failed_rows = np.flatnonzero(unserved.failed)
+    earlier, later = failed_rows[:-1], failed_rows[1:]
+    is_relapse = _is_relapse(
+        injection_times, recovered_at=unserved.next_success[earlier], failed_at=unserved.begin[later]
+    )
+    return _mask_of_ranges(starts=earlier[is_relapse] + 1, stops=later[is_relapse] + 1, length=len(unserved.begin))
+
+
+def _is_relapse(injection_times: Int, recovered_at: Int, failed_at: Int) -> Mask:
+    """Mark the failures that came within `STABLE_SERVICE_NS` of a recovery, with no new fault at or after it."""
+    has_new_fault = _any_within(injection_times, after=recovered_at - 1, until=failed_at)
+    return (failed_at - recovered_at < STABLE_SERVICE_NS) & ~has_new_fault
 
 
 def _mask_of_ranges(starts: Int, stops: Int, length: int) -> Mask:
@@ -399,7 +456,12 @@ def _mask_of_ranges(starts: Int, stops: Int, length: int) -> Mask:
 def outages_of(period: FaultPeriod, found: Sequence[Outage]) -> list[Outage]:
     """Return the outages that belong to a fault: those that overlap its `period`, and those that are noticed before the
     next injection or healing. `found` has all outages in time order."""
-    first = bisect_left(found, period.begin, key=lambda outage: outage.certain_end)
-    stop = bisect_left(found, period.next_event, key=lambda outage: outage.certain_begin)
-    candidates = found[first:stop]
+    candidates = _overlapping(found, begin=period.begin, end=period.next_event)
     return [outage for outage in candidates if outage.certain_begin <= period.end or outage.noticed < period.next_event]
+
+
+def _overlapping(sorted_outages: Sequence[Outage], begin: int, end: int) -> Sequence[Outage]:
+    """Return the outages that certainly overlap the time from `begin` to just before `end`."""
+    already_over_count = bisect_left(sorted_outages, begin, key=lambda outage: outage.certain_end)
+    begun_count = bisect_left(sorted_outages, end, key=lambda outage: outage.certain_begin)
+    return sorted_outages[already_over_count:begun_count]

@@ -73,8 +73,9 @@ def _delay_ns(first: Sample, second: Sample) -> int:
 def _samples(facts: Facts, group: str | None = None) -> dict[tuple[str, str | None], list[Sample]]:
     """Return the polled CPU wait and run times by (node, incarnation), of one group or of all."""
     samples: dict[tuple[str, str | None], list[Sample]] = {}
-    for status in (*facts.observed.statuses, *facts.observed.appointed):
-        if group in (None, status.group) and status.starved is not None:
-            sample = Sample(status.time, status.starved, status.used)
+    for status in facts.observed.all_statuses:
+        is_wanted = group is None or status.group == group
+        if is_wanted and status.starved is not None:
+            sample = Sample(time=status.time, waited=status.starved, used=status.used)
             samples.setdefault((status.node, status.incarnation), []).append(sample)
     return samples

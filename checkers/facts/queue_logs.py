@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
 import numpy as np
 import numpy.typing as npt
@@ -137,42 +138,49 @@ def _differs_from_previous(*columns: Int) -> Mask:
 def _distinct(queue: Int, offset: Int, value: Int) -> tuple[Int, Int]:
     """Deduplicate the rows (queue, offset, value), like `np.unique`. Return the index of each distinct row in sorted
     order, and for each given row its position among the distinct ones."""
-    if not len(queue):
-        return np.zeros(0, np.int64), np.zeros(0, np.int64)
-    queue_count = int(queue.max()) + 1
-    offset_count = int(offset.max()) + 1
-    value_count = int(value.max()) + 2  # values begin at -1
-    if queue_count * offset_count * value_count < 2**63:  # one packed key sorts faster than three columns
-        key = (queue * offset_count + offset) * value_count + (value + 1)
-        order = np.argsort(key, kind="stable")
-        is_new = _differs_from_previous(key[order])
-    else:
+    order, is_new = _sort_rows(queue, offset, value)
+    distinct_number_by_row = np.empty(len(queue), dtype=np.int64)
+    distinct_number_by_row[order] = np.cumsum(is_new) - 1
+    return order[is_new], distinct_number_by_row
+
+
+def _sort_rows(queue: Int, offset: Int, value: Int) -> tuple[Int, Mask]:
+    """Return the order that sorts the rows, and a mask of the sorted rows that differ from the one before."""
+    key = _packed_keys(queue, offset, value)
+    if key is None:
         order = np.lexsort((value, offset, queue))
-        is_new = _differs_from_previous(queue[order], offset[order], value[order])
-    inverse = np.empty(len(queue), dtype=np.int64)
-    inverse[order] = np.cumsum(is_new) - 1
-    return order[is_new], inverse
+        return order, _differs_from_previous(queue[order], offset[order], value[order])
+    order = np.argsort(key, kind="stable")  # faster than sorting by three columns
+    return order, _differs_from_previous(key[order])
 
 
-def _rewound(history: History, faults: tuple[Window, ...], is_acknowledged: Mask) -> Mask:
-    """Mark the queues whose log may rightly have been truncated, because another master took over or a store lost data.
+def _packed_keys(queue: Int, offset: Int, value: Int) -> Int | None:
+    """Return one integer for each row that sorts like (queue, offset, value); None if 64 bits are too few."""
+    queue_count = int(queue.max(initial=0)) + 1
+    offset_count = int(offset.max(initial=0)) + 1
+    value_count = int(value.max(initial=-1)) + 2  # values begin at -1
+    if queue_count * offset_count * value_count >= 2**63:
+        return None
+    return (queue * offset_count + offset) * value_count + (value + 1)
 
-    The evidence for that depends on the system. `is_acknowledged` is a mask of the sends.
-    """
+
+def _truncatable_queues(history: History, faults: tuple[Window, ...]) -> Mask:
+    """Mark the queues whose log may rightly have been truncated, because a new master took over or a disk lost data."""
+    queue_groups = [split_queue(queue).group for queue in history.queues]
+    truncatable = _truncatable_groups(history, faults, queue_groups)
+    return np.array([group in truncatable for group in queue_groups], dtype=bool)
+
+
+def _truncatable_groups(history: History, faults: tuple[Window, ...], queue_groups: Sequence[str]) -> set[str]:
+    """Return the broker groups whose log may rightly have been truncated, by the best evidence that the system has."""
     meta = history.meta
-    queue_groups = [split_queue(name).group for name in history.queues]
-    if meta.abilities.reads_committed:
-        # What is read or acknowledged is committed there; only the loss of too many disks can take it back.
-        rewound_groups = {name for name in meta.groups if _quorum_lost(history, faults, name)}
-    elif meta.abilities.acknowledgements_name_node:
-        rewound_groups = {name for name in meta.groups if _has_fault_replaced_log(history, faults, name)}
-        rewound_groups |= _groups_with_several_masters(history, queue_groups, is_acknowledged)
-    elif faults:
-        # Readers may see what only the leader has, and nothing tells which node that was.
-        rewound_groups = set(queue_groups)
-    else:
-        rewound_groups = {name for name in set(queue_groups) if len(_reported_leaders(history, name)) > 1}
-    return np.array([name in rewound_groups for name in queue_groups], dtype=bool)
+    if meta.abilities.reads_committed:  # only the loss of too many disks takes a committed record back
+        return {group for group in meta.groups if _quorum_lost(history, faults, group)}
+    if meta.abilities.acknowledgements_name_node:  # so the masters are known
+        replaced = {group for group in meta.groups if _has_fault_replaced_log(history, faults, group)}
+        return replaced | _groups_with_several_masters(history, queue_groups, is_acknowledged=promises(history))
+    # Any fault may have changed the leader. Without faults, the nodes' own reports decide.
+    return {group for group in set(queue_groups) if faults or len(_reported_leaders(history, group)) > 1}
 
 
 def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:
@@ -205,19 +213,23 @@ def _reported_leaders(history: History, group: str) -> set[str]:
     return {str(one.get("node")) for one in statuses if (one.get("group"), one.get("role")) == (group, "leader")}
 
 
-def _masters(history: History, name: str) -> set[str]:
+def _masters(history: History, group: str) -> set[str]:
     """Return the nodes that have acknowledged sends to a group; an empty set if one of them is not known."""
-    sends = history.sends
-    is_queue_of_group = [split_queue(queue).group == name for queue in history.queues]
-    is_to_group = np.array([*is_queue_of_group, False])[sends.queue]  # the last element is for the queue -1
-    node_numbers = np.unique(sends.node[(sends.type == OK) & is_to_group])
     masters = set()
-    for number in node_numbers.tolist():
-        node = history.meta.node_at(history.nodes[number]) if number >= 0 else None
+    for address in _acknowledging_addresses(history, group):
+        node = None if address is None else history.meta.node_at(address)
         if node is None:
             return set()
         masters.add(node)
     return masters
+
+
+def _acknowledging_addresses(history: History, group: str) -> list[str | None]:
+    """Return the addresses from which sends to a group were acknowledged, with None for an unrecorded one."""
+    sends = history.sends
+    queues = [number for number, queue in enumerate(history.queues) if split_queue(queue).group == group]
+    address_numbers = np.unique(sends.node[(sends.type == OK) & np.isin(sends.queue, queues)])
+    return [history.nodes[number] if number >= 0 else None for number in address_numbers.tolist()]
 
 
 def _destroys_records(window: Window, group: GroupMeta) -> bool:
@@ -239,18 +251,14 @@ def _quorum_lost(history: History, faults: tuple[Window, ...], name: str) -> boo
     return bool(damaged) and not every_quorum_has_intact_copy
 
 
-def _sent_after_losses(history: History, windows: tuple[Window, ...], queue: Int, sender: Int) -> Mask:
-    """Mark the messages that were sent after the last loss of a disk in their group, which cannot excuse their loss.
-
-    `queue` and `sender` have each message's queue and send (-1: none). Nothing is marked in a system that serves
-    uncommitted messages, since it may rightly drop those at any time.
-    """
-    if not history.meta.abilities.reads_committed:
+def _sent_after_disk_losses(history: History, faults: tuple[Window, ...], queue: Int, send_row: Int) -> Mask:
+    """Mark the messages that were sent after their group last lost a disk. `queue` and `send_row` have an element for
+    each message; the row is -1 if nobody sent it."""
+    if not len(history.sends):
         return np.zeros(len(queue), dtype=bool)
-    last_loss_by_queue = _last_disk_losses(history, windows)
-    send_times = history.events.time[history.sends.invoked]
-    sent_at = send_times[sender] if len(history.sends) else np.zeros(len(queue), np.int64)
-    is_sent_later: Mask = (sender >= 0) & (sent_at > last_loss_by_queue[queue])
+    sent_at = history.events.time[history.sends.invoked[send_row]]
+    disk_lost_at = _last_disk_losses(history, faults)[queue]
+    is_sent_later: Mask = (send_row >= 0) & (sent_at > disk_lost_at)
     return is_sent_later
 
 
@@ -272,13 +280,12 @@ def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
 
     The rows are sorted by queue and offset. Only those in the mask `settled` count, and the others get -1.
     """
-    settled_queues = queue[settled]
-    overall_rank = np.cumsum(_differs_from_previous(settled_queues, offset[settled])) - 1
-    begins_queue = _differs_from_previous(settled_queues)
-    first_ranks = overall_rank[begins_queue]
-    queue_position = np.cumsum(begins_queue) - 1
+    begins_offset = _differs_from_previous(queue[settled], offset[settled])
+    begins_queue = _differs_from_previous(queue[settled])
+    offsets_so_far = np.cumsum(begins_offset)
+    offsets_at_queue_begin = np.maximum.accumulate(np.where(begins_queue, offsets_so_far, 0))
     rank = np.full(len(queue), -1, dtype=np.int64)
-    rank[settled] = overall_rank - first_ranks[queue_position]
+    rank[settled] = offsets_so_far - offsets_at_queue_begin
     return rank
 
 
@@ -308,23 +315,36 @@ class _Rows:
         return len(self.queue)
 
 
-def _reported_rows(history: History, entry_queue: Int, alias: Mask) -> _Rows:
+def _reported_rows(history: History, entry_queue: Int, is_copy_queue: Mask) -> _Rows:
     """Return each distinct (queue, offset, value) that a read or an acknowledgement has reported. Reads of the queues
-    that hold second copies, such as retry queues (`alias`), are left out."""
+    that hold second copies, such as retry queues, are left out."""
     sends = history.sends
-    entries = history.entries
-    read = np.flatnonzero((entries.offset >= 0) & ~alias[entry_queue])
-    acknowledged = np.flatnonzero((sends.offset >= 0) & (sends.queue >= 0) & (sends.type == OK))
-    queue = np.concatenate([entry_queue[read], sends.queue[acknowledged].astype(np.int64)])
-    offset = np.concatenate([entries.offset[read], sends.offset[acknowledged]])
-    value = np.concatenate([entries.value[read], sends.value[acknowledged]]).astype(np.int64)
-    distinct, row_numbers = _distinct(queue, offset, value)
+    has_read_offset = (history.entries.offset >= 0) & ~is_copy_queue[entry_queue]
+    has_acknowledged_offset = (sends.offset >= 0) & (sends.queue >= 0) & (sends.type == OK)
+    return _merged_rows(history, entry_queue, entry_mask=has_read_offset, send_mask=has_acknowledged_offset)
 
-    entry_row = np.full(len(entries), -1, dtype=np.int64)
-    entry_row[read] = row_numbers[: len(read)]
-    send_row = np.full(len(sends), -1, dtype=np.int64)
-    send_row[acknowledged] = row_numbers[len(read) :]
-    return _Rows(queue[distinct], offset[distinct], value[distinct], entry_row, send_row)
+
+def _merged_rows(history: History, entry_queue: Int, entry_mask: Mask, send_mask: Mask) -> _Rows:
+    """Merge the marked entries of reads and the marked sends into distinct rows, and note which row each became."""
+    queue = np.concatenate([entry_queue[entry_mask], history.sends.queue[send_mask]], dtype=np.int64)
+    offset = np.concatenate([history.entries.offset[entry_mask], history.sends.offset[send_mask]])
+    value = np.concatenate([history.entries.value[entry_mask], history.sends.value[send_mask]], dtype=np.int64)
+    kept, row_numbers = _distinct(queue, offset, value)
+    entry_count = int(np.count_nonzero(entry_mask))
+    return _Rows(
+        queue[kept],
+        offset[kept],
+        value[kept],
+        of_entry=_spread(row_numbers[:entry_count], entry_mask),
+        of_send=_spread(row_numbers[entry_count:], send_mask),
+    )
+
+
+def _spread(numbers: Int, mask: Mask) -> Int:
+    """Return an array as long as `mask`, with the `numbers` where it is set and -1 elsewhere."""
+    spread = np.full(len(mask), -1, dtype=np.int64)
+    spread[mask] = numbers
+    return spread
 
 
 def _first_senders(history: History) -> npt.NDArray[np.int32]:
@@ -335,49 +355,129 @@ def _first_senders(history: History) -> npt.NDArray[np.int32]:
     return sender
 
 
-def _drained_values(history: History, is_final_entry: Mask, entry_queue: Int, alias: Mask) -> Mask:
-    """Return a mask of the messages that the final read found. In a queue for second copies, such as a retry queue
-    (`alias`), a message counts only if it was sent to that queue."""
+def _target_queue_by_value(history: History) -> Int:
+    """Return for each value the queue of its first send, or -1. A last element serves the unreadable value -1."""
     sends = history.sends
-    entries = history.entries
     send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
-    queue_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last element is for the value -1
+    queue_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)
     queue_by_value[sends.value[::-1]] = send_queue[::-1]  # reversed, so that the first send is assigned last
-    is_copy = alias[entry_queue] & (entry_queue != queue_by_value[entries.value])
-    return _mask_at(entries.value[is_final_entry & ~is_copy], len(history.values))
+    return queue_by_value
 
 
-def _promised_rows(history: History, rows: _Rows, in_drain: Mask, promised: Mask, drained: Mask) -> Mask:
-    """Mark the `rows` (queue, offset, value) whose message must stay at that offset because it was acknowledged.
+class _Reports:
+    """What reads and acknowledgements have reported: the distinct `rows` (queue, offset, value), and their masks."""
 
-    `promised` marks the acknowledged values. `drained` marks the values, and `in_drain` the rows, of the final read.
-    """
-    is_acknowledged = (rows.value >= 0) & promised[rows.value]
-    must_stay: Mask = is_acknowledged & ~_left_by_other_attempts(history, rows)
-    if history.meta.brokers_enqueue_later:
-        # If the answer names no offset, a new leader may release the message at another one.
-        sends = history.sends
-        was_given_offset = _mask_at(sends.value[sends.offset >= 0], len(history.values))
-        has_moved = drained[rows.value] & ~in_drain
-        must_stay &= was_given_offset[rows.value] | ~has_moved
-    return must_stay
+    def __init__(self, history: History, drain: Drain) -> None:
+        """Collect the rows of a history. An entry is one message that one read returned."""
+        self.history = history
+        self.is_copy_queue = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
+        self._queue_by_entry = history.reads.queue[history.entries.read].astype(np.int64)
+        self._is_final_by_entry = drain.is_final_by_read[history.entries.read]
+        self.rows = _reported_rows(history, self._queue_by_entry, self.is_copy_queue)
+        self.send_by_value = _first_senders(history)
+
+    @cached_property
+    def is_acknowledged_by_value(self) -> Mask:
+        """Marks the messages whose send was answered with a promise to keep them."""
+        return _mask_at(self.history.sends.value[promises(self.history)], len(self.history.values))
+
+    @cached_property
+    def in_final_read_by_row(self) -> Mask:
+        """Marks the rows that the final read returned."""
+        return _mask_at(self.rows.of_entry[self._is_final_by_entry], len(self.rows))
+
+    @cached_property
+    def in_final_read_by_value(self) -> Mask:
+        """Marks the messages that the final read found. A copy, such as one in a retry queue, does not count."""
+        read_values = self.history.entries.value
+        was_sent_elsewhere = self._queue_by_entry != _target_queue_by_value(self.history)[read_values]
+        is_copy = self.is_copy_queue[self._queue_by_entry] & was_sent_elsewhere
+        return _mask_at(read_values[self._is_final_by_entry & ~is_copy], len(self.history.values))
+
+    def acknowledged_rows(self) -> Mask:
+        """Mark the rows (queue, offset, value) whose message must stay at that offset because it was acknowledged."""
+        is_acknowledged = (self.rows.value >= 0) & self.is_acknowledged_by_value[self.rows.value]
+        must_stay: Mask = is_acknowledged & ~_left_by_other_attempts(self.history, self.rows)
+        if self.history.meta.brokers_enqueue_later:  # as with delayed messages, which a new leader may enqueue anew
+            must_stay &= ~self._rightly_moved_rows()
+        return must_stay
+
+    def _rightly_moved_rows(self) -> Mask:
+        """Mark the rows whose message the final read found at another offset, if its acknowledgement named none."""
+        sends = self.history.sends
+        has_offset_by_value = _mask_at(sends.value[sends.offset >= 0], len(self.history.values))
+        has_moved = self.in_final_read_by_value[self.rows.value] & ~self.in_final_read_by_row
+        is_rightly_moved: Mask = has_moved & ~has_offset_by_value[self.rows.value]
+        return is_rightly_moved
+
+    def truncatable_rows(self, faults: tuple[Window, ...], is_truncatable_queue: Mask) -> Mask:
+        """Mark the rows that a truncation of their queue may rightly have removed."""
+        is_truncatable: Mask = is_truncatable_queue[self.rows.queue]
+        if self.history.meta.abilities.reads_committed:  # then only a later loss of disks takes a message back
+            send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)
+            is_truncatable &= ~_sent_after_disk_losses(self.history, faults, self.rows.queue, send_row)
+        return is_truncatable
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Guarantees:
+    """Which rows must keep their offsets, and which rows and queues may rightly have been truncated."""
+
+    is_acknowledged_by_row: Mask
+    is_truncatable_by_row: Mask
+    is_truncatable_by_queue: Mask
+
+    def revoke(self, recreation: Recreation, rows: _Rows) -> None:
+        """Drop the guarantees for the messages that a queue had before it was deleted and created again."""
+        predates_deletion = np.isin(rows.value, recreation.former_values)
+        self.is_acknowledged_by_row[predates_deletion] = False
+        self.is_truncatable_by_row[predates_deletion] = True
+        self.is_truncatable_by_queue[recreation.queue] = True
+
+
+def _guarantees(reports: _Reports, faults: tuple[Window, ...], recreations: Sequence[Recreation]) -> _Guarantees:
+    """Return which reported rows must keep their offsets, given the faults and the deletions of whole queues."""
+    is_truncatable_queue = _truncatable_queues(reports.history, faults)
+    guarantees = _Guarantees(
+        is_acknowledged_by_row=reports.acknowledged_rows(),
+        is_truncatable_by_row=reports.truncatable_rows(faults, is_truncatable_queue),
+        is_truncatable_by_queue=is_truncatable_queue,
+    )
+    for recreation in recreations:
+        guarantees.revoke(recreation, reports.rows)
+    return guarantees
+
+
+def _settled_rows(reports: _Reports, guarantees: _Guarantees) -> Mask:
+    """Mark the rows that prove an order: they were acknowledged, are in the final read, or cannot rightly vanish."""
+    # A reader that leaves out the message of an aborted transaction skips nothing, even if another reader has got it.
+    may_be_aborted = bool(reports.history.lab("transaction"))
+    may_vanish = guarantees.is_truncatable_by_row | may_be_aborted
+    return guarantees.is_acknowledged_by_row | reports.in_final_read_by_row | ~may_vanish
 
 
 def _left_by_other_attempts(history: History, rows: _Rows) -> Mask:
-    """Mark the `rows` (queue, offset, value) that hold a retried message at another offset than its acknowledgement
-    names. If the client library resends by itself, every message counts as retried."""
-    sends = history.sends
-    retried_values = sends.value[(sends.offset >= 0) & (sends.attempts > 1)]
-    is_retried_value = _mask_at(retried_values, len(history.values)) | history.meta.claims.resends
-    if not is_retried_value.any():
+    """Mark the `rows` (queue, offset, value) that hold a retried message at another offset than was acknowledged."""
+    is_retried_by_value = _retried_values(history)
+    if not is_retried_by_value.any():
         return np.zeros(len(rows), dtype=bool)
-    is_named_by_answer = _mask_at(rows.of_send, len(rows))
-    is_extra_copy: Mask = is_retried_value[rows.value] & ~is_named_by_answer
+    is_acknowledged_offset = _mask_at(numbers=rows.of_send, count=len(rows))
+    is_extra_copy: Mask = is_retried_by_value[rows.value] & ~is_acknowledged_offset
     return is_extra_copy
 
 
+def _retried_values(history: History) -> Mask:
+    """Mark the messages that got their offset after several attempts; all if the client library resends unnoticed."""
+    if history.meta.claims.resends:
+        return np.ones(len(history.values), dtype=bool)
+    sends = history.sends
+    has_offset = sends.offset >= 0
+    return _mask_at(sends.value[has_offset & (sends.attempts > 1)], len(history.values))
+
+
 def _clashing_rows(rows: _Rows) -> Int:
-    """Return the rows that have another value than an earlier row at the same offset. Unknown values do not count."""
+    """Return the rows that repeat the queue and offset of the row before. Rows are sorted and distinct, so each of
+    these has a second value at that offset. Unreadable values (-1) do not count."""
     known = np.flatnonzero(rows.value >= 0)
     is_first_at_offset = _differs_from_previous(rows.queue[known], rows.offset[known])
     return known[~is_first_at_offset]
@@ -388,72 +488,55 @@ def queue_logs(
 ) -> QueueLogs:
     """Reconstruct the queues' logs from all reads and acknowledgements, as one table of (queue, offset, value).
 
-    A row is `settled`, and so proves an order, if it was acknowledged, is in the final read (`drain`), or cannot
-    rightly have been truncated or aborted. The `recreations` of deleted queues follow from the faults (`windows`),
-    unless they are given.
+    The `recreations` of deleted queues follow from the faults (`windows`), unless they are given.
     """
-    sends = history.sends
-    entries = history.entries
-    value_count = len(history.values)
-    is_copy_queue = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
-    entry_queue = history.reads.queue[entries.read].astype(np.int64)
-    rows = _reported_rows(history, entry_queue, is_copy_queue)
-
-    is_final_entry = drain.is_final_by_read[entries.read]
-    is_drained_value = _drained_values(history, is_final_entry, entry_queue, is_copy_queue)
-    is_drained_row = _mask_at(rows.of_entry[is_final_entry], len(rows))
-
-    is_acknowledged_send = promises(history)
-    is_acknowledged_value = _mask_at(sends.value[is_acknowledged_send], value_count)
-    is_acknowledged_row = _promised_rows(history, rows, is_drained_row, is_acknowledged_value, is_drained_value)
-
-    send_by_value = _first_senders(history)
-    send_by_row = np.where(rows.value >= 0, send_by_value[rows.value], -1)
-    is_rewound_queue = _rewound(history, windows, is_acknowledged_send)
-    may_be_truncated = is_rewound_queue[rows.queue] & ~_sent_after_losses(history, windows, rows.queue, send_by_row)
-
+    reports = _Reports(history, drain)
     if recreations is None:
-        recreations = find_recreations(history, windows, is_drained_value)
-    for recreation in recreations:
-        predates_deletion = np.isin(rows.value, recreation.former_values)
-        is_acknowledged_row &= ~predates_deletion
-        may_be_truncated |= predates_deletion
-        is_rewound_queue[recreation.queue] = True
+        recreations = find_recreations(history, windows, reports.in_final_read_by_value)
+    return _as_queue_logs(reports, _guarantees(reports, windows, recreations), recreations)
 
-    # A reader that leaves out the message of an aborted transaction skips nothing, even if another reader has got it.
-    may_be_aborted = bool(history.lab("transaction"))
-    settled = ~(may_be_truncated | may_be_aborted) | is_drained_row | is_acknowledged_row
+
+def _as_queue_logs(reports: _Reports, guarantees: _Guarantees, recreations: Sequence[Recreation]) -> QueueLogs:
+    """Put the reported rows and their guarantees into the columns of `QueueLogs`."""
+    rows = reports.rows
+    sends = reports.history.sends
+    value_count = len(reports.history.values)
+    settled = _settled_rows(reports, guarantees)
     return QueueLogs(
+        # By row:
         queue=rows.queue.astype(np.int32),
         offset=rows.offset,
         value=rows.value.astype(np.int32),
         rank=_dense_ranks(rows.queue, rows.offset, settled),
         settled=settled,
         observed=_mask_at(rows.of_entry, len(rows)),
-        holds_promise=is_acknowledged_row,
-        in_drain=is_drained_row,
-        entry_row=rows.of_entry,
-        send_row=rows.of_send,
-        promised=is_acknowledged_value,
+        holds_promise=guarantees.is_acknowledged_by_row,
+        in_drain=reports.in_final_read_by_row,
+        revocable=guarantees.is_truncatable_by_row,
+        # By value:
+        promised=reports.is_acknowledged_by_value,
         attempted=_mask_at(sends.value, value_count),
         failed=_mask_at(sends.value[sends.type == FAIL], value_count),
-        seen=_mask_at(entries.value, value_count),
-        drained=is_drained_value,
-        sender=send_by_value,
-        alias=is_copy_queue,
-        rewound=is_rewound_queue,
-        revocable=may_be_truncated,
+        seen=_mask_at(reports.history.entries.value, value_count),
+        drained=reports.in_final_read_by_value,
+        sender=reports.send_by_value,
+        # By queue:
+        alias=reports.is_copy_queue,
+        rewound=guarantees.is_truncatable_by_queue,
+        # Others:
+        entry_row=rows.of_entry,
+        send_row=rows.of_send,
         clashes=_clashing_rows(rows),
         recreations=recreations,
     )
 
 
 def first_seen(history: History) -> Int:
-    """Return for each value the position at which a read that returned it first completed (NEVER: not seen)."""
-    entries = history.entries
-    reads = history.reads
-    known = entries.value >= 0
-    completion_events = reads.returned[entries.read[known]]
-    first_position = np.full(len(history.values), NEVER, dtype=np.int64)
-    np.minimum.at(first_position, entries.value[known], history.events.position[completion_events])
-    return first_position
+    """Return for each value when a read first returned it, as a rank in the order of all events; NEVER if none did."""
+    entries = history.entries  # one for each message of each read
+    is_readable = entries.value >= 0
+    read_rows = entries.read[is_readable]
+    completion_ranks = history.events.position[history.reads.returned[read_rows]]
+    first_rank = np.full(len(history.values), NEVER, dtype=np.int64)
+    np.minimum.at(first_rank, entries.value[is_readable], completion_ranks)
+    return first_rank

@@ -6,7 +6,7 @@ The messages from before the deletion then have no claim to their positions. Whe
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 import numpy as np
@@ -34,26 +34,49 @@ def find_recreations(history: History, faults: Sequence[Window], drained: Mask) 
     That is ruled out if the final read (`drained`) found an acknowledged message from before, or if another fault came
     in between.
     """
-    commands = removing_commands(faults)
-    if not commands:
+    if not removing_commands(faults):
         return []
-    sends = history.sends
-    extents = extents_by_queue(history)
-    send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
-    recreations = []
-    for queue, name in enumerate(history.queues):
-        send_rows = np.flatnonzero(send_queue == queue)
-        for command in commands:
-            reset = _offset_reset_at(history, send_rows, command)
-            if reset is None or _has_acknowledged_survivor(history, reset.former, drained):
+    search = _RecreationSearch(history, faults, in_final_read_by_value=drained)
+    return [recreation for queue in range(len(history.queues)) for recreation in search.of_queue(queue)]
+
+
+class _RecreationSearch:
+    """Compares the offsets of each queue's sends with the commands that may have deleted it."""
+
+    def __init__(self, history: History, faults: Sequence[Window], in_final_read_by_value: Mask) -> None:
+        self._history = history
+        self._faults = faults
+        self._in_final_read_by_value = in_final_read_by_value
+        self._snapshots_by_queue = extents_by_queue(history)
+        self._queue_by_send = np.where(history.sends.queue >= 0, history.sends.queue, history.sends.requested_queue)
+
+    def of_queue(self, queue: int) -> Iterator[Recreation]:
+        """Yield each time that a command deleted a queue and its offsets started again."""
+        send_rows = np.flatnonzero(self._queue_by_send == queue)
+        for command in removing_commands(self._faults):
+            reset = _offset_reset_at(self._history, send_rows, command)
+            if reset is None:
                 continue
-            evidence = _first_event_showing_reset(extents.get(name, ()), reset, command)
-            if not _has_fault_event(faults, command.inject_begin, history.time_of(evidence)):
-                former_values = sends.value[reset.former].astype(np.int64)
-                deleted_values = former_values[~drained[former_values]]
-                recreations.append(Recreation(queue, command, deleted_values, evidence))
-                send_rows = np.setdiff1d(send_rows, reset.former)  # the next command sees only the new queue
-    return recreations
+            recreation = self._as_recreation(queue, command, reset)
+            if recreation is not None:
+                yield recreation
+                send_rows = np.setdiff1d(send_rows, reset.old_sends)  # the next command sees only the new queue
+
+    def _as_recreation(self, queue: int, command: Window, reset: _OffsetReset) -> Recreation | None:
+        """Put a reset of offsets down to a command; None if an old message survived, or a fault may be the cause."""
+        if _has_acknowledged_survivor(self._history, reset.old_sends, self._in_final_read_by_value):
+            return None
+        snapshots = self._snapshots_by_queue.get(self._history.queues[queue], ())
+        reset_event = _first_event_showing_reset(snapshots, reset, command)
+        if _has_fault_event(self._faults, begin=command.inject_begin, end=self._history.time_of(reset_event)):
+            return None
+        return Recreation(queue, command, former_values=self._missing_values(reset.old_sends), evidence=reset_event)
+
+    def _missing_values(self, send_rows: Int) -> Int:
+        """Return the value numbers of those of the sends that the final read did not find."""
+        values = self._history.sends.value[send_rows].astype(np.int64)
+        missing: Int = values[~self._in_final_read_by_value[values]]
+        return missing
 
 
 def _has_acknowledged_survivor(history: History, send_rows: Int, is_drained_value: Mask) -> bool:
@@ -66,28 +89,35 @@ def _has_acknowledged_survivor(history: History, send_rows: Int, is_drained_valu
 
 @dataclass(frozen=True, slots=True, eq=False)
 class _OffsetReset:
-    """The acknowledgement with the index `answer` has named a position up to `highest`, which was used before."""
+    """An acknowledgement has named an offset that the queue had used before."""
 
-    answer: int
-    highest: int
-    former: Int  # the rows of the sends before the restart
+    answer_event: int
+    old_highest_offset: int
+    old_sends: Int  # the rows of the sends before the restart
 
 
 def _offset_reset_at(history: History, rows: Int, command: Window) -> _OffsetReset | None:
     """Return where the offsets of the sends to one queue (`rows`) start again; None unless they do so during a command
     or with the first acknowledged send after it."""
-    sends = history.sends
-    time = history.events.time
-    reusing_sends, highest_before = _sends_reusing_offsets(history, rows, since=command.inject_begin)
+    reusing_sends, old_highest_offsets = _sends_reusing_offsets(history, rows, since=command.inject_begin)
     if not len(reusing_sends):
         return None
-    first_reuse_event = int(sends.returned[reusing_sends[0]])
-    earlier_sends = np.setdiff1d(rows[sends.invoked[rows] < first_reuse_event], reusing_sends)
-    is_after_command = time[sends.invoked[earlier_sends]] > command.inject_end
-    old_queue_outlived_command = (is_after_command & (sends.type[earlier_sends] == OK)).any()
-    if old_queue_outlived_command:
+    first_reuse_event = int(history.sends.returned[reusing_sends[0]])
+    begun_before_reuse = rows[history.sends.invoked[rows] < first_reuse_event]
+    old_sends = _sends_until_deletion(history, np.setdiff1d(begun_before_reuse, reusing_sends), command)
+    if old_sends is None:
         return None
-    return _OffsetReset(first_reuse_event, highest=int(highest_before[0]), former=earlier_sends[~is_after_command])
+    return _OffsetReset(first_reuse_event, old_highest_offset=int(old_highest_offsets[0]), old_sends=old_sends)
+
+
+def _sends_until_deletion(history: History, send_rows: Int, command: Window) -> Int | None:
+    """Return the sends to an old queue that began by a command's end. Return None if a later one was acknowledged,
+    since the command has then not deleted the queue."""
+    is_later = history.events.time[history.sends.invoked[send_rows]] > command.inject_end
+    if (is_later & (history.sends.type[send_rows] == OK)).any():
+        return None
+    earlier: Int = send_rows[~is_later]
+    return earlier
 
 
 def _sends_reusing_offsets(history: History, rows: Int, since: int) -> tuple[Int, Int]:
@@ -115,12 +145,18 @@ def _highest_earlier_offsets(history: History, rows: Int) -> Int:
 def _first_event_showing_reset(extents: Sequence[RecordedExtent], reset: _OffsetReset, command: Window) -> int:
     """Return the index of the first event after a command which shows that a queue's offsets have started again: a
     snapshot of the queue (extent) whose end has moved back, or the answer to a send."""
-    for extent in extents:
-        if extent.t_asked >= command.inject_end and extent.end is not None and extent.end <= reset.highest:
-            return min(extent.index, reset.answer)
-    return reset.answer
+    for snapshot in extents:
+        end_offset = snapshot.end
+        has_moved_back = end_offset is not None and end_offset <= reset.old_highest_offset
+        if has_moved_back and snapshot.t_asked >= command.inject_end:
+            return min(snapshot.index, reset.answer_event)
+    return reset.answer_event
 
 
 def _has_fault_event(faults: Sequence[Window], begin: int, end: int) -> bool:
     """Tell whether a fault was injected or healed between two times."""
-    return any(begin <= fault.inject_end or fault.heal_begin <= end for fault in faults_during(faults, begin, end))
+    for overlapping in faults_during(faults, begin, end):
+        lasts_throughout = overlapping.inject_end < begin and end < overlapping.heal_begin
+        if not lasts_throughout:
+            return True
+    return False

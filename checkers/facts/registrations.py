@@ -10,22 +10,23 @@ from checkers.facts.observations import Route
 
 
 def registered_at(facts: Facts, node: str, started: int, ready: int) -> int:
-    """Return when a restarted broker was first listed by a name server, given when it `started` and when it was
-    `ready`.
+    """Return when a restarted broker was both `ready` and listed by a name server; `ready` if that cannot be told.
 
-    The result is no earlier than `ready`, and no later than the timer of registrations allows. It is `ready` itself for
-    a node that had not answered by then or is in no group, and in a run that has recorded no routes.
+    Brokers register periodically, so the result is at most one such period (`routing.up_s`) after `ready`.
     """
-    meta = facts.history.meta
-    routes = facts.observed.routes
-    if not routes or meta.group_of_node(node) is None:
+    if not _is_registration_observable(facts, node, started, ready):
         return ready
-    if not facts.answers.statuses(node, started, ready + 1):
-        return ready
-    timer_deadline = ready + round(meta.routing.up_s * 1e9)
-    listing_times = (route.time for route in routes if route.asked_at > started and _lists_node(route, node))
-    first_listed = next(listing_times, timer_deadline)
-    return max(ready, min(first_listed, timer_deadline))
+    deadline = ready + round(facts.history.meta.routing.up_s * 1e9)
+    listings = (route for route in facts.observed.routes if route.asked_at > started and _lists_node(route, node))
+    first_listed_at = next((route.time for route in listings), deadline)
+    return max(ready, min(first_listed_at, deadline))
+
+
+def _is_registration_observable(facts: Facts, node: str, started: int, until: int) -> bool:
+    """Tell whether the run recorded routes, and the node is a broker that answered a poll up to the time `until`."""
+    if not facts.observed.routes or facts.history.meta.group_of_node(node) is None:
+        return False
+    return bool(facts.answers.statuses(node, started, until + 1))  # the end is exclusive
 
 
 def _lists_node(route: Route, node: str) -> bool:

@@ -47,7 +47,6 @@ class DumpLine(msgspec.Struct, gc=False):
 
 
 _COLUMNS: Final = "osdtqkvxc"
-_FIELDS: Final = attrgetter(*_COLUMNS)
 _LINE: Final = msgspec.json.Decoder(DumpLine)
 
 
@@ -103,13 +102,18 @@ class Replicas:
     def holders(self, group: str, count: int, *, in_any_topic: bool = False) -> Int:
         """Return for each of the run's `count` messages how many of a group's replicas hold it. Copies in retry topics
         and the like count only with `in_any_topic`."""
-        copies = np.zeros(count, dtype=np.int64)
-        holds_copies = [name.startswith(ALIAS_TOPICS) for name in self.queue_names]
-        is_copy_queue = np.array([*holds_copies, False], dtype=bool)  # the last element is for the queue -1 (none)
+        replica_counts = np.zeros(count, dtype=np.int64)
         for dump in self.final.get(group, ()):
-            is_counted = (dump.value >= 0) & (in_any_topic | ~is_copy_queue[dump.queue])
-            copies += mask_of(dump.value[is_counted], count)
-        return copies
+            values = dump.value if in_any_topic else self._values_outside_retry_topics(dump)
+            sent_values = values[values >= 0]  # -1 is a record that no client sent
+            replica_counts += mask_of(sent_values, count)
+        return replica_counts
+
+    def _values_outside_retry_topics(self, dump: Dump) -> Int:
+        """Return the values of a dump's records, except those in the broker's topics for retries and the like."""
+        retry_queues = [number for number, name in enumerate(self.queue_names) if name.startswith(ALIAS_TOPICS)]
+        values: Int = dump.value[~np.isin(dump.queue, retry_queues)]
+        return values
 
 
 def _digest(text: str) -> int:
@@ -157,23 +161,25 @@ class _Records:
     sent."""
 
     def __init__(self, queues: NameTable, values: Mapping[Any, int], reader: CompiledReader | None) -> None:
-        self.buffer = bytearray()
+        """Start without records. `queues` and `values` give the numbers of queue names and of message values.
+        Without a compiled `reader`, all lines are decoded as general JSON, which is slower."""
+        self.buffer = bytearray()  # the records, as rows of 64-bit numbers
         self._queues = queues
         self._values = values
         self._reader = reader
 
     def read(self, path: Path, folder: Path) -> None:
-        """Append the records of a file. When `HistoryError`, `OSError` or `OverflowError` is raised, the records before
-        the damage have been appended."""
-        fast_path = self._take if self._reader is not None else None
-        for lines in read_lines(path, _LINE, fast_path, folder):
+        """Append the records of a file, which must lie inside `folder`. When `HistoryError`, `OSError` or
+        `OverflowError` is raised, the records before the damage have been appended."""
+        append_simple_lines = self._append_compiled if self._reader is not None else None
+        for other_lines in read_lines(path, decoder=_LINE, take=append_simple_lines, folder=folder):
             try:
-                self._add(lines)
+                self._append_decoded(other_lines)
             except OverflowError:  # keep the lines before the one that is too large, which raises again
-                for line in lines:
-                    self._add([line])
+                for line in other_lines:
+                    self._append_decoded([line])
 
-    def _take(self, block: bytes, at: int) -> tuple[int, int]:
+    def _append_compiled(self, block: bytes, at: int) -> tuple[int, int]:
         """Append records with the compiled reader, from the position `at`. Return their count, and where it stopped."""
         before = len(self.buffer)
         assert self._reader is not None
@@ -181,13 +187,14 @@ class _Records:
         record_bytes = 8 * len(_COLUMNS)  # each column is a 64-bit number
         return (len(self.buffer) - before) // record_bytes, end
 
-    def _add(self, lines: Sequence[DumpLine]) -> None:
-        """Convert decoded lines to numbers, one column at a time, and append them to the buffer."""
-        rows = map(_FIELDS, lines)
-        raw_columns = zip(*rows, strict=True)
-        columns = [array("q", self._as_numbers(key, raw)) for key, raw in zip(_COLUMNS, raw_columns, strict=True)]
-        if columns:
-            self.buffer += np.array(columns, dtype=np.int64).T.tobytes()
+    def _append_decoded(self, lines: Sequence[DumpLine]) -> None:
+        """Append each line to the buffer as a row of numbers. Converting a whole column at a time is faster."""
+        columns = []
+        for key in _COLUMNS:
+            json_values = list(map(attrgetter(key), lines))
+            columns.append(array("q", self._as_numbers(key, json_values)))  # raises OverflowError beyond 64 bits
+        rows = np.array(columns, dtype=np.int64).T
+        self.buffer += rows.tobytes()
 
     def _as_numbers(self, key: str, column: Sequence[Any]) -> Iterable[int]:
         """Convert the values of one JSON key of a dump's lines to integers. Null and unknown messages become -1."""
@@ -224,42 +231,46 @@ def _read_records(value: dict[str, Any], folder: Path | None, records: _Records)
 
 
 def _read_dump(event: Event, folder: Path | None, records: _Records) -> Dump:
-    """Return the dump that an event reports. One that cannot be read has a `problem`."""
-    value: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
-    problem = _read_records(value, folder, records)
-    arrays = records.columns()
-    is_read_to_end = value.get("complete") is True
-    begin = as_integer(value.get("begin"))
-    end = as_integer(value.get("end"))
-    epochs = _epochs(value.get("epochs"))
-    if problem is None and not is_read_to_end:
-        problem = "the dump was not read to its end"
-    if problem is None and None in (begin, end, epochs):
-        problem = "the event does not tell where the log begins and ends, or its terms cannot be read"
-    commit = as_integer(value.get("commit"))
-    if commit is not None and commit < 0:
-        commit = None
+    """Read the dump file that an event names, with the empty collector `records`. A damaged dump has a `problem`."""
+    header: dict[str, Any] = event.value if isinstance(event.value, dict) else {}
+    file_problem = _read_records(header, folder, records)
+    problem = _header_problem(header) if file_problem is None else file_problem
+    return _as_dump(event, header, records.columns(), problem)
+
+
+def _header_problem(header: Mapping[str, Any]) -> str | None:
+    """Return why the event of a dump shows it to be incomplete, or None if it does not."""
+    if header.get("complete") is not True:
+        return "the dump was not read to its end"
+    if None in (as_integer(header.get("begin")), as_integer(header.get("end")), _epochs(header.get("epochs"))):
+        return "the event does not tell where the log begins and ends, or its terms cannot be read"
+    return None
+
+
+def _as_dump(event: Event, header: Mapping[str, Any], columns: Mapping[str, Int], problem: str | None) -> Dump:
+    """Combine the `header` in a dump's event with the `columns` of its file, which has one-letter JSON keys."""
+    commit = as_integer(header.get("commit"))
     return Dump(
-        group=str(value.get("group", "")),
-        node=str(value.get("node", "")),
-        incarnation=str(value.get("incarnation", "")),
+        group=str(header.get("group", "")),
+        node=str(header.get("node", "")),
+        incarnation=str(header.get("incarnation", "")),
         index=event.index,
         time=event.time,
-        begin=begin or 0,
-        end=end or 0,
-        commit=commit,
-        epochs=epochs or (),
+        begin=as_integer(header.get("begin")) or 0,
+        end=as_integer(header.get("end")) or 0,
+        commit=None if commit is None or commit < 0 else commit,
+        epochs=_epochs(header.get("epochs")) or (),
         complete=problem is None,
         problem=problem,
-        offset=arrays["o"],
-        size=arrays["s"],
-        digest=arrays["d"],
-        epoch=arrays["t"],
-        queue=arrays["q"],
-        queue_offset=arrays["k"],
-        value=arrays["v"],
-        indexed=arrays["x"],
-        checksum=arrays["c"],
+        offset=columns["o"],
+        size=columns["s"],
+        digest=columns["d"],
+        epoch=columns["t"],
+        queue=columns["q"],
+        queue_offset=columns["k"],
+        value=columns["v"],
+        indexed=columns["x"],
+        checksum=columns["c"],
     )
 
 
@@ -301,11 +312,14 @@ def values_on_replicas(history: History, replicas: Replicas, excluded: frozenset
     With this a missing message is a proven loss even if the cluster never became ready again.
     """
     meta = history.meta.groups.get(group)
-    dumps = replicas.final.get(group, ())
-    if meta is None or not dumps or any(dump.problem is not None for dump in dumps):
+    if meta is None or not _are_dumped_whole(replicas.final.get(group, ()), survivors=set(meta.nodes) - excluded):
         return None
-    surviving_nodes = set(meta.nodes) - excluded
-    if not surviving_nodes <= {dump.node for dump in dumps}:
-        return None
-    # A delayed message waits in the broker's topic of timers until a master delivers it.
-    return replicas.holders(group, len(history.values), in_any_topic=history.meta.delay_ns > 0) > 0
+    has_delayed_messages = history.meta.delay_ns > 0  # these wait in the broker's topic of timers
+    replica_counts = replicas.holders(group, count=len(history.values), in_any_topic=has_delayed_messages)
+    return replica_counts > 0
+
+
+def _are_dumped_whole(dumps: Sequence[Dump], survivors: set[str]) -> bool:
+    """Tell whether there are dumps, none has a problem, and each surviving node has one."""
+    dumped_nodes = {dump.node for dump in dumps}
+    return bool(dumps) and all(dump.problem is None for dump in dumps) and survivors <= dumped_nodes

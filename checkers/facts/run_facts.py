@@ -123,27 +123,29 @@ class Facts:
 
     def is_damaged(self, rows: Int) -> Mask:
         """Mark the rows of `Sends` whose messages the final drain read with other bytes than were sent."""
-        history = self.history
-        # A read records a corrupt message as a value of its own: the sent one with the suffix DAMAGED.
-        damaged_values = (history.values[value] + DAMAGED for value in history.sends.value[rows])
-        numbers = (history.value_numbers.get(value) for value in damaged_values)
-        return np.array(
-            [number is not None and self.logs.in_final_read_by_value[number] for number in numbers], dtype=bool
-        )
+        value_numbers = self.history.sends.value[rows].tolist()
+        return np.array([self._was_read_damaged(number) for number in value_numbers], dtype=bool)
+
+    def _was_read_damaged(self, value_number: int) -> bool:
+        """Tell whether the final read returned a corrupt copy of a message, which it records with a suffix."""
+        damaged_text = self.history.values[value_number] + DAMAGED
+        damaged_number = self.history.value_numbers.get(damaged_text)
+        return damaged_number is not None and bool(self.logs.in_final_read_by_value[damaged_number])
 
     def begins(self) -> Int:
-        """Return for each queue the first offset that must still be there: what retention has deleted is no loss.
+        """Return for each queue the first offset that must still be there: what retention has deleted is no loss."""
+        return np.array(
+            [self._first_required_offset(queue) for queue in range(len(self.history.queues))], dtype=np.int64
+        )
 
-        It is normally 0. If a queue may have been trimmed and no declared limit explains that, it is the first offset
-        that the final read returned, or NEVER if it returned none.
-        """
-        first_offsets = np.zeros(len(self.history.queues), dtype=np.int64)
-        for queue in range(len(first_offsets)):
-            may_be_trimmed = self.step(DrainRule.RETAINED, queue) is False
-            if may_be_trimmed and not self.drain.is_conclusive_by_queue[queue]:
-                final_read_offsets = self.history.entries.offset[self.drain.entries[queue]]
-                first_offsets[queue] = final_read_offsets.min(initial=NEVER)
-        return first_offsets
+    def _first_required_offset(self, queue: int) -> int:
+        """Return 0, unless a queue may have been trimmed and its final read is not conclusive. Then return the first
+        offset of that read, or NEVER if it was empty."""
+        has_kept_beginning = self.step(DrainRule.RETAINED, queue)  # None if the lab did not check it
+        if has_kept_beginning is not False or self.drain.is_conclusive_by_queue[queue]:
+            return 0
+        final_read_offsets = self.history.entries.offset[self.drain.entries[queue]]
+        return int(final_read_offsets.min(initial=NEVER))
 
     @property
     def is_acknowledged_by_send(self) -> Mask:

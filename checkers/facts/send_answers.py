@@ -26,25 +26,22 @@ def answers_of(outcome: Int) -> Int:
 
 
 def send_answers(facts: Facts) -> Int:
-    """Classify the answer to each send as PROMISED, WEAKER (ok, but not SEND_OK), REFUSED or UNANSWERED.
-
-    In a group that is configured never to answer SEND_OK, a weaker status counts as PROMISED.
-    """
+    """Classify the answer to each send as PROMISED (full service), WEAKER, REFUSED or UNANSWERED."""
+    has_weak_status = facts.weak  # ok, but not SEND_OK: SLAVE_NOT_AVAILABLE, for example
     answers = answers_of(facts.history.sends.type)
-    answers[served_writes(facts)] = PROMISED
-    answers[facts.weak] = WEAKER
-    for group in groups_without_promises(facts):
-        answers[facts.weak & sends_to(facts, group)] = PROMISED
+    answers[served_writes(facts)] = PROMISED  # a compare-and-set that did not match was served too
+    answers[has_weak_status] = WEAKER
+    for group in groups_without_promises(facts):  # a weak status is the best that these can answer
+        answers[has_weak_status & sends_to(facts, group)] = PROMISED
     return answers
 
 
 def groups_without_promises(facts: Facts) -> list[str]:
-    """Return the groups that answered sends before the first fault, and never any with SEND_OK: their configuration
-    lets them promise nothing."""
+    """Return the groups that are configured never to answer SEND_OK: they gave a weak status, such as
+    SLAVE_NOT_AVAILABLE, even before the first fault, and SEND_OK to no send of the workload."""
     if not facts.weak.any():
         return []
-    is_end_marker = facts.history.sends.is_end_marker
-    got_send_ok = facts.is_acknowledged_by_send & ~is_end_marker
+    got_send_ok = facts.is_acknowledged_by_send & facts.history.sends.is_from_workload
     candidates = _groups_with_early_weak_answers(facts)
     return [group for group in candidates if not (got_send_ok & sends_to(facts, group)).any()]
 

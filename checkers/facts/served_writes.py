@@ -50,9 +50,11 @@ def _has_successful_neighbour(rejections: Int, other_writes: Int, has_succeeded:
     Both arrays hold sorted indices into `has_succeeded`."""
     if not len(other_writes):
         return np.ones(len(rejections), dtype=bool)
-    padded_successes = np.concatenate([[False], has_succeeded[other_writes], [False]])
-    previous = np.searchsorted(other_writes, rejections)
-    has_neighbour: Mask = padded_successes[previous] | padded_successes[previous + 1]
+    earlier_count = np.searchsorted(other_writes, rejections)
+    # At either end, the only neighbour stands for both.
+    previous_write = other_writes[np.maximum(earlier_count - 1, 0)]
+    next_write = other_writes[np.minimum(earlier_count, len(other_writes) - 1)]
+    has_neighbour: Mask = has_succeeded[previous_write] | has_succeeded[next_write]
     return has_neighbour
 
 
@@ -61,31 +63,45 @@ def failed_beside_service(begin: Int, end: Int, is_served: Mask) -> Mask:
     served writes. `begin` and `end` are the times of all writes."""
     if not is_served.any():
         return np.zeros(len(begin), dtype=bool)
-    served_at = np.sort(end[is_served])
-    edges = np.concatenate([[begin.min()], served_at, [begin.max()]])
-    gap_around_write = np.diff(edges)[np.searchsorted(served_at, begin, side="right")]
-    is_beside: Mask = ~is_served & (gap_around_write < SILENCE_NS)
-    return is_beside
+    was_cluster_up = _gap_lengths_around(begin, served_at=np.sort(end[is_served])) < SILENCE_NS
+    return was_cluster_up & ~is_served
+
+
+def _gap_lengths_around(times: Int, served_at: Int) -> Int:
+    """Return for each time how far apart the served writes before and after it are. Where one is lacking, the first
+    or the last of the `times` takes its place."""
+    earlier_count = np.searchsorted(served_at, times, side="right")
+    previous: Int = np.append(times.min(), served_at)[earlier_count]
+    following: Int = np.append(served_at, times.max())[earlier_count]
+    return following - previous
 
 
 class FaultSuccesses:
     """Counts the writes that succeeded during each fault."""
 
     def __init__(self, facts: Facts) -> None:
-        history = facts.history
-        ended = history.events.time[history.sends.returned]
-        self._succeeded_at = np.sort(ended[facts.is_acknowledged_by_send])
-        self._answered_at = np.sort(ended[facts.is_acknowledged_by_send | rejected_writes(history)])
+        """Sort the times at which writes succeeded, and those at which they either succeeded or were rejected."""
+        writes = facts.history.sends  # a history keeps writes in its table of sends
+        ended_at = facts.history.events.time[writes.returned]
+        self._succeeded_at = np.sort(ended_at[facts.is_acknowledged_by_send])
+        self._answered_at = np.sort(ended_at[facts.is_acknowledged_by_send | rejected_writes(facts.history)])
 
     def during(self, fault: Window) -> int:
         """Return how many writes succeeded during a fault. If nodes answered for at most `ANSWERING_NS` of it, because
         it was brief or kept the cluster down, the first `RECOVERY_NS` of service after it count too."""
-        end = fault.heal_begin
-        first, stop = np.searchsorted(self._answered_at, [fault.inject_end, end]).tolist()
-        slots_with_answers = np.unique((self._answered_at[first:stop] - fault.inject_end) // SILENCE_NS)
-        answering_ns = len(slots_with_answers) * SILENCE_NS
-        if answering_ns <= ANSWERING_NS:
-            later_answers = self._answered_at[stop:]
-            end = int(later_answers[0]) + RECOVERY_NS if len(later_answers) else int(NEVER)
+        was_hardly_serving = self._serving_ns(fault) <= ANSWERING_NS
+        end = self._recovery_end(fault) if was_hardly_serving else fault.heal_begin
         successes_before, successes_by_end = np.searchsorted(self._succeeded_at, [fault.inject_end, end]).tolist()
         return int(successes_by_end - successes_before)
+
+    def _serving_ns(self, fault: Window) -> int:
+        """Return for how long nodes answered during a fault: the total length of the time slots that have an answer."""
+        slot_ns = SILENCE_NS
+        first, stop = np.searchsorted(self._answered_at, [fault.inject_end, fault.heal_begin]).tolist()
+        slots = (self._answered_at[first:stop] - fault.inject_end) // slot_ns
+        return len(np.unique(slots)) * slot_ns
+
+    def _recovery_end(self, fault: Window) -> int:
+        """Return the time `RECOVERY_NS` after the first answer since a fault's healing began; NEVER without one."""
+        first = int(np.searchsorted(self._answered_at, fault.heal_begin))
+        return int(self._answered_at[first]) + RECOVERY_NS if first < len(self._answered_at) else int(NEVER)

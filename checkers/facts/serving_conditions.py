@@ -14,13 +14,16 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import combinations, pairwise
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 from checkers.facts.facts import Facts
-from checkers.facts.fault_effects import DEGRADES, SILENCES, STOPS_WORK, Effect
+from checkers.facts.fault_disproofs import answers_across_cut as answers_across_cut
+from checkers.facts.fault_disproofs import answers_to_clients as answers_to_clients
+from checkers.facts.fault_disproofs import answers_while_down as answers_while_down
+from checkers.facts.fault_effects import DEGRADES, STOPS_WORK, Effect
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.group_changes import added_at
-from checkers.facts.observations import SIDE_CHANNEL, Route, Status, parse_integer
+from checkers.facts.observations import Status
 from checkers.history.columns import NEVER
 
 MAX_VOTERS: Final = 13
@@ -54,132 +57,39 @@ def has_unknown_cut(window: Window) -> bool:
 
 def _has_unknown_targets(window: Window) -> bool:
     """Tell whether it is not known which nodes a fault keeps from working."""
-    if is_process_fault(window) or window.has(*DEGRADES):
+    acts_on_nodes = is_process_fault(window) or window.has(*DEGRADES)
+    if acts_on_nodes:
         return not window.targets
-    return has_unknown_cut(window) or not window.cut
+    return not window.cut  # of any other fault, only the links that it cut can tell
 
 
 def surely_down(facts: Facts, node: str) -> list[Span]:
     """Return the spans in which a node certainly did not run. Each begins with a proven fault that stopped it, and ends
     when any such fault of the node is healed or the node answers again."""
     node_faults = [fault for fault in facts.windows if is_process_fault(fault) and node in fault.targets]
-    healings = [fault.heal_begin for fault in node_faults if fault.heal_seen]
-    spans = []
-    for fault in node_faults:
-        restarts_at_once = fault.has(Effect.RESTARTS_PROCESS) and not fault.roll
-        if not fault.is_injection_proven or restarts_at_once:
-            continue
-        later_healings = [healing for healing in healings if healing >= fault.inject_end]
-        first_healing = min([fault.heal_begin, *later_healings])
-        answers = facts.answers.statuses(node, fault.inject_end, first_healing) if facts.observed.statuses else []
-        spans.append((fault.inject_end, answers[0].asked_at if answers else first_healing))
-    return merge_spans(spans)
+    healing_times = [fault.heal_begin for fault in node_faults if fault.heal_seen]
+    return merge_spans(
+        (fault.inject_end, _surely_down_until(facts, node, fault, healing_times))
+        for fault in node_faults
+        if _keeps_node_down(fault)
+    )
 
 
-def answers_while_down(facts: Facts, window: Window) -> list[Status]:
-    """Return the status answers that disprove a kill, destruction or pause (`window`): the very process that it hit
-    gave them, between the injection and any healing."""
-    if not window.has(*SILENCES):
-        return []
-    impossible: list[Status] = []
-    for node in window.targets:
-        healed_at = _healed_at(facts, window, node)
-        polls = facts.answers.statuses(node, window.inject_end, healed_at)
-        answers = [status for status in polls if status.time < healed_at]
-        if not answers:
-            continue
-        hit_incarnation = _incarnation_at(facts, node, window.inject_begin)
-        if hit_incarnation is not None:
-            impossible += [status for status in answers if status.incarnation == hit_incarnation]
-    return impossible
+def _keeps_node_down(fault: Window) -> bool:
+    """Tell whether a process fault is proven to have stopped its node until the healing. A plain restart starts the
+    node at once, but a step of a rolling restart does not."""
+    restarts_at_once = fault.has(Effect.RESTARTS_PROCESS) and not fault.roll
+    return fault.is_injection_proven and not restarts_at_once
 
 
-def _incarnation_at(facts: Facts, node: str, instant: int) -> str | None:
-    """Return the incarnation that a node last reported up to an instant, or None if it had reported none."""
-    asked_before = facts.answers.statuses(node, -int(NEVER), instant + 1)
-    answers = [status for status in asked_before if status.time <= instant and status.incarnation is not None]
-    if not answers:
-        return None
-    return max(answers, key=lambda status: status.time).incarnation
-
-
-def answers_to_clients(facts: Facts, window: Window) -> list[tuple[int, int, str]]:
-    """Return the client operations that disprove a kill, destruction or pause (`window`), since its target answered
-    them between the injection and any healing. Each is (invocation event, completion event, node).
-
-    Nodes that may have restarted meanwhile are left out, since clients do not learn which process answers. So are
-    messages pushed to consumers, which have no request time.
-    """
-    if not window.has(*SILENCES):
-        return []
-    impossible: list[tuple[int, int, str]] = []
-    for node in window.targets:
-        healed_at = _healed_at(facts, window, node)
-        operations = facts.answers.operations(node, window.inject_end, healed_at)
-        if operations and _started_once(facts, window, node, healed_at):
-            impossible += [(invoked, returned, node) for invoked, returned in operations]
-    return sorted(impossible)
-
-
-def _healed_at(facts: Facts, fault: Window, node: str) -> int:
-    """Return the earliest time at which a node that a fault has stopped may run again. Any fault's healing may start
-    it."""
-    healings = (other.heal_begin for other in facts.windows if other.heal_seen and node in other.targets)
-    return min((fault.heal_begin, *(begin for begin in healings if begin >= fault.inject_end)))
-
-
-class _Sighting(NamedTuple):
-    """The incarnation that a node reported in one status answer, with the times of the question and the answer."""
-
-    asked_at: int
-    answered: int
-    incarnation: int | None
-
-
-def _sightings(facts: Facts, node: str) -> list[_Sighting]:
-    """Return which incarnation of a node gave each of its status answers, in the order of the answers."""
-    statuses = (*facts.observed.statuses, *facts.observed.appointed)
-    answers = [status for status in statuses if status.node == node and status.answered]
-    return [_Sighting(answer.asked_at, answer.time, parse_integer(answer.incarnation)) for answer in answers]
-
-
-def _started_once(facts: Facts, fault: Window, node: str, until: int) -> bool:
-    """Tell whether a node's status answers show no restart during a fault, except by the healing at `until`. Each
-    answer has an incarnation number, which grows with each start."""
-    answers = _sightings(facts, node)
-    before = [answer for answer in answers if answer.answered <= fault.inject_begin]
-    during = [answer for answer in answers if answer.asked_at > fault.inject_end and answer.answered < until]
-    after = [answer for answer in answers if answer.asked_at >= until]
-    hit_incarnation = before[-1].incarnation if before else None
-    if hit_incarnation is None:
-        return False
-    if any(answer.incarnation != hit_incarnation for answer in during):
-        return False
-    if not after:
-        return True
-    next_incarnation = min(after, key=lambda answer: (answer.asked_at, answer.answered)).incarnation
-    starts_by_healing = 1 if fault.has(Effect.ENDS_PROCESS) else 0
-    return next_incarnation is not None and next_incarnation <= hit_incarnation + starts_by_healing
-
-
-def answers_across_cut(facts: Facts, window: Window) -> list[Route]:
-    """Return the name servers' answers that disprove a network partition (`window`): a client's host asked and was
-    answered while the link between the two should have been cut."""
-    if not window.cut:
-        return []
-    return [
-        route
-        for route in facts.observed.routes
-        if route.answered
-        and route.source != SIDE_CHANNEL
-        and window.inject_end < route.asked_at
-        and route.time < window.heal_begin
-        and not window.cut.isdisjoint(_both_directions(route.source, facts.history.meta.host_of(route.name_server)))
-    ]
-
-
-def _both_directions(a: str, b: str) -> tuple[tuple[str, str], tuple[str, str]]:
-    return (a, b), (b, a)
+def _surely_down_until(facts: Facts, node: str, fault: Window, healing_times: Sequence[int]) -> int:
+    """Return until when a fault certainly kept a node down: the next healing, or an earlier poll that it answered."""
+    later_healings = [time for time in healing_times if time >= fault.inject_end]
+    healed_at = min([fault.heal_begin, *later_healings])
+    if not facts.observed.statuses:  # only the polls of Raft members count
+        return healed_at
+    answers = facts.answers.statuses(node, fault.inject_end, healed_at)
+    return answers[0].asked_at if answers else healed_at
 
 
 def surely_disconnected(facts: Facts, node: str, peer: str) -> list[Span]:
@@ -200,11 +110,12 @@ def surely_unreachable(facts: Facts, node: str, replica: str) -> list[Span]:
 
 
 def last_effect(window: Window) -> int:
-    """Return the last instant at which a fault may have an effect: `NEVER` if nothing healed it, or if it took nodes
-    away for good."""
-    if window.heal_seen:  # even a permanent fault may be healed: a destroyed node may rejoin
+    """Return the last instant at which a fault may have an effect: the end of its healing, or the end of a one-time
+    action such as a promotion. Any other fault lasts for ever (`NEVER`)."""
+    if window.heal_seen:  # a healing was recorded
         return window.heal_end
-    is_one_time_action = window.permanent and not is_process_fault(window)  # such as a promotion
+    needs_no_healing = window.permanent
+    is_one_time_action = needs_no_healing and not is_process_fault(window)  # a destroyed node stays down
     return window.inject_end if is_one_time_action else int(NEVER)
 
 
@@ -250,14 +161,17 @@ def _ready_after_exit(facts: Facts, node: str, exited_at: int) -> int:
     return _ready_at(answers, deadline)
 
 
-def _ready_at(statuses: Iterable[Status], latest: int) -> int:
-    """Return when a node's answers first showed it ready in each of its groups, or `latest` if that is earlier."""
-    by_group: dict[str, int] = {}
-    for status in statuses:
-        if status.answered:
-            ready_at = status.time if status.ready else latest
-            by_group[status.group] = min(by_group.get(status.group, latest), ready_at)
-    return max(by_group.values(), default=latest)
+def _ready_at(statuses: Iterable[Status], deadline: int) -> int:
+    """Return by when a node had reported itself ready in all its groups; `deadline` if it had not by then."""
+    answers = [status for status in statuses if status.answered]
+    groups = {answer.group for answer in answers}
+    ready_in_all_at = max((_first_ready_at(answers, group) for group in groups), default=deadline)
+    return min(ready_in_all_at, deadline)
+
+
+def _first_ready_at(answers: Iterable[Status], group: str) -> int:
+    """Return when a node first answered that it was ready in a group, or NEVER."""
+    return min((answer.time for answer in answers if answer.ready and answer.group == group), default=int(NEVER))
 
 
 def restarts(facts: Facts) -> list[tuple[str, int, int]]:
@@ -266,24 +180,32 @@ def restarts(facts: Facts) -> list[tuple[str, int, int]]:
     polls = _polls_by_node(facts)
     starting = []
     for fault in facts.windows:
-        if not fault.heal_seen or fault.has_only(Effect.FREEZES_PROCESS):
-            continue
-        was_killed = is_process_fault(fault)
-        # A node that had given up went on answering until the healing killed it.
-        since = fault.heal_begin if was_killed else fault.heal_end
-        deadline = _able_to_join(facts, fault.heal_end) + round(facts.history.meta.start_s * 1e9)
-        restarted_nodes = fault.targets if was_killed else _gave_up(fault)
-        for node in restarted_nodes:
-            ready = _ready_after_healing(facts, fault, polls.get(node, []), since, deadline)
-            if ready is not None and ready > fault.heal_end:
-                starting.append((node, fault.heal_end, ready))
+        for node in _nodes_started_by_healing(fault):
+            ready_at = _restart_ready_at(facts, fault, polls.get(node, []))
+            if ready_at is not None and ready_at > fault.heal_end:
+                starting.append((node, fault.heal_end, ready_at))
     return starting
+
+
+def _nodes_started_by_healing(fault: Window) -> Sequence[str]:
+    """Return the nodes that a fault's healing started: those that the fault had stopped, or had made give up."""
+    if not fault.heal_seen or fault.has_only(Effect.FREEZES_PROCESS):
+        return ()
+    return fault.targets if is_process_fault(fault) else _nodes_that_gave_up(fault)
+
+
+def _restart_ready_at(facts: Facts, fault: Window, polls: Sequence[Status]) -> int | None:
+    """Return when a node that a fault's healing started was ready, by its status `polls`; None if nothing tells."""
+    # Unless the fault had stopped the old process, that may still answer during the healing.
+    old_process_gone_at = fault.heal_begin if is_process_fault(fault) else fault.heal_end
+    deadline = _earliest_join_time(facts, fault.heal_end) + round(facts.history.meta.start_s * 1e9)
+    return _ready_after_healing(facts, fault, polls, since=old_process_gone_at, latest=deadline)
 
 
 def _polls_by_node(facts: Facts) -> dict[str, list[Status]]:
     """Return all status polls of each node, in the order of their requests."""
     polls: dict[str, list[Status]] = {}
-    for status in sorted((*facts.observed.statuses, *facts.observed.appointed), key=_REQUEST_TIME):
+    for status in sorted(facts.observed.all_statuses, key=_REQUEST_TIME):
         polls.setdefault(status.node, []).append(status)
     return polls
 
@@ -302,17 +224,25 @@ def _ready_after_healing(facts: Facts, fault: Window, polls: Sequence[Status], s
     return None
 
 
-def _able_to_join(facts: Facts, started: int) -> int:
-    """Return from when on a node that was started at an instant can get ready. One that needs a leader for that may
-    have to wait until no other node is down or cut off."""
-    if facts.history.meta.claims.restarted_need_leader:
-        for fault in sorted(facts.cluster_windows, key=attrgetter("inject_begin")):
-            if fault.inject_begin <= started and (is_process_fault(fault) or fault.loses_packets):
-                started = max(started, min(last_effect(fault), facts.span.end))
-    return started
+def _earliest_join_time(facts: Facts, started_at: int) -> int:
+    """Return from when on a started node can get ready. One that needs a leader for that may have to wait until no
+    other node is down or cut off."""
+    if not facts.history.meta.claims.restarted_need_leader:
+        return started_at
+    for begin, end in _disrupted_spans(facts):
+        if begin <= started_at < end:
+            return end
+    return started_at
 
 
-def _gave_up(window: Window) -> list[str]:
+def _disrupted_spans(facts: Facts) -> list[Span]:
+    """Return the disjoint spans of the run in which some node of the cluster may have been down or cut off."""
+    faults = [fault for fault in facts.cluster_windows if is_process_fault(fault) or fault.loses_packets]
+    run_end = facts.span.end
+    return merge_spans((fault.inject_begin, min(last_effect(fault), run_end)) for fault in faults)
+
+
+def _nodes_that_gave_up(window: Window) -> list[str]:
     """Return the nodes that the healing restarted because they had given up, for example over a failed disk."""
     evidence = window.evidence.get("heal")
     node_names = evidence.get("gave_up") if isinstance(evidence, dict) else None
@@ -350,13 +280,15 @@ def _may_disturb(fault: Window, names: set[str]) -> bool:
     """Tell whether a fault may keep some of these nodes and hosts from working or from reaching each other."""
     if not fault.may_disturb_service(ignoring=[Effect.PROMOTES, Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS]):
         return False
-    cut_pairs = fault.cut or frozenset()
-    if any(names.issuperset(pair) for pair in cut_pairs):
-        return True
-    cuts_links = fault.has(Effect.CUTS_NETWORK) or bool(cut_pairs)
-    if cuts_links and not is_process_fault(fault):
-        return has_unknown_cut(fault)
-    return fault.touches(names)
+    cuts_them_apart = any(names.issuperset(link) for link in fault.cut or ())
+    if _only_cuts_links(fault):
+        return cuts_them_apart or has_unknown_cut(fault)
+    return cuts_them_apart or fault.touches(names)
+
+
+def _only_cuts_links(fault: Window) -> bool:
+    """Tell whether a fault cuts network links, by its kind or by its recorded `cut`, and leaves processes running."""
+    return (fault.has(Effect.CUTS_NETWORK) or bool(fault.cut)) and not is_process_fault(fault)
 
 
 def _instants_of_change(
@@ -422,13 +354,19 @@ def _connected_sets(facts: Facts, state: FaultState, nodes: Iterable[str], size:
 
 
 def _reaches_needed_roles(facts: Facts, state: FaultState, participants: Participants, name: str) -> bool:
-    """Tell whether a node or host reaches as many healthy and connected nodes of each other role as sends need."""
-    host = facts.history.meta.host_of
-    for nodes, needed_count in participants.needed_roles:
-        reachable = [node for node in nodes if state.connected(host(name), host(node))]
-        if not any(_connected_sets(facts, state, reachable, needed_count)):
+    """Tell whether a node or host reaches a working quorum of each role that sends need, such as the controllers."""
+    for role_nodes, quorum_size in participants.needed_roles:
+        reachable = _reachable_from(facts, state, name, among=role_nodes)
+        healthy_quorums = _connected_sets(facts, state, nodes=reachable, size=quorum_size)
+        if not any(healthy_quorums):
             return False
     return True
+
+
+def _reachable_from(facts: Facts, state: FaultState, name: str, among: Iterable[str]) -> list[str]:
+    """Return the nodes `among` some whose hosts are certainly connected to the host of `name`."""
+    host_of = facts.history.meta.host_of
+    return [node for node in among if state.connected(host_of(name), host_of(node))]
 
 
 def possible_leaders(facts: Facts, state: FaultState, participants: Participants) -> list[str]:
@@ -446,40 +384,43 @@ def possible_leaders(facts: Facts, state: FaultState, participants: Participants
 
 
 def stuck_voters(facts: Facts, state: FaultState, participants: Participants, elects: str) -> frozenset[str]:
-    """Return the voters that cannot serve under the faults of `state`, and yet would not be replaced if they led.
+    """Return the voters that would block their group as its leader: they cannot serve, and nothing replaces them.
 
-    Without automatic elections (`elects`), these are all that cannot serve. Otherwise they are the slow ones, whose
-    followers still hear them, and those that have lost their followers but still reach a controller.
+    `elects` says how the group gets a new leader.
     """
-    host = facts.history.meta.host_of
     voters = frozenset(participants.voters)
     unable_to_lead = voters - set(possible_leaders(facts, state, participants))
     if elects in ("by-hand", "never"):
         return unable_to_lead
-    controllers = [node for nodes, _ in participants.needed_roles for node in nodes if node not in state.down]
-    stuck = voters & state.degraded
-    for node in unable_to_lead - state.down:
-        if any(state.connected(host(node), host(controller)) for controller in controllers):
-            stuck |= {node}
-    return stuck
+    slow = voters & state.degraded  # their followers still hear them
+    running = unable_to_lead - state.down
+    return slow | {node for node in running if _reaches_controller(facts, state, participants, node)}
+
+
+def _reaches_controller(facts: Facts, state: FaultState, participants: Participants, node: str) -> bool:
+    """Tell whether a node reaches a running controller, which then takes it for alive. Any needed role counts."""
+    for controllers, _ in participants.needed_roles:
+        if _reachable_from(facts, state, node, among=set(controllers) - state.down):
+            return True
+    return False
 
 
 def must_serve(facts: Facts, state: FaultState, participants: Participants, *, every_client: bool = False) -> bool:
-    """Tell whether a group must make progress in a state.
-
-    It must if a quorum is healthy and connected, and if a client host (or every one) reaches all possible leaders and a
-    running name server that reaches them, too. A client that reaches a quorum but not the leader can demand nothing:
-    the leader has its quorum, so nobody will replace it. While there are `stuck_voters`, a group must serve only
-    as long as another one leads (`leadership_spans`).
-    """
-    role_sizes = [len(nodes) for nodes, _ in participants.needed_roles]
-    is_too_large = max([len(participants.voters), *role_sizes]) > MAX_VOTERS
-    if state.unclear or participants.quorum < 1 or is_too_large:
+    """Tell whether a group must make progress under the faults of `state`: a client, or `every_client`, reaches
+    all nodes that may lead a healthy quorum. The caller has to allow for `stuck_voters`."""
+    if not _can_be_judged(state, participants):
         return False
     clients = _servable_clients(facts, state, participants)
     if every_client and len(clients) < len(participants.clients):
         return False
     return bool(clients)
+
+
+def _can_be_judged(state: FaultState, participants: Participants) -> bool:
+    """Tell whether the effects of all faults and the quorum are known, and the nodes few enough to try all quorums."""
+    role_sizes = [len(nodes) for nodes, _ in participants.needed_roles]
+    is_small = max([len(participants.voters), *role_sizes]) <= MAX_VOTERS
+    return not state.unclear and participants.quorum >= 1 and is_small
 
 
 def _servable_clients(facts: Facts, state: FaultState, participants: Participants) -> list[str]:
@@ -517,32 +458,30 @@ def after_restarts(
 
     `starting` has (node, started, ready) for each start. A node that the group does not need postpones nothing.
     """
+    unready = [(node, ready_at) for node, started_at, ready_at in starting if started_at <= state.begin < ready_at]
     begin = state.begin
-    waiting = sorted((ready, node) for node, started, ready in starting if started <= begin < ready)
-    while waiting:
-        without_waiting = replace(state, down=state.down.union(node for _, node in waiting))
-        if must_serve(facts, without_waiting, participants, every_client=every_client):
-            break
-        begin, _ = waiting.pop(0)  # the next node gets ready
+    for next_ready_at in sorted({ready_at for _, ready_at in unready}):
+        still_starting = {node for node, ready_at in unready if ready_at > begin}
+        if must_serve(facts, replace(state, down=state.down | still_starting), participants, every_client=every_client):
+            break  # the other nodes suffice
+        begin = next_ready_at
     return replace(state, begin=min(begin, state.end))
 
 
 def leadership_spans(facts: Facts, group: str, nodes: Iterable[str]) -> list[Span]:
-    """Return when one of these nodes certainly led its group.
-
-    A span runs from the first to the last of consecutive answers in which a node leads one term. It ends earlier if any
-    node has reported a later term by then.
-    """
+    """Return when one of these nodes certainly led its group, according to the status polls."""
     of_group = [status for status in facts.observed.statuses if status.group == group]
     answers = [status for status in of_group if status.answered and status.term is not None]
     term_begins = _term_begins(answers)
-    spans = []
-    for streak in _leading_streaks(answers, frozenset(nodes)):
-        led_term = streak[0].term or 0
-        later_begins = [begin for term, begin in term_begins.items() if term > led_term]
-        end = min([streak[-1].asked_at, *later_begins])
-        spans.append((streak[0].time, end))
-    return merge_spans(spans)
+    return merge_spans(_certain_span(streak, term_begins) for streak in _leading_streaks(answers, frozenset(nodes)))
+
+
+def _certain_span(streak: Sequence[Status], term_begins: dict[int, int]) -> Span:
+    """Return when a node certainly led, given consecutive polls in which it led one term. A later term ends that."""
+    led_term = streak[0].term or 0
+    later_begins = [begin for term, begin in term_begins.items() if term > led_term]
+    # A status was true at some instant of its poll, so only the time from first answer to last request is certain.
+    return streak[0].time, min([streak[-1].asked_at, *later_begins])
 
 
 def _term_begins(answers: Iterable[Status]) -> dict[int, int]:

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
 from checkers.facts.leaderships import leaderships
 from checkers.facts.loss_causes import GRACE_NS
 from checkers.facts.serving_conditions import last_effect
@@ -28,23 +29,31 @@ class Overlap(NamedTuple):
 def possible_splits(facts: Facts, group: str) -> list[tuple[int, int]]:
     """Return the spans in which a group may have had two leaders, in a system that admits split brain: from a fault
     that keeps its replicas apart until shortly after that is over and only one leader is left."""
-    meta = facts.history.meta
-    nodes = set(meta.groups[group].nodes)
-    if not meta.claims.may_split or len(nodes) < 2:
+    nodes = set(facts.history.meta.groups[group].nodes)
+    if not facts.history.meta.claims.may_split or len(nodes) < 2:
         return []
-    spans = []
-    for fault in facts.windows:
-        may_split = (
-            fault.is_injection_proven and fault.has(*SPLITTING, Effect.DEGRADES_NETWORK) and fault.touches(nodes)
-        )
-        if not may_split:
-            continue
-        fault_end = last_effect(fault)
-        two_leaders_until = _ends_of_overlaps(facts, group, fault.inject_begin, fault_end + GRACE_NS)
-        cuts_replicas_apart = any(nodes.issuperset(pair) for pair in fault.cut or ())
-        if two_leaders_until or cuts_replicas_apart or fault.has(Effect.FREEZES_PROCESS):
-            spans.append((fault.inject_begin, max([fault_end, *two_leaders_until]) + SETTLING_NS))
-    return spans
+    spans = (_split_span(facts, group, fault) for fault in facts.windows if _hinders_communication(fault, nodes))
+    return [span for span in spans if span is not None]
+
+
+def _hinders_communication(fault: Window, nodes: set[str]) -> bool:
+    """Tell whether a proven fault froze one of these nodes, or cut or degraded its network."""
+    return fault.is_injection_proven and fault.has(*SPLITTING, Effect.DEGRADES_NETWORK) and fault.touches(nodes)
+
+
+def _split_span(facts: Facts, group: str, fault: Window) -> tuple[int, int] | None:
+    """Return from when to when a fault may have split a group. Return None if it did not separate the replicas, and
+    two leaders were not observed during it or shortly after."""
+    fault_end = last_effect(fault)
+    observed_split_ends = _ends_of_overlaps(facts, group, since=fault.inject_begin, until=fault_end + GRACE_NS)
+    if not observed_split_ends and not _separates(fault, set(facts.history.meta.groups[group].nodes)):
+        return None
+    return fault.inject_begin, max([fault_end, *observed_split_ends]) + SETTLING_NS
+
+
+def _separates(fault: Window, nodes: set[str]) -> bool:
+    """Tell whether a fault of these nodes cuts a link between two of them, or freezes a process."""
+    return any(nodes.issuperset(link) for link in fault.cut or ()) or fault.has(Effect.FREEZES_PROCESS)
 
 
 def _ends_of_overlaps(facts: Facts, group: str, since: int, until: int) -> list[int]:
@@ -53,7 +62,10 @@ def _ends_of_overlaps(facts: Facts, group: str, since: int, until: int) -> list[
 
 
 def leader_overlaps(facts: Facts, group: str) -> Iterator[Overlap]:
-    """Yield the times in which two nodes both reported that they led a group."""
+    """Yield the times in which two nodes both reported that they led a group.
+
+    Each said so from the time `first` to the time `last`, and had stopped leading by the time `before`.
+    """
     for earlier, later in combinations(leaderships(facts, group), 2):
         if earlier.node != later.node and later.first <= earlier.last:
             one_had_stopped_by = min(earlier.before, later.before)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final
 
 import numpy as np
@@ -13,6 +13,8 @@ from checkers.history.columns import NEVER, OK, History, Int, Mask
 from checkers.history.meta import Meta
 from checkers.workload_routes import LoadTopic, Routes, Subscription
 
+_Decision = tuple[Int, Mask | bool]
+"""The value numbers of some messages, and whether each is rejected. It overrides earlier decisions about them."""
 ROUTING_NS: Final = 1_000_000_000
 """How long after its send a message may reach an exchange, if the producer waits for no confirmation."""
 
@@ -46,30 +48,55 @@ def _rejected_values(history: History, group: str, combine: Callable[..., Mask])
     Its filter may change during the run. `combine` is `np.any` if one filter since the send must reject the message,
     and `np.all` if all must.
     """
-    marked = np.zeros(len(history.values), dtype=bool)
+    is_rejected = np.zeros(len(history.values), dtype=bool)
     routes = history.meta.traits.routes
     if routes is None or group not in routes.groups:
-        return marked
-    sends = history.sends
-    queues = named_queues(history)
+        return is_rejected
     for topic in routes.topics:
-        of_topic = np.isin(queues, queues_of_topic(history, topic.name))
-        values = sends.value[of_topic]
-        subscription = routes.subscription_for(group, topic.name)
+        for values, decision in _TopicMessages(history, routes, topic).rejections(group, combine):
+            is_rejected[values] = decision
+    return is_rejected
+
+
+class _TopicMessages:
+    """The messages that were sent to one topic. All masks have an element for each of its `values`."""
+
+    def __init__(self, history: History, routes: Routes, topic: LoadTopic) -> None:
+        self._history = history
+        self._routes = routes
+        self._topic = topic
+        self._send_rows = np.flatnonzero(np.isin(named_queues(history), queues_of_topic(history, topic.name)))
+        self.values: Int = history.sends.value[self._send_rows]
+
+    def rejections(self, group: str, combine: Callable[..., Mask]) -> Iterator[_Decision]:
+        """Yield messages with whether a consumer group rejects them: all without a subscription, else by label."""
+        subscription = self._routes.subscription_for(group, self._topic.name)
         if subscription is None:
-            marked[values] = True
+            yield self.values, True
         elif subscription.labels:
-            periods = _filters_over_time(history, routes, topic, subscription)
-            rejects = _rejections_by_filter(history, topic, values, periods)
-            sent = history.events.time[sends.invoked[of_topic]]
-            applies = np.array([sent < period.until for period in periods])
-            marked[values] = combine(rejects, axis=0, where=applies)
-            if topic.name in routes.bound:  # new bindings change nothing for the messages that were routed before
-                is_early = _routed_by(history)[of_topic] < first_filter_change(history, group, subscription.labels)
-                marked[values[is_early]] = rejects[0, is_early]
-                end_markers = sends.value[of_topic & sends.is_end_marker]
-                marked[end_markers] = subscription.topic != topic.name
-    return marked
+            yield from self._rejections_by_label(subscription, combine)
+
+    def _rejections_by_label(self, subscription: Subscription, combine: Callable[..., Mask]) -> Iterator[_Decision]:
+        """Yield the messages with whether any or all (`combine`) of the filters since their sends reject them."""
+        filters = _filters_over_time(self._history, self._routes, self._topic, subscription)
+        rejects = _rejections_by_filter(self._history, self._topic, self.values, filters)  # [filter, message]
+        yield self.values, combine(rejects, axis=0, where=self._sent_before_end_of(filters))
+        if self._topic.name in self._routes.bound:  # an exchange routes its messages by bindings
+            yield from self._exchange_overrides(subscription, first_filter_rejects=rejects[0])
+
+    def _sent_before_end_of(self, filters: list[FilterPeriod]) -> Mask:
+        """Return a matrix, indexed by [filter, message], that is set where the send came before the filter's end."""
+        sent_at = self._history.events.time[self._history.sends.invoked[self._send_rows]]
+        return np.array([sent_at < period.until for period in filters])
+
+    def _exchange_overrides(self, subscription: Subscription, first_filter_rejects: Mask) -> Iterator[_Decision]:
+        """Yield (messages, is rejected) for the two special cases behind an exchange. The first filter decides on what
+        was routed before it changed. An end marker counts only for the topic to which it was sent."""
+        changed_at = first_filter_change(self._history, subscription.group, subscription.labels)
+        was_routed_before = _routed_by(self._history)[self._send_rows] < changed_at
+        yield self.values[was_routed_before], first_filter_rejects[was_routed_before]
+        is_end_marker = self._history.sends.is_end_marker[self._send_rows]
+        yield self.values[is_end_marker], subscription.topic != self._topic.name
 
 
 def _filters_over_time(
@@ -100,18 +127,23 @@ def subscribed_sends(history: History, group: str) -> Mask:
 
 
 def are_between_filters(history: History, rows: Int) -> bool:
-    """Tell whether all these sends fell into a gap between subscriptions: one consumer group had dropped their label
-    from its filter, and another added it only later. So no group had to get them."""
+    """Tell whether these sends fell into a gap between subscriptions: no consumer group had to get them, although
+    each of their labels is in some group's filter at the end."""
     routes = history.meta.traits.routes
     if routes is None or any(subscribed_sends(history, group)[rows].any() for group in routes.groups):
         return False
-    topic = routes.topics[0]
-    unclaimed_labels = {topic.label_of(str(history.values[value])) for value in history.sends.value[rows].tolist()}
+    topic = routes.topics[0]  # the one whose filters can change
+    labels = {topic.label_of(str(history.values[value])) for value in history.sends.value[rows].tolist()}
+    return labels <= _finally_subscribed_labels(history, routes, topic)
+
+
+def _finally_subscribed_labels(history: History, routes: Routes, topic: LoadTopic) -> set[str]:
+    """Return the labels of a topic that are in the last filter of any consumer group."""
+    labels: set[str] = set()
     for subscription in routes.subscriptions:
         if subscription.topic == topic.name:
-            final_filter = filter_periods(history, subscription.group, subscription.labels)[-1]
-            unclaimed_labels -= final_filter.labels
-    return not unclaimed_labels
+            labels |= filter_periods(history, subscription.group, subscription.labels)[-1].labels
+    return labels
 
 
 def member_threads(meta: Meta, group: str, topics: set[str]) -> frozenset[int] | None:
@@ -127,25 +159,27 @@ def member_threads(meta: Meta, group: str, topics: set[str]) -> frozenset[int] |
 
 
 def is_nearly_idle(meta: Meta, name: str) -> bool:
-    """Return whether the queue or the replica group with this name holds only nearly idle topics."""
-    routes = meta.traits.routes
-    topics = _topics_of(meta, name) or [split_queue(name).topic]
-    return routes is not None and all(map(routes.is_nearly_idle, topics))
+    """Tell whether the plan sends hardly anything to the topics of the replica group or the queue with this name."""
+    topic_plan = meta.traits.routes
+    if topic_plan is None:
+        return False
+    group_topics = _topics_of(meta, replica_group=name)
+    if group_topics:
+        return all(topic_plan.is_nearly_idle(topic) for topic in group_topics)
+    return topic_plan.is_nearly_idle(split_queue(name).topic)  # no group has this name, so it is a queue
 
 
 def required_sends(meta: Meta, replica_group: str, gate: float) -> float:
-    """Return how many sends a replica group needs for the run to count, given the general minimum `gate`.
-
-    The minimum is scaled down if the group's topics get less than an even share of the sends; 0 if they are nearly
-    idle.
-    """
-    routes = meta.traits.routes
-    if routes is None:
+    """Return how many sends a replica group needs for the run to count. That is the usual number, `gate`, scaled down
+    if the group gets fewer sends than an average topic."""
+    topic_plan = meta.traits.routes
+    if topic_plan is None:
         return gate
     if is_nearly_idle(meta, replica_group):
         return 0
-    share = sum(map(routes.share_of, _topics_of(meta, replica_group)))
-    return min(gate, float(np.ceil(gate * share * len(routes.topics))))
+    group_share = sum(topic_plan.share_of(topic) for topic in _topics_of(meta, replica_group))
+    scaled = gate * group_share * len(topic_plan.topics)  # the share of an average topic is 1 / len(topics)
+    return min(gate, float(np.ceil(scaled)))
 
 
 def _topics_of(meta: Meta, replica_group: str) -> list[str]:

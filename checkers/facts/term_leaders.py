@@ -46,6 +46,19 @@ class Acks:
     def __len__(self) -> int:
         return len(self.row)
 
+    def interval(self, index: int) -> tuple[int, int]:
+        """Return when one of these sends began and when it was answered."""
+        return int(self.begin[index]), int(self.end[index])
+
+    def leader(self, index: int) -> tuple[str, int, str]:
+        """Return the group's name, the term and the node's name of one acknowledgement."""
+        return self.groups[int(self.group[index])], int(self.term[index]), self.nodes[int(self.node[index])]
+
+    def events(self, history: History, index: int) -> tuple[int, int]:
+        """Return the indices of the invocation and the completion of one of these sends."""
+        send_row = self.row[index]
+        return int(history.sends.invoked[send_row]), int(history.sends.returned[send_row])
+
 
 @dataclass(frozen=True, slots=True)
 class Claim:
@@ -91,68 +104,82 @@ def _node_numbers(history: History, names: Sequence[str]) -> Int:
 
 def acknowledgements(facts: Facts) -> Acks:
     """Return all acknowledged sends to known groups, with their group, node and term."""
-    history = facts.history
-    sends = history.sends
-    groups = sorted(history.meta.groups)
-    nodes = _member_names(history.meta)
-    acknowledged = np.flatnonzero((sends.type == OK) & (sends.returned >= 0) & (facts.send_queue >= 0))
-    group = group_numbers(facts, groups)[facts.send_queue[acknowledged]]
-    has_group = group >= 0
-    rows = acknowledged[has_group]
+    sends = facts.history.sends
+    groups = sorted(facts.history.meta.groups)
+    nodes = _member_names(facts.history.meta)
+    rows, group_by_row = _acknowledged_sends(facts, groups)
     return Acks(
         row=rows,
-        group=group[has_group],
-        node=_node_numbers(history, nodes)[sends.node[rows]],
+        group=group_by_row,
+        node=_node_numbers(facts.history, nodes)[sends.node[rows]],
         term=facts.send_term[rows],
-        begin=history.events.time[sends.invoked[rows]],
-        end=history.events.time[sends.returned[rows]],
+        # The request and the answer, as times:
+        begin=facts.history.events.time[sends.invoked[rows]],
+        end=facts.history.events.time[sends.returned[rows]],
+        # The same, as ranks in the order of all events:
         before=sends.begin[rows],
         after=sends.end[rows],
-        strong=facts.is_acknowledged_by_send[rows],
+        strong=facts.is_acknowledged_by_send[rows],  # SEND_OK, and no weaker status
         groups=groups,
         nodes=nodes,
     )
 
 
+def _acknowledged_sends(facts: Facts, groups: Sequence[str]) -> tuple[Int, Int]:
+    """Return the rows of the sends that one of the `groups` answered ok, and for each the index of that group."""
+    sends = facts.history.sends
+    rows = np.flatnonzero((sends.type == OK) & (sends.returned >= 0) & (facts.send_queue >= 0))
+    group_by_queue = group_numbers(facts, groups)
+    group_by_row = group_by_queue[facts.send_queue[rows]]
+    has_group = group_by_row >= 0
+    return rows[has_group], group_by_row[has_group]
+
+
 def _ack_claims(facts: Facts, acks: Acks) -> list[Claim]:
     """Return evidence of leadership (a claim) for each group, node and term in which sends were acknowledged."""
-    known = np.flatnonzero((acks.node >= 0) & (acks.term >= 0))
-    if not len(known):
+    rows = np.flatnonzero((acks.node >= 0) & (acks.term >= 0))
+    if not len(rows):
         return []
-    order = known[np.lexsort((acks.end[known], acks.term[known], acks.node[known], acks.group[known]))]
-    keys = np.stack([acks.group[order], acks.node[order], acks.term[order]])
-    differs_from_next = np.diff(keys).any(axis=0)
-    rows_by_key = np.split(order, np.flatnonzero(differs_from_next) + 1)
-    return [_ack_claim(facts, acks, rows) for rows in rows_by_key]
+    by_answer_time = rows[np.argsort(acks.end[rows], kind="stable")]
+    return [_ack_claim(facts, acks, part) for part in _group_by(by_answer_time, [acks.group, acks.node, acks.term])]
+
+
+def _group_by(rows: Int, columns: Sequence[Int]) -> list[Int]:
+    """Split `rows` into the parts that agree in all `columns`, like SQL's GROUP BY. Each part keeps its order."""
+    keys = np.stack([column[rows] for column in columns])
+    order = np.lexsort(keys[::-1])  # lexsort takes the main key last
+    differs_from_next = np.diff(keys[:, order]).any(axis=0)
+    part_starts = np.flatnonzero(differs_from_next) + 1
+    return np.split(rows[order], part_starts)
 
 
 def _ack_claim(facts: Facts, acks: Acks, rows: Int) -> Claim:
     """Return the evidence that a node led a term, from the sends that it acknowledged in that term. `rows` are their
     positions in `acks`, sorted by the time of the answer."""
-    sends = facts.history.sends
-    first_answered = int(rows[0])
-    last_begun = int(rows[np.argmax(acks.begin[rows])])
-    first_send = acks.row[first_answered]
-
-    def interval(row: int) -> tuple[int, int]:
-        return int(acks.begin[row]), int(acks.end[row])
-
+    first_row = int(rows[0])
+    last_begun_row = int(rows[np.argmax(acks.begin[rows])])
+    group, term, node = acks.leader(first_row)
     return Claim(
-        group=acks.groups[int(acks.group[first_answered])],
-        term=int(acks.term[first_answered]),
-        node=acks.nodes[int(acks.node[first_answered])],
+        group,
+        term,
+        node,
         kind=ACK,
-        first=interval(first_answered),
-        last=interval(last_begun),
+        first=acks.interval(first_row),
+        last=acks.interval(last_begun_row),
         count=len(rows),
-        ops=(int(sends.invoked[first_send]), int(sends.returned[first_send])),
+        ops=acks.events(facts.history, first_row),
     )
 
 
 def claims(facts: Facts, acks: Acks) -> list[Claim]:
     """Return all claims of leadership: one for each group, term, node and kind of evidence, in that order."""
     merged: dict[tuple[str, int, str, str], Claim] = {}
-    sources = (_status_claims(facts, acks), _election_claims(facts), _log_claims(facts), _ack_claims(facts, acks))
+    sources = (
+        _status_claims(facts, acks),
+        _election_claims(facts),
+        _replica_log_claims(facts),
+        _ack_claims(facts, acks),
+    )
     for claim in chain(*sources):
         key = (claim.group, claim.term, claim.node, claim.kind)
         merged[key] = _combined(merged[key], claim) if key in merged else claim
@@ -188,39 +215,43 @@ def _status_claims(facts: Facts, acks: Acks) -> Iterator[Claim]:
 
 
 def _statuses_as_evidence(facts: Facts, acks: Acks) -> tuple[Status, ...]:
-    """Return the status answers that count as evidence of who led. Those of plain masters and slaves (`appointed`)
-    count only if acknowledgements carry no term, as in RocketMQ releases. Under a controller, both count."""
-    acks_have_terms = bool((acks.term >= 0).any()) and facts.history.meta.abilities.acknowledgements_name_term
-    appointed = () if acks_have_terms else facts.observed.appointed
-    return (*facts.observed.statuses, *appointed)
+    """Return the status answers that count as evidence of who led. Those of Raft members always do. Those of masters
+    and slaves count only if no acknowledgement names a term."""
+    can_acks_name_terms = facts.history.meta.abilities.acknowledgements_name_term
+    if can_acks_name_terms and (acks.term >= 0).any():
+        return tuple(facts.observed.statuses)  # of Raft members
+    return facts.observed.all_statuses
 
 
 def _election_claims(facts: Facts) -> Iterator[Claim]:
-    """Yield a claim for each election that a node has logged as won."""
-    for ballot in facts.observed.ballots:
-        if ballot.event == "elected":
-            instant = None if ballot.time is None else (ballot.time, ballot.time)
+    """Yield one piece of evidence of leadership (a claim) for each election that a node has logged as won."""
+    for logged in facts.observed.ballots:
+        if logged.event == "elected":
+            interval = None if logged.time is None else (logged.time, logged.time)  # the exact time is known
             yield Claim(
-                ballot.group,
-                ballot.term,
-                ballot.node,
-                ELECTION,
-                first=instant,
-                last=instant,
+                logged.group,
+                logged.term,
+                logged.node,
+                kind=ELECTION,
+                first=interval,
+                last=interval,
                 count=1,
-                ops=(ballot.index,),
+                ops=(logged.index,),
             )
 
 
-def _log_claims(facts: Facts) -> Iterator[Claim]:
-    """Yield a claim for each term in the dumps of Raft replicas. There, the id of a term names its leader."""
+def _replica_log_claims(facts: Facts) -> Iterator[Claim]:
+    """Yield evidence of leadership (a claim) for each term in the dumped logs of Raft replicas. It has no times."""
     meta = facts.history.meta
     if not meta.abilities.commits_by_majority:
         return
     for dump in facts.replicas.dumps:
-        for epoch in dump.epochs:
-            if meta.group_of_node(epoch.id) == dump.group:
-                yield Claim(dump.group, epoch.number, epoch.id, LOG, first=None, last=None, count=1, ops=(dump.index,))
+        for term in dump.epochs:
+            leader = term.id  # a Raft log identifies a term by its leader's name
+            if meta.group_of_node(leader) == dump.group:
+                yield Claim(
+                    dump.group, term.number, leader, kind=LOG, first=None, last=None, count=1, ops=(dump.index,)
+                )
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,8 +288,7 @@ def timeline(evidence: Sequence[Claim]) -> Mapping[str, list[Term]]:
 
 
 def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
-    """Summarise the evidence about one term of a group: who led it, from when to when (`first`, `last`), and from when
-    to when the leader served clients (`served`, `seen`)."""
+    """Summarise the evidence about one term of a group: who led it, when, and when the leader served clients."""
     leaders = sorted({claim.node for claim in evidence})
     kinds = sorted({claim.kind for claim in evidence})
     ack_count = sum(claim.count for claim in evidence if claim.kind == ACK)
@@ -294,19 +324,21 @@ def _certainly_until(evidence: Sequence[Claim]) -> int | None:
 
 
 def prefix_maximum(end: Int, key: Int, begin: Int) -> tuple[Int, Int]:
-    """For each instant in `begin`, find the largest `key` among the rows whose `end` is earlier.
+    """For each query time in `begin`, return the largest `key` among the rows that ended before it, and that row.
 
-    Return these keys and their rows. Where no row has ended yet, the key is -NEVER and the row is -1.
+    `end` and `key` have an element for each row. Where no row has ended yet, the key is -NEVER and the row is -1.
     """
     if not len(end):
         return np.full(len(begin), -NEVER), np.full(len(begin), -1)
-    order = np.argsort(end, kind="stable")
-    running_maximum = np.maximum.accumulate(key[order])
-    is_new_maximum = np.concatenate([[True], running_maximum[1:] > running_maximum[:-1]])
-    position_of_maximum = np.maximum.accumulate(np.where(is_new_maximum, np.arange(len(order)), 0))
+    by_end = np.argsort(end, kind="stable")
+    best_row_so_far = by_end[_running_argmax(key[by_end])]
+    ended_count = np.searchsorted(end[by_end], begin, side="left")
+    rows = np.where(ended_count > 0, best_row_so_far[ended_count - 1], -1)
+    return np.where(rows >= 0, key[rows], -NEVER), rows
 
-    last_ended = np.searchsorted(end[order], begin, side="left") - 1
-    has_earlier = last_ended >= 0
-    keys = np.where(has_earlier, running_maximum[last_ended], -NEVER)
-    rows = np.where(has_earlier, order[position_of_maximum[last_ended]], -1)
-    return keys, rows
+
+def _running_argmax(numbers: Int) -> Int:
+    """Return for each element the index of the first maximum up to it: [5, 3, 8, 8] gives [0, 0, 2, 2]."""
+    running_maximum = np.maximum.accumulate(numbers)
+    first_reached_at: Int = np.searchsorted(running_maximum, running_maximum, side="left")
+    return first_reached_at

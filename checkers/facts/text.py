@@ -11,6 +11,8 @@ from checkers.history.event import SEND_OK
 
 NS = 1_000_000_000
 
+_MAX_QUEUES_SHOWN = 4
+_MAX_VALUE_CHARACTERS = 400
 _OUTCOMES = {"ok": "ok", "fail": "a certain failure", "info": "an unknown outcome"}
 
 
@@ -74,13 +76,21 @@ def _answer_text(history: History, row: int) -> str:
 def _outcome_text(history: History, row: int) -> str:
     """Return the status in the answer to a send, or else its outcome in words. A system without a status like SEND_OK
     has its own phrase for a success."""
-    sends = history.sends
-    vocabulary = history.meta.words
-    status = int(sends.status[row])
-    outcome = history.statuses[status] if status >= 0 else _OUTCOMES[TYPES[int(sends.type[row])]]
-    if outcome in (SEND_OK, "ok") and not vocabulary.acknowledgement:
-        return vocabulary.an_acknowledgement
+    outcome = _recorded_outcome(history, row)
+    words = history.meta.words
+    has_success_status = bool(words.acknowledgement)
+    if outcome in (SEND_OK, "ok") and not has_success_status:
+        return words.an_acknowledgement
     return outcome
+
+
+def _recorded_outcome(history: History, row: int) -> str:
+    """Return the status in the answer to a send, or without one a phrase such as "an unknown outcome"."""
+    status_number = int(history.sends.status[row])
+    if status_number >= 0:
+        return history.statuses[status_number]
+    completion_type = TYPES[int(history.sends.type[row])]  # "ok", "fail" or "info"
+    return _OUTCOMES[completion_type]
 
 
 def describe_event(history: History, index: int) -> dict[str, Any]:
@@ -104,16 +114,25 @@ def _event_text(history: History, index: int, f: str) -> str:
     """Return what the event number `index` has sent, read or reported. `f` is the name of its operation."""
     if f in {"send", "append"}:
         return _send_event_text(history, index)
+    return _read_event_text(history, index) or _other_event_text(history, index)
+
+
+def _read_event_text(history: History, index: int) -> str:
+    """Return what the read to which an event belongs got from its first few queues; empty if there is no such read."""
     reads = history.reads
-    read_rows = ((reads.returned == index) | (reads.invoked == index)).nonzero()[0]
-    if len(read_rows):
-        return "; ".join(_read_text(history, int(row)) for row in read_rows[:4])
+    rows = ((reads.returned == index) | (reads.invoked == index)).nonzero()[0]
+    return "; ".join(_read_text(history, int(row)) for row in rows[:_MAX_QUEUES_SHOWN])
+
+
+def _other_event_text(history: History, index: int) -> str:
+    """Describe an event that is no send or read. An invocation and its completion (partners) refer to each other, and
+    a single event shows its value."""
     partner = int(history.events.partner[index])
     if partner >= 0:
         return f"with event {partner}"
     for event in chain(history.nemesis, *history.other_events.values()):
         if event.index == index:
-            return _observation_text(event.f, event.value) or str(event.value)[:400]
+            return _observation_text(event.f, event.value) or str(event.value)[:_MAX_VALUE_CHARACTERS]
     return ""
 
 

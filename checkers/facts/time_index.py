@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable
+from itertools import accumulate
 from operator import itemgetter
 from typing import Generic, TypeVar
 
@@ -33,11 +34,13 @@ class FirstAnswers:
     """Requests, each as the times at which it was sent and answered."""
 
     def __init__(self, requests: Iterable[tuple[int, int]]) -> None:
-        """Index (sent, answered) pairs of times, to find the first answer to any request from a given time on."""
-        # With both times negated, "the highest before a time" becomes "the earliest answer to a later request".
-        by_negated_send_time = ((-sent_at, answered_at) for sent_at, answered_at in requests)
-        self._earliest = RunningMaximum(by_negated_send_time, rank=lambda answered_at: -answered_at)
+        """Sort (sent, answered) pairs of times, and keep for each the earliest answer to it or to a later request."""
+        ordered = sorted(requests)
+        self._send_times = [sent_at for sent_at, _ in ordered]
+        answers_backwards = [answered_at for _, answered_at in reversed(ordered)]
+        self._earliest_answers = list(accumulate(answers_backwards, min))[::-1]
 
     def since(self, time: int) -> int | None:
         """Return the time of the first answer to a request that was sent at `time` or later; None without one."""
-        return self._earliest.before(-time + 1)  # the index holds negated times; + 1 includes `time` itself
+        first = bisect_left(self._send_times, time)
+        return self._earliest_answers[first] if first < len(self._send_times) else None

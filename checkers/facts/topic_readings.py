@@ -18,38 +18,47 @@ from checkers.history.columns import DRAIN, OK, History, Int
 def judge_readings(history: History) -> Drain:
     """Return for each queue of a user's program what the lab read from it, and whether a message that is missing there
     is proven lost. If not, `doubts` says why. The result has the form of a run's final read."""
-    reads = history.reads
+    topic_by_queue = [split_queue(name).topic for name in history.queues]
+    reads_by_topic = _complete_reads_by_topic(history, topic_by_queue)
+    reads_by_queue = [reads_by_topic.get(topic, []) for topic in topic_by_queue]
+    doubts = _doubts_by_queue(history, topic_by_queue, read_topics=set(reads_by_topic))
+    return _as_final_read(history, reads_by_queue, doubts)
+
+
+def _doubts_by_queue(
+    history: History, topic_by_queue: list[str], read_topics: set[str]
+) -> dict[int, tuple[Doubt, ...]]:
+    """Return why a queue's missing messages are not proven lost: its topic was not read, or that reading failed."""
     steps = read_steps(history)
-    topics = [split_queue(name).topic for name in history.queues]
-    reads_by_topic = _complete_reads_by_topic(history, topics)
-    queue_count = len(history.queues)
-    decided = np.zeros(queue_count, dtype=bool)
-    first_reading = np.full(queue_count, -1, dtype=np.int64)
-    entries: dict[int, Int] = {}
     doubts: dict[int, tuple[Doubt, ...]] = {}
-    for queue, topic in enumerate(topics):
-        read_back = steps.get((DrainRule.READ_BACK, topic))
-        if read_back is None or topic not in reads_by_topic:
-            doubts[queue] = (Doubt(None, f"the test did not look for lost messages in {topic}"),)
-        elif not read_back.ok:
-            doubts[queue] = (Doubt(None, read_back.detail),)
-        else:
-            decided[queue] = True
-        read_rows = reads_by_topic.get(topic, [])
-        first_reading[queue] = min((int(reads.invoked[row]) for row in read_rows), default=-1)
-        entries[queue] = _entries_read_from(history, queue, read_rows)
-    no_end_markers = np.full(queue_count, -1, dtype=np.int64)
+    for queue, topic in enumerate(topic_by_queue):
+        reading = steps.get((DrainRule.READ_BACK, topic))
+        if reading is None or topic not in read_topics:
+            doubts[queue] = (Doubt(rule=None, detail=f"the test did not look for lost messages in {topic}"),)
+        elif not reading.ok:
+            doubts[queue] = (Doubt(rule=None, detail=reading.detail),)
+    return doubts
+
+
+def _as_final_read(history: History, reads_by_queue: list[list[int]], doubts: dict[int, tuple[Doubt, ...]]) -> Drain:
+    """Present the readings of each queue's topic as a run's final read. A queue without doubts is decided."""
+    queues = range(len(history.queues))
     return Drain(
-        steps=steps,
-        decided=decided,
+        steps=read_steps(history),
+        decided=np.array([queue not in doubts for queue in queues], dtype=bool),
         doubts=doubts,
-        entries=entries,
-        sentinel=no_end_markers,
-        asked=first_reading,
+        entries={queue: _entries_read_from(history, queue, reads_by_queue[queue]) for queue in queues},
+        sentinel=np.full(len(queues), -1, dtype=np.int64),  # no end markers were sent
+        asked=np.array([_first_invocation(history, rows) for rows in reads_by_queue], dtype=np.int64),
         unstable=(),
         excluded=frozenset(),
-        final=reads.kind == DRAIN,
+        final=history.reads.kind == DRAIN,
     )
+
+
+def _first_invocation(history: History, read_rows: list[int]) -> int:
+    """Return the index of the event with which the first of these reads began; -1 without reads."""
+    return min((int(history.reads.invoked[row]) for row in read_rows), default=-1)
 
 
 def _complete_reads_by_topic(history: History, topic_by_queue: list[str]) -> dict[str, list[int]]:

@@ -9,6 +9,7 @@ import numpy as np
 
 from checkers.facts.facts import Facts
 from checkers.history.columns import FAIL, NEVER, OK, Mask
+from checkers.history.event import Event
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,20 +40,24 @@ class Transaction:
 
 def transactions_of(facts: Facts) -> list[Transaction]:
     """Return the transactions in the order of their beginnings, without those that were aborted on purpose."""
-    history = facts.history
-    if not history.lab("transaction"):
+    events = facts.history.lab("transaction")
+    if not events:
         return []
-    transactions = []
-    missing = _missing(facts)
-    for event in history.lab("transaction"):
-        values = event.value["values"]
-        input_positions = event.value.get("inputs") or [None] * len(values)
-        parts = _sent_parts(facts, values, input_positions, missing)
-        if parts:
-            last_send_type = int(history.sends.type[parts[-1].row])
-            outcome = {OK: "committed", FAIL: "failed"}.get(last_send_type, "unknown")
-            transactions.append(Transaction(event.value["name"], event.time, outcome, tuple(parts)))
-    return transactions
+    is_missing_send = _certainly_missing_sends(facts)
+    transactions = (_transaction(facts, event, is_missing_send) for event in events)
+    return [transaction for transaction in transactions if transaction is not None]
+
+
+def _transaction(facts: Facts, event: Event, is_missing_send: Mask) -> Transaction | None:
+    """Return the transaction that an event lists; None if it has no recorded sends, as one aborted on purpose."""
+    values = event.value["values"]
+    input_positions = event.value.get("inputs") or [None] * len(values)  # only a pipeline has inputs
+    messages = _sent_parts(facts, values, input_positions, is_missing_send)
+    if not messages:
+        return None
+    commit_result = int(facts.history.sends.type[messages[-1].row])  # its sends complete with the commit
+    outcome = {OK: "committed", FAIL: "failed"}.get(commit_result, "unknown")
+    return Transaction(event.value["name"], event.time, outcome, tuple(messages))
 
 
 def _sent_parts(
@@ -72,21 +77,30 @@ def _sent_parts(
     return parts
 
 
-def _missing(facts: Facts) -> Mask:
-    """Mark the sends whose messages the topic certainly lacks, and not because of its limits.
+def _certainly_missing_sends(facts: Facts) -> Mask:
+    """Mark the sends whose messages a conclusive final read lacks, and that cannot have expired."""
+    conclusive_queues = np.flatnonzero(facts.drain.is_conclusive_by_queue)
+    is_in_final_read: Mask = facts.logs.in_final_read_by_value[facts.history.sends.value]
+    return (
+        np.isin(facts.send_queue, conclusive_queues) & ~is_in_final_read & ~_may_have_expired(facts, is_in_final_read)
+    )
 
-    A message of unknown outcome has no known position. Where a limit has acted, it counts only if an older one stayed.
-    """
+
+def _may_have_expired(facts: Facts, is_in_final_read: Mask) -> Mask:
+    """Mark the sends whose messages a retention limit may have deleted. An unacknowledged one has no known offset, so
+    in a trimmed queue it is marked unless a certainly older message survived."""
     sends = facts.history.sends
-    queue = facts.send_queue
-    values = sends.value.astype(np.int64)
-    is_in_final_read = facts.logs.in_final_read_by_value[values]
-    cannot_have_expired = facts.retention.beyond_limits(values)
-    is_fully_read = np.append(facts.drain.is_conclusive_by_queue, False)[queue]  # False is for the queue -1 (unknown)
-    missing: Mask = is_fully_read & ~is_in_final_read & cannot_have_expired
-    for trimmed_queue in np.unique(queue[~cannot_have_expired]).tolist():
-        in_queue = queue == trimmed_queue
-        answers_of_survivors = sends.returned[in_queue & is_in_final_read & (sends.type == OK)].astype(np.int64)
-        may_precede_survivors = sends.invoked < answers_of_survivors.min(initial=NEVER)
-        missing[in_queue & (sends.type != OK) & may_precede_survivors] = False
-    return missing
+    may_have_expired = ~facts.retention.beyond_limits(sends.value.astype(np.int64))
+    for trimmed_queue in np.unique(facts.send_queue[may_have_expired]).tolist():
+        in_queue = facts.send_queue == trimmed_queue
+        may_be_oldest = _began_before_first_ack(facts, among=in_queue & is_in_final_read)
+        may_have_expired |= in_queue & (sends.type != OK) & may_be_oldest
+    return may_have_expired
+
+
+def _began_before_first_ack(facts: Facts, among: Mask) -> Mask:
+    """Mark the sends that began before any of the sends marked in `among` was acknowledged."""
+    sends = facts.history.sends
+    ack_events = sends.returned[among & (sends.type == OK)].astype(np.int64)
+    began_before: Mask = sends.invoked < ack_events.min(initial=NEVER)
+    return began_before

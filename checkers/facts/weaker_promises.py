@@ -18,18 +18,22 @@ def weaker_promises(facts: Facts) -> list[WeakerPromise]:
 
 
 def _single_copy(facts: Facts, group: str) -> WeakerPromise | None:
-    """Return since when the clients have recorded acknowledgements with one copy, if the group began with more."""
-    history = facts.history
-    if history.meta.groups[group].copies <= 1 or "local" not in history.acks:
+    """Return since when, and after which step, a replicated group acknowledged with one copy; None if it never did."""
+    since = _first_single_copy_ack(facts, group) if facts.history.meta.groups[group].copies > 1 else None
+    if since is None:
         return None
-    has_one_copy = history.sends.ack == history.acks.index("local")
-    times = _acknowledgement_times(facts, group, has_one_copy)
-    if not len(times):
-        return None
-    since = int(times.min())
     possible_causes = _steps(facts, group, Effect.PROMOTES, Effect.REMOVES_MEMBER)
     latest_cause = next((step.id for step in reversed(possible_causes) if step.inject_begin <= since), "")
     return WeakerPromise(group, copies=1, since_s=round(since / 1e9, 3), fault=latest_cause)
+
+
+def _first_single_copy_ack(facts: Facts, group: str) -> int | None:
+    """Return when a group first acknowledged a send at the level "local", which promises one copy, or None."""
+    level_names = facts.history.acks
+    if "local" not in level_names:
+        return None
+    times = _acknowledgement_times(facts, group, wanted=facts.history.sends.ack == level_names.index("local"))
+    return int(times.min()) if len(times) else None
 
 
 def _smallest_majority(facts: Facts, group: str) -> WeakerPromise | None:
