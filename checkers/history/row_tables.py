@@ -19,8 +19,10 @@ class RowTable:
     """
 
     def __init__(self, names: str) -> None:
-        self.column = {name: number for number, name in enumerate(names.split())}
-        self.pack = Struct(f"={len(self.column)}q").pack
+        """Make an empty table. `names` lists its columns with blanks between them, such as "time process type"."""
+        self.column = {name: number for number, name in enumerate(names.split())}  # the index of each column
+        row_layout = Struct(f"={len(self.column)}q")  # one native 64-bit integer for each column
+        self.pack = row_layout.pack
         self.buffer = bytearray()
 
     def add(self, row: tuple[int, ...]) -> None:
@@ -52,14 +54,21 @@ def event_columns(table: RowTable) -> Events:
 def _positions_in_time(time: npt.NDArray[np.int64], is_completion: npt.NDArray[np.bool_]) -> npt.NDArray[np.int64]:
     """Return the rank of each event. At equal times invocations come before completions, so that the operations count
     as concurrent. Events that are not sorted by time keep their recorded order."""
-    position = np.arange(len(time), dtype=np.int64)
-    has_time_of_next = time[1:] == time[:-1]
-    completion_precedes_invocation = has_time_of_next & is_completion[:-1] & ~is_completion[1:]
-    if completion_precedes_invocation.any() and (time[1:] >= time[:-1]).all():
-        order = np.lexsort((position, is_completion, time))
-        position = np.empty_like(position)
-        position[order] = np.arange(len(time), dtype=np.int64)
-    return position
+    counting = np.arange(len(time), dtype=np.int64)
+    if not _needs_tie_breaking(time, is_completion):
+        return counting
+    order = np.lexsort((is_completion, time))  # by time, then invocations first, then as recorded
+    rank = np.empty_like(counting)
+    rank[order] = counting
+    return rank
+
+
+def _needs_tie_breaking(time: npt.NDArray[np.int64], is_completion: npt.NDArray[np.bool_]) -> bool:
+    """Tell whether the events are sorted by time, and a completion directly precedes an invocation of the same time."""
+    this_time, next_time = time[:-1], time[1:]
+    completion_precedes_invocation = is_completion[:-1] & ~is_completion[1:]
+    has_wrong_tie = (completion_precedes_invocation & (this_time == next_time)).any()
+    return bool(has_wrong_tie and (this_time <= next_time).all())
 
 
 def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int, int]) -> Sends:
@@ -106,20 +115,22 @@ def read_columns(table: RowTable, events: Events, orderly_completions: list[int]
     get = table.get
     invoked = get("invoked", np.int32)
     returned = get("returned", np.int32)
-    kind = get("type", np.int8)
+    outcome = get("type", np.int8)
     return Reads(
+        # The request and the answer, as indices of events:
         invoked=invoked,
         returned=returned,
+        # The same, as ranks in time. A read with an unknown outcome never ends.
         begin=events.position[invoked],
-        end=np.where(kind == INFO, NEVER, events.position[returned]),
-        type=kind,
+        end=np.where(outcome == INFO, NEVER, events.position[returned]),
+        type=outcome,
         kind=get("kind", np.int8),
         process=get("process", np.int32),
         queue=get("queue", np.int32),
-        start=get("start"),
+        start=get("start"),  # its messages are the rows start:stop of `Entries`
         stop=get("stop"),
         mode=get("mode", np.int8),
-        clear=get("clear", np.int8),
+        clear=get("clear", np.int8),  # set after a seek
         group=get("group", np.int16),
         node=get("node", np.int16),
         requested_offset=get("requested_offset"),

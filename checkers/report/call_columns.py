@@ -27,49 +27,71 @@ class CallFate(IntEnum):
 
 
 def call_columns(history: History, place: Int, example_lines: Collection[int], late_ns: int) -> dict[str, Any]:
-    """Return the data with which the HTML report draws calls, in the columns that it uses for sends.
+    """Return the data with which the HTML report draws calls.
 
     `place` has each invocation's number on the page, or -1 if it is not shown. `example_lines` are the history lines of
-    the counter-example, and `late_ns` is the unit of the column `late`. The first three columns are delta-encoded.
+    the counter-example, and `late_ns` is the unit in which the page gets delays.
     """
     model = history.meta.traits.model
     read_names = model.reads if model else ()
-    every_call = sorted(operations_of(history, CALL), key=lambda call: call.begin)
-    outcomes = np.array([_fate(call, read_names, example_lines) for call in every_call], dtype=np.int64)
-    numbers_on_page = place[[call.invoked.index for call in every_call]]
-    visible_rows = np.flatnonzero(numbers_on_page >= 0)
-    calls = [every_call[row] for row in visible_rows.tolist()]
-    nodes = NameTable()
-    errors = NameTable()
-    absent = [-1] * len(calls)
-    sends = {
-        "operation": np.diff(numbers_on_page[visible_rows], prepend=0).tolist(),
-        "value": np.diff(np.arange(len(calls)), prepend=0).tolist(),
-        "offset": np.diff(absent, prepend=0).tolist(),
-        "node": [nodes[call.field("node")] for call in calls],
-        "error": [errors[_error_code(call)] for call in calls],
-        "late": [_lateness_ns(call) // late_ns for call in calls],
-        "fate": outcomes[visible_rows].tolist(),
-        **dict.fromkeys(("queue", "status", "term", "attempts", "cause", "held"), absent),
-        "replicas": [],
-    }
+    calls = sorted(operations_of(history, CALL), key=lambda call: call.begin)
+    outcomes = np.array([_fate(call, read_names, example_lines) for call in calls], dtype=np.int64)
+    table = _CallTable(calls, outcomes, number_by_event=place)
     return {
-        "sends": sends,
-        "calls": [_text(call, read_names) for call in calls],
+        "sends": table.as_send_columns(late_ns),  # the page draws calls with its code for sends
+        "calls": [_text(call, read_names) for call in table.calls],
         "fate_counts": np.bincount(outcomes).tolist(),
-        "nodes": [clipped(name) for name in nodes.names],
-        "errors": [clipped(name) for name in errors.names],
+        "nodes": [clipped(name) for name in table.nodes.names],
+        "errors": [clipped(name) for name in table.errors.names],
     }
+
+
+class _CallTable:
+    """The calls that the page shows. `nodes` and `errors` number the names that `as_send_columns` has met."""
+
+    def __init__(self, calls: list[Operation], outcomes: Int, number_by_event: Int) -> None:
+        """Keep the calls whose invocation has a number on the page (not -1), with their outcomes."""
+        numbers = number_by_event[[call.invoked.index for call in calls]]
+        visible_rows = np.flatnonzero(numbers >= 0)
+        self.calls: list[Operation] = [calls[row] for row in visible_rows.tolist()]
+        self._numbers = numbers[visible_rows]
+        self._outcomes = outcomes[visible_rows]
+        self.nodes = NameTable()
+        self.errors = NameTable()
+
+    def as_send_columns(self, delay_unit_ns: int) -> dict[str, Any]:
+        """Return the calls in the columns that the page has for sends. Those that calls lack are filled with -1."""
+        absent = [-1] * len(self.calls)
+        return {
+            "operation": _delta_encoded(self._numbers),
+            "value": _delta_encoded(np.arange(len(self.calls))),  # the index of the call's text
+            "offset": _delta_encoded(absent),
+            "node": [self.nodes[call.field("node")] for call in self.calls],
+            "error": [self.errors[_error_code(call)] for call in self.calls],
+            "late": [_lateness_ns(call) // delay_unit_ns for call in self.calls],
+            "fate": self._outcomes.tolist(),
+            **dict.fromkeys(("queue", "status", "term", "attempts", "cause", "held"), absent),
+            "replicas": [],
+        }
+
+
+def _delta_encoded(numbers: Int | list[int]) -> list[int]:
+    """Return each number as its difference from the one before: [5, 6, 9] gives [5, 1, 3]."""
+    deltas: list[int] = np.diff(numbers, prepend=0).tolist()
+    return deltas
 
 
 def _fate(call: Operation, reads: Collection[str], example_lines: Collection[int]) -> CallFate:
     """Return the category that colours a call in the report: part of the counter-example, or else its outcome."""
-    if call.invoked.index + 1 in example_lines:
+    line_number = call.invoked.index + 1
+    if line_number in example_lines:
         return CallFate.IN_EXAMPLE
     if call.type == "ok":
-        return CallFate.READ if call.argument[0] in reads else CallFate.WRITTEN
+        operation_name = call.argument[0]
+        return CallFate.READ if operation_name in reads else CallFate.WRITTEN
     if call.returned is None or call.type == "info":
         return CallFate.UNKNOWN
+    # A rejection is a regular answer, as to a compare-and-set that did not match.
     return CallFate.REJECTED if is_rejection(call.returned) else CallFate.FAILED
 
 
@@ -86,8 +108,10 @@ def _error_code(call: Operation) -> str | None:
 
 def _text(call: Operation, reads: Collection[str]) -> str:
     """Return a call as `k1: read() → 3`."""
-    name, argument = call.argument
+    name, argument = call.argument  # recorded as [name, argument], and the result as [name, result]
     text = f"{name}({'' if argument is None else shown(argument)})"
-    if call.type == "ok" and (name in reads or call.result[1] != argument):
-        text += f" → {shown(call.result[1])}"
+    if call.type == "ok":
+        result = call.result[1]
+        if name in reads or result != argument:  # most writes only echo their argument
+            text += f" → {shown(result)}"
     return clipped(text if call.invoked.key is None else f"{call.invoked.key}: {text}")

@@ -28,22 +28,32 @@ class OutageBand(msgspec.Struct, frozen=True):
 
 
 def outage_bands(verdict: Verdict) -> list[OutageBand]:
-    """Return the longest outage of each fault in the order of time. Faults with the same outage share a band."""
+    """Return the chart's bands for the outages of all faults, in time order. Outages with one span share a band."""
     by_span: dict[tuple[float, float], OutageBand] = {}
     for fault in verdict.fault_rows:
-        for band in _bands_of(fault.rto or {}):
+        for band in _bands_of(recovery_figures=fault.rto or {}):
             by_span.setdefault(band.span, band)
     return [by_span[span] for span in sorted(by_span)]
 
 
-def _bands_of(rto: Mapping[str, Any]) -> Iterator[OutageBand]:
-    """Yield the chart's bands for one fault's recovery time (`rto`): the outage that producers noticed, and each outage
-    of a broker group that they routed around."""
-    if downtime := downtime_of(rto):
-        length = outage_text(time_away(rto)) + idle_suffix(rto)
-        silence = downtime.silence if downtime.affected is Affected.TOPIC else None
-        yield OutageBand(downtime.span, length, _sentence(downtime), silence)
-    for outage in avoided_group_outages(rto):
+def _bands_of(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
+    """Yield the bands of one fault: the outage that producers noticed, and those of groups that they routed around."""
+    downtime = downtime_of(recovery_figures)
+    if downtime:
+        length_text = outage_text(time_away(recovery_figures)) + idle_suffix(recovery_figures)
+        yield _downtime_band(downtime, length_text)
+    yield from _avoided_group_bands(recovery_figures)
+
+
+def _downtime_band(downtime: Downtime, length_text: str) -> OutageBand:
+    """Return the band of an outage. Only one of the whole topic has a `silence`: a part without any acknowledgement."""
+    silence = downtime.silence if downtime.affected is Affected.TOPIC else None
+    return OutageBand(downtime.span, length_text, _sentence(downtime), silence)
+
+
+def _avoided_group_bands(recovery_figures: Mapping[str, Any]) -> Iterator[OutageBand]:
+    """Yield a band for each broker group that was down during a fault while producers used the others."""
+    for outage in avoided_group_outages(recovery_figures):
         span = (outage.since_s, outage.since_s + outage.seconds)
         sentence = f"{clipped(outage.group)} acknowledges nothing, and producers use the other groups."
         yield OutageBand(span, f"{outage.seconds:.1f} s", sentence)

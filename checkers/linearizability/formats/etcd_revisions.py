@@ -138,16 +138,28 @@ def revision_anomalies(answers: Sequence[Answer]) -> list[FileAnomaly]:
 
 
 def _against_real_time(by_call: Sequence[Answer]) -> Iterator[FileAnomaly]:
-    """Yield an anomaly for each request that found an older revision than one that had been returned before its
-    call."""
+    """Yield an anomaly for each request whose revision is below one that was returned before its call, or equals it
+    although the request changed the store. The answers are sorted by the times of their calls."""
     for answer, highest in _with_highest_earlier(by_call):
-        if highest is None or answer.revision_before >= highest.revision:
-            continue
-        after = f"after process {highest.client} had got revision {highest.revision}"
-        if answer.revision < highest.revision:
-            yield _anomaly(GOES_BACK, answer, f"got revision {answer.revision} {after}", highest)
-        else:
-            yield _anomaly(REUSED, answer, f"got revision {answer.revision} for a change that began {after}", highest)
+        if highest is not None and answer.revision_before < highest.revision:
+            yield _stale_revision(answer, earlier=highest)
+
+
+def _stale_revision(answer: Answer, earlier: Answer) -> FileAnomaly:
+    """Describe an answer whose revision is lower than an `earlier` one, or else is the same in spite of a change."""
+    after = f"after process {earlier.client} had got revision {earlier.revision}"
+    if answer.revision < earlier.revision:
+        return _anomaly(GOES_BACK, answer, f"got revision {answer.revision} {after}", earlier)
+    return _anomaly(REUSED, answer, f"got revision {answer.revision} for a change that began {after}", earlier)
+
+
+def _first_change_by_revision(answers: Sequence[Answer]) -> dict[int, Answer]:
+    """Return for each revision the first of the answers that got it for a put or a delete."""
+    changes: dict[int, Answer] = {}
+    for answer in answers:
+        if answer.is_change:
+            changes.setdefault(answer.revision, answer)
+    return changes
 
 
 def _with_highest_earlier(by_call: Sequence[Answer]) -> Iterator[tuple[Answer, Answer | None]]:
@@ -167,7 +179,8 @@ class _Changes:
     """The answered changes, by their revisions and their keys."""
 
     def __init__(self, answers: Sequence[Answer]) -> None:
-        self._by_revision = {answer.revision: answer for answer in reversed(answers) if answer.is_change}
+        """Index the answers to puts and deletes by revision, and list for each key the revisions that changed it."""
+        self._by_revision = _first_change_by_revision(answers)
         self._revisions = sorted(self._by_revision)
         self._revisions_of_key: dict[str, list[int]] = {}
         for revision in self._revisions:

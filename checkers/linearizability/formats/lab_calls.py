@@ -22,7 +22,7 @@ from checkers.linearizability.formats.shapes import functions
 from checkers.linearizability.models import NAMES
 from checkers.linearizability.operations import Operation
 
-_RESOLUTIONS: Final = {"failed-cas": "observed", "keyed": False, "key": "", "failed-dequeue": "dropped"}
+_IMPORT_OPTIONS: Final = {"failed-cas": "observed", "keyed": False, "key": "", "failed-dequeue": "dropped"}
 """What a run's history means where the file of another tool would be ambiguous."""
 
 _CONVERTED: Final = {"counter": ("decrement", "decr", "dec"), "fifo-queue": ("drain",), "kv": ("txn",)}
@@ -47,25 +47,30 @@ def recorded_calls(history: History, keys: Collection[str | None] | None = None)
 
 def _as_call(recorded: RecordedOperation) -> Call:
     """Convert a run's invocation and completion events to the `Call` that the linearizability checker reads."""
-    invoked = recorded.invoked
-    name, argument = invoked.value
-    call = Call(name, recorded.process, recorded.begin, invoked.index + 1, argument)
-    call.key = int(invoked.key) if invoked.key and invoked.key_is_number else invoked.key
-    call.time = invoked.time
-    call.node = recorded.field("node")
+    call = _open_call(recorded)
     returned = recorded.returned
     if returned is None:
         return call
-    call.completed_line = returned.index + 1
+    call.completed_line = returned.index + 1  # lines count from 1
     call.completed_time = returned.time
     if returned.type == "ok":
-        call.kind = OK
-        call.completed = recorded.end
+        call.kind, call.completed = OK, recorded.end
         call.result = returned.value[1]  # the value is [name, result]
     elif returned.type == "fail":
-        call.kind = FAIL
-        call.completed = recorded.end
+        call.kind, call.completed = FAIL, recorded.end
+        # A failure without an error has observed the state, as a rejected compare-and-set has.
         call.error = None if is_rejection(returned) else f"not {REJECTED}"
+    return call
+
+
+def _open_call(recorded: RecordedOperation) -> Call:
+    """Return a `Call` with what the invocation of an operation says, and without an outcome."""
+    invoked = recorded.invoked
+    name, argument = invoked.value
+    call = Call(name, recorded.process, invoked=recorded.begin, line=invoked.index + 1, argument=argument)
+    call.key = int(invoked.key) if invoked.key and invoked.key_is_number else invoked.key
+    call.time = invoked.time
+    call.node = recorded.field("node")
     return call
 
 
@@ -79,12 +84,13 @@ def model_operations(calls: Sequence[Call], model: str | None, path: str = "the 
 
     Raises `FormatError` for a call that the model does not have, or whose values do not fit it.
     """
-    raw_history = RawHistory(path, list(calls), clock=True, indexed=True)
+    # The importer of history files does the work, so present the calls as a file with real times and ordered events.
+    as_file = RawHistory(path, list(calls), clock=True, indexed=True)
     if model is not None:
-        _refuse_unknown_names(raw_history, model)
-    semantics = Semantics(raw_history, model, "jsonl", dict(_RESOLUTIONS))
-    operations = semantics.prepare({}, ())
-    return ModelOperations(operations, semantics.doubts)
+        _refuse_unknown_names(as_file, model)
+    importer = Semantics(as_file, model, format="jsonl", stated=dict(_IMPORT_OPTIONS))
+    operations = importer.prepare(names={}, skipped=())  # rename and skip nothing
+    return ModelOperations(operations, importer.doubts)
 
 
 def _refuse_unknown_names(raw_history: RawHistory, model: str) -> None:
@@ -117,17 +123,25 @@ class _ModelByKey:
 
 
 def model_of_run(history: History, given: Any) -> Any:
-    """Return the model for the calls of a run: the `given` one, or else the built-in one that it names, or None."""
-    traits = history.meta.traits.model
+    """Return the model for a run's calls: the `given` one, or else the name of the run's built-in model, or None."""
+    recorded = history.meta.traits.model  # what the history says about its model
     if given is not None:
-        return model_by_key(given, traits.reads if traits else ())
-    return traits.name if traits and not traits.is_own and traits.name in NAMES else None
+        return model_by_key(given, reads=recorded.reads if recorded else ())
+    if not recorded or recorded.is_own:  # a history does not contain the code of a user's own model
+        return None
+    is_built_in = recorded.name in NAMES
+    return recorded.name if is_built_in else None
 
 
 def model_by_key(model: Any, reads: tuple[str, ...] = ()) -> Any:
-    """Return a model that judges keys separately, as built-in ones do. One with its own `partition` is unchanged."""
+    """Return a model that judges each key separately. Built-in models and those with a `partition` already do.
+
+    `model` is a class, an instance or a built-in model's name. `reads` names the operations that change nothing.
+    """
     instance = model() if isinstance(model, type) else model
     if isinstance(instance, str) or hasattr(instance, "partition"):
         return instance
-    named_like_model = type(type(instance).__name__, (_ModelByKey,), {})  # results name the class of their model
-    return named_like_model(instance, reads)
+    # Results show the class name of their model, so the wrapper is a subclass that has the name of the user's class.
+    class_name = type(instance).__name__
+    wrapper_class = type(class_name, (_ModelByKey,), {})
+    return wrapper_class(instance, reads)

@@ -6,9 +6,9 @@ counter-example, or else the one in use during the first fault.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -27,7 +27,7 @@ from checkers.report.history_page.faults import faults_of_run
 from checkers.report.history_page.finding import ExplainedAnomaly
 from checkers.report.history_page.run_queues import HEADLINES, OPERATIONS_IN_VIEWS, TRIES, QueueResult, QueueSection
 from checkers.report.history_page.viewer_data import ViewerData
-from checkers.verdict import Validity, Verdict, call_result_of
+from checkers.verdict import Record, Validity, Verdict, call_result_of
 
 BUDGET: Final = Budget(wall_ms=2000)
 KEY_OPERATIONS_MAX: Final = 20_000
@@ -56,40 +56,53 @@ def call_section(verdict: Verdict, facts: Facts) -> QueueSection:
     result = call_result_of(record)
     if record is None or result is None:
         return QueueSection([])
+    entry = _summary_entry(record, result, example_of_run(verdict))
+    if "method" in record.details:  # the checker records its method only if it has run
+        entry = _with_interactive_view(entry, result, facts)
+    return QueueSection([entry], count=1)  # the page shows all calls like a single queue
+
+
+def _summary_entry(record: Record, result: CallResult, example: ExamplePicture | None) -> QueueResult:
+    """Return the report's entry for the linearizability check: its verdict, and the anomaly or else the reasons."""
     validity = record.valid.word
-    entry = QueueResult(
+    return QueueResult(
         name=result.model,
         verdict=validity,
         operations=record.counts["operations"],
         headline=result.anomaly or HEADLINES[validity],
         sentence=record.anomalies[0].text if result.anomaly else "; ".join(record.reasons),
-        example=example_of_run(verdict),
+        example=example,
         scope=WHOLE_VIEW,
     )
-    has_model_judged = "method" in record.details
-    return QueueSection([_with_view(entry, result, facts) if has_model_judged else entry], 1)
 
 
-def _with_view(entry: QueueResult, result: CallResult, facts: Facts) -> QueueResult:
-    """Return a report's entry with the data for the interactive view of one key, whose calls are checked again for it.
-
-    The entry is unchanged if the key has too many calls, or if that check does not reach the run's result.
-    """
-    model = model_of_run(facts.history, facts.model)
+def _with_interactive_view(entry: QueueResult, result: CallResult, facts: Facts) -> QueueResult:
+    """Add the interactive view of one key to a report's entry, if checking that key again gives the run's result."""
     calls = _calls_to_show(result, facts)
+    checked = _check_again(calls, model_of_run(facts.history, facts.model))
+    if checked is None or checked.decision.verdict != ("invalid" if result.anomaly else "valid"):
+        return entry  # the time may not suffice, or the user's model may relate several keys
+    example = _counter_example(result, entry.sentence, checked.history.operations)
+    viewer = ViewerData(checked, example, faults_of_run(facts), tries=TRIES)
+    view_data = viewer.excerpt(OPERATIONS_IN_VIEWS).data
+    return replace(entry, scope=_scope_text(view_data, calls[0].key), data=pack_data(view_data))
+
+
+def _check_again(calls: Sequence[Call], model: Any) -> CheckedHistory | None:
+    """Check the calls on one key for linearizability; None without a model, or if they are none or too many."""
     if model is None or not 0 < len(calls) <= KEY_OPERATIONS_MAX:
-        return entry
-    built_in_model = model if isinstance(model, str) else None
-    history = History(model_operations(calls, built_in_model).operations)
-    checked = CheckedHistory(history, model, check(history, model, budget=BUDGET), {"budget": BUDGET})
-    if checked.decision.verdict != ("invalid" if result.anomaly else "valid"):
-        return entry  # the time did not suffice, or the user's model relates several keys
-    example = _counter_example(result, entry.sentence, history.operations)
-    excerpt = ViewerData(checked, example, faults_of_run(facts), tries=TRIES).excerpt(OPERATIONS_IN_VIEWS)
-    operation_count = len(excerpt.data["operations"]["key"])
-    of_key = "" if calls[0].key is None else f" of the key {calls[0].key}"
-    scope = f"The view has {operation_count:,} operations{of_key}. {WHOLE_VIEW}"
-    return replace(entry, scope=scope, data=pack_data(excerpt.data))
+        return None
+    built_in_name = model if isinstance(model, str) else None
+    history = History(model_operations(calls, built_in_name).operations)
+    decision = check(history, model, budget=BUDGET)
+    return CheckedHistory(history, model, decision, options={"budget": BUDGET})
+
+
+def _scope_text(view_data: Mapping[str, Any], key: object) -> str:
+    """Return the sentences that say which operations a view has, and how to see all."""
+    operation_count = len(view_data["operations"]["key"])
+    of_key = "" if key is None else f" of the key {key}"
+    return f"The view has {operation_count:,} operations{of_key}. {WHOLE_VIEW}"
 
 
 def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
@@ -105,12 +118,17 @@ def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
 
 
 def _counter_example(result: CallResult, sentence: str, operations: Sequence[Operation]) -> CounterExample | None:
-    """Rebuild the stored counter-example from `operations`, matched by line number; None if they have no part of it."""
+    """Rebuild the stored counter-example, which `sentence` explains, from the `operations` with its line numbers."""
     by_line = {operation.invoked_line: operation for operation in operations}
-    stored = [one for one in result.example if one.line in by_line]
-    if not stored:
+    example = tuple(by_line[stored.line] for stored in result.example if stored.line in by_line)
+    if not example:
         return None
-    culprit = next((by_line[one.line] for one in stored if one.is_impossible), None)
-    cited = tuple(by_line[one.line] for one in stored if not one.is_impossible)
-    finding = ExplainedAnomaly(result.anomaly, sentence, culprit, cited)
-    return CounterExample(tuple(by_line[one.line] for one in stored), finding, result.anomaly, result.key)
+    return CounterExample(example, finding=_finding(result, sentence, by_line), anomaly=result.anomaly, key=result.key)
+
+
+def _finding(result: CallResult, sentence: str, by_line: Mapping[Any, Operation]) -> ExplainedAnomaly:
+    """Divide a stored counter-example into the culprit, whose result no order allows, and the operations it cites."""
+    known = [stored for stored in result.example if stored.line in by_line]
+    culprit = next((by_line[stored.line] for stored in known if stored.is_impossible), None)
+    cited = tuple(by_line[stored.line] for stored in known if not stored.is_impossible)
+    return ExplainedAnomaly(name=result.anomaly, sentence=sentence, culprit=culprit, cited=cited)

@@ -19,33 +19,42 @@ def brief_advice_lines(candidate: Candidate, width: int) -> Iterator[str]:
     yield "What to change:"
     for step in advice_steps(candidate):
         yield from wrapped(f"{steps.step_title(candidate, step)}:", width)
-        yield from _instruction_lines(step, width)
+        yield from _how_to_apply_lines(step, width)
         for text in (*steps.brief_step_texts(candidate, step), _defects_text(step)):
             yield from wrapped(text, width, INDENT, first="  * ")
     for text in steps.brief_closing_remarks(candidate):
         yield from wrapped(text, width)
 
 
-def _instruction_lines(step: AdviceStep, width: int) -> Iterator[str]:
-    """Yield the terminal lines that say how to apply a step of the advice: its manual edits, such as adding nodes, and
-    then its patch's instructions. A step without a usable patch is shown as a diff."""
-    patch = step.patch
-    if patch is None or not (patch.path or patch.steps):
-        yield from _change_lines(step, width)
-        return
-    for change in step.changes:
+def _how_to_apply_lines(advice: AdviceStep, width: int) -> Iterator[str]:
+    """Yield the terminal lines that say how to apply a piece of advice: by its patch, or else as a diff."""
+    patch = advice.patch
+    if patch is not None and (patch.path or patch.steps):  # it has a file to apply, or steps to follow
+        yield from _manual_edit_lines(advice, width)
+        yield from instruction_lines(patch, width)
+    else:
+        yield from _change_lines(advice, width)
+
+
+def _manual_edit_lines(advice: AdviceStep, width: int) -> Iterator[str]:
+    """Yield the terminal lines for what the user must do by hand, such as adding nodes."""
+    for change in advice.changes:
         yield from wrapped(change.edit, width, INDENT, first="  + ")
-    yield from instruction_lines(patch, width)
 
 
 def _defects_text(step: AdviceStep) -> str:
     """Return a warning about the known defects of a step; empty if its patch's instructions already name them all."""
-    instructions = step.patch.instructions() if step.patch else []
-    instruction_text = " ".join(instruction.text for instruction in instructions)
-    defects = [exposure.loss for exposure in step.defects]
-    if all(f"{defect.id}`" in instruction_text for defect in defects):
+    defects = [exposure.loss for exposure in step.defects]  # each exposure names a known defect that loses messages
+    if all(_patch_names_defect(step, defect.id) for defect in defects):
         return ""
     return f"Even with this step, messages may be lost by {defects_phrase(defects)}."
+
+
+def _patch_names_defect(step: AdviceStep, defect_id: str) -> bool:
+    """Tell whether the instructions of a step's patch mention a defect."""
+    instructions = step.patch.instructions() if step.patch else []
+    quoted_id = f"{defect_id}`"  # ids end a code span, and its closing backtick rules out longer ids
+    return any(quoted_id in instruction.text for instruction in instructions)
 
 
 def advice_lines(candidate: Candidate, width: int) -> Iterator[str]:
