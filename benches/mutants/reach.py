@@ -106,31 +106,47 @@ class _Recorder:
         return value
 
     def record(self, tests: list[pytest.Item]) -> int:
-        """Run the tests, and append the result, CPU time and reached statements of each to the file. Return exit code
-        0."""
-        for test, following in itertools.zip_longest(tests, tests[1:]):
-            self.hits[:] = 0
-            before = _cpu_s()
-            passed = passes(test, following)
-            cpu_s = _cpu_s() - before
-            for name in self.hits_of_fixture.keys() & getattr(test, "fixturenames", ()):
-                self.hits |= self.hits_of_fixture[name]
-            statements = zlib.compress(np.packbits(self.hits, bitorder="little").tobytes())
-            reach = Reach(test.nodeid, checksum_of(test), passed, cpu_s, statements)
+        """Run the tests, and append the measurement of each to the file. Return the exit code 0."""
+        for test, next_test in itertools.zip_longest(tests, tests[1:]):
+            measurement = self._measure(test, next_test)
             with self.file.open("ab") as file:
-                file.write(msgspec.json.encode(reach) + b"\n")
+                file.write(msgspec.json.encode(measurement) + b"\n")
         return 0
+
+    def _measure(self, test: pytest.Item, next_test: pytest.Item | None) -> Reach:
+        """Run a test, and return its result, CPU time and coverage. Pytest keeps the fixtures of `next_test` alive."""
+        self.hits[:] = 0  # each instrumented statement sets its byte when it runs
+        before = _cpu_s()
+        passed = passes(test, next_test)
+        cpu_s = _cpu_s() - before
+        self._add_hits_of_shared_fixtures(test)
+        return Reach(test.nodeid, checksum_of(test), passed, cpu_s, statements=self._compressed_hits())
+
+    def _add_hits_of_shared_fixtures(self, test: pytest.Item) -> None:
+        """Count the statements that a test's shared fixtures ran, even if they were set up for an earlier test."""
+        for name in getattr(test, "fixturenames", ()):
+            if name in self.hits_of_fixture:
+                self.hits |= self.hits_of_fixture[name]
+
+    def _compressed_hits(self) -> bytes:
+        """Return the hits as a compressed bit set, with one bit for each statement."""
+        return zlib.compress(np.packbits(self.hits, bitorder="little").tobytes())
 
 
 def measure(tests: list[pytest.Item], sources: list[Source], folder: Path) -> None:
-    """Run `tests`, those of each file in a fork of their own, and add a file of measurements to `folder`."""
+    """Record in a new file in `folder` which statements of the `sources` each test executes.
 
-    def record_all() -> int:
-        recorder = _Recorder(sources, folder / f"reach-{time.time_ns()}.jsonl")
-        tests[0].config.pluginmanager.register(recorder)
-        for _, of_file in itertools.groupby(tests, key=lambda test: test.path):
-            exit_code_of(functools.partial(recorder.record, list(of_file)))
-        return 0
-
-    if exit_code_of(record_all):
+    This happens in a fork, so that the code of the calling process stays uninstrumented.
+    """
+    exit_code = exit_code_of(functools.partial(_record_coverage, tests, sources, folder))
+    if exit_code != 0:
         raise RuntimeError("the tests could not be measured")
+
+
+def _record_coverage(tests: list[pytest.Item], sources: list[Source], folder: Path) -> int:
+    """Instrument the sources, and run each file of tests in a fork of its own. Return the exit code 0."""
+    recorder = _Recorder(sources, folder / f"reach-{time.time_ns()}.jsonl")
+    tests[0].config.pluginmanager.register(recorder)
+    for _, tests_of_file in itertools.groupby(tests, key=lambda test: test.path):
+        exit_code_of(functools.partial(recorder.record, list(tests_of_file)))  # a crash only leaves tests unmeasured
+    return 0

@@ -23,6 +23,7 @@ class _Masks:
     """The bits that stand for each statement, function and source file in one file of measurements."""
 
     def __init__(self, places: list[Place]) -> None:
+        """Build bit masks to look up in a test's coverage, whose bit n says that it ran the statement `places[n]`."""
         self.of_place: dict[Place, int] = defaultdict(int)
         self.of_function: dict[tuple[str, str], int] = defaultdict(int)
         self.of_file: dict[str, int] = defaultdict(int)
@@ -32,9 +33,13 @@ class _Masks:
             self.of_file[place.path] |= 1 << number
 
     def nearest(self, place: Place) -> int:
-        """Return the bits of a statement. If it is newer than the measurement, return those of its function, of its
-        file, or all."""
-        return self.of_place[place] or self.of_function[place.path, place.function] or self.of_file[place.path] or -1
+        """Return the bit mask that selects a statement in a test's recorded coverage.
+
+        A statement that was written after the recording has no bit. Then its function, its file or everything is used.
+        """
+        all_bits = ~0
+        function = (place.path, place.function)
+        return self.of_place[place] or self.of_function[function] or self.of_file[place.path] or all_bits
 
 
 @dataclass(frozen=True)
@@ -45,6 +50,14 @@ class MeasuredTest:
     cpu_s: float
     statements: int
     masks: _Masks
+
+    def reaches(self, place: Place) -> bool:
+        """Tell whether the test executes a statement, by its bit set of executed `statements`."""
+        return bool(self.statements & self.masks.nearest(place))
+
+    def coverage_of(self, source_path: str) -> int:
+        """Return the bit set of the statements that the test executes in one source file."""
+        return self.statements & self.masks.of_file[source_path]
 
 
 def _words(name: str) -> set[str]:
@@ -61,49 +74,60 @@ def _stored_coverage(folder: Path) -> Iterator[tuple[Reach, _Masks]]:
             yield msgspec.json.decode(line, type=Reach), masks
 
 
+def _measured_tests(items: list[pytest.Item], folder: Path) -> Iterator[MeasuredTest]:
+    """Yield each test with its stored coverage, oldest first, if it passed then and has not been edited since."""
+    checksums = {item.nodeid: checksum_of(item) for item in items}
+    by_name = {item.nodeid: item for item in items}
+    for stored, masks in _stored_coverage(folder):
+        if stored.passed and stored.checksum == checksums.get(stored.test):
+            executed_bits = int.from_bytes(zlib.decompress(stored.statements), "little")
+            yield MeasuredTest(item=by_name[stored.test], cpu_s=stored.cpu_s, statements=executed_bits, masks=masks)
+
+
+def _with_redundancy_penalty(costs: dict[str, float], tests: list[MeasuredTest], source_path: str) -> dict[str, float]:
+    """Return new costs: of tests with equal coverage of a file, the second cheapest costs double, the third triple."""
+    count_by_coverage: Counter[int] = Counter()
+    penalized = {}
+    for test in sorted(tests, key=lambda test: costs[test.item.nodeid]):
+        coverage = test.coverage_of(source_path)
+        count_by_coverage[coverage] += 1
+        penalized[test.item.nodeid] = costs[test.item.nodeid] * count_by_coverage[coverage]
+    return penalized
+
+
 class Selection:
     """The collected tests that have passed a measurement in `folder`, and have not been edited since."""
 
     def __init__(self, items: list[pytest.Item], folder: Path) -> None:
         """Load the stored coverage of each test that has passed and is unchanged; all others are `unmeasured`."""
-        checksums = {item.nodeid: checksum_of(item) for item in items}
-        by_name = {item.nodeid: item for item in items}
-        self.tests: dict[str, MeasuredTest] = {}
-        self._catches: Counter[tuple[str, str]] = Counter()  # by source file and test
-        self._catches_of_file: Counter[str] = Counter()
-        for coverage, masks in _stored_coverage(folder):
-            name = coverage.test
-            if coverage.passed and coverage.checksum == checksums.get(name):
-                statement_bits = int.from_bytes(zlib.decompress(coverage.statements), "little")
-                self.tests[name] = MeasuredTest(by_name[name], coverage.cpu_s, statement_bits, masks)
+        self.tests = {test.item.nodeid: test for test in _measured_tests(items, folder)}
         self.unmeasured = [item for item in items if item.nodeid not in self.tests]
+        self._caught_mutants: Counter[tuple[str, str]] = Counter()  # by source file and test
+        self._caught_mutants_by_test_file: Counter[str] = Counter()
 
     def note_catch(self, source_path: str, test: str) -> None:
         """Let a test that has caught a mutant, and the other tests of its file, run earlier from now on."""
-        self._catches[source_path, test] += 1
-        self._catches_of_file[test.partition("::")[0]] += 1
+        self._caught_mutants[source_path, test] += 1
+        self._caught_mutants_by_test_file[test.partition("::")[0]] += 1
 
     def _relevance(self, test: str, source_path: str, file_words: set[str]) -> int:
         """Return a heuristic score, at least 1, of how likely a test is to catch a mutant of a source file."""
         shared_words = sum(word in test for word in file_words)
-        own_catches = min(self._catches[source_path, test], 3)
+        own_catches = min(self._caught_mutants[source_path, test], 3)
         test_file, _, _ = test.partition("::")
-        catches_of_test_file = min(self._catches_of_file[test_file], 10)
+        catches_of_test_file = min(self._caught_mutants_by_test_file[test_file], 10)
         return 1 + 10 * shared_words**2 + 20 * own_catches + catches_of_test_file
 
     def tests_for(self, place: Place) -> list[MeasuredTest]:
-        """Return the tests that reach a statement. A test comes early if it is cheap, is named like the source file,
-        has caught mutants of it, or reaches other statements of it than the tests before."""
-        file_words = _words(Path(place.path).stem)
-        reaching = [test for test in self.tests.values() if test.statements & test.masks.nearest(place)]
-        costs = {}
-        for test in reaching:
-            relevance = self._relevance(test.item.nodeid, place.path, file_words)
-            costs[test.item.nodeid] = (test.cpu_s + SETUP_S) / relevance
-        # Among tests that cover the same statements of the file, the second costs double, the third triple, and so on.
-        tests_by_coverage: Counter[int] = Counter()
-        for test in sorted(reaching, key=lambda test: costs[test.item.nodeid]):
-            coverage = test.statements & test.masks.of_file[place.path]
-            tests_by_coverage[coverage] += 1
-            costs[test.item.nodeid] *= tests_by_coverage[coverage]
-        return sorted(reaching, key=lambda test: costs[test.item.nodeid])
+        """Return the tests that execute a statement. Those that are likely to catch its mutants quickly come first."""
+        tests = [test for test in self.tests.values() if test.reaches(place)]
+        costs = _with_redundancy_penalty(self._costs(tests, place.path), tests, place.path)
+        return sorted(tests, key=lambda test: costs[test.item.nodeid])
+
+    def _costs(self, tests: list[MeasuredTest], source_path: str) -> dict[str, float]:
+        """Return each test's running time divided by its relevance to a source file, by the test's id."""
+        file_words = _words(Path(source_path).stem)
+        return {
+            test.item.nodeid: (test.cpu_s + SETUP_S) / self._relevance(test.item.nodeid, source_path, file_words)
+            for test in tests
+        }

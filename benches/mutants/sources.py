@@ -5,8 +5,9 @@ from __future__ import annotations
 import ast
 import gc
 import importlib
+from collections import defaultdict
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from types import CodeType, FunctionType, ModuleType
 
@@ -85,12 +86,22 @@ def _codes_in(code: CodeType) -> Iterator[CodeType]:
 def load_sources(patterns: tuple[str, ...]) -> list[Source]:
     """Import the files below the working directory that match one of `patterns`, and return them."""
     paths = {path for pattern in patterns for path in Path().glob(pattern) if not path.name.startswith("__")}
-    by_file = {}
-    for path in sorted(paths):
-        module = importlib.import_module(".".join(path.with_suffix("").parts))
-        text = path.read_text()
-        by_file[module.__file__] = Source(str(path), text, ast.parse(text), module, [])
+    sources = [_import_source(path) for path in sorted(paths)]
+    functions_by_file = _live_functions_by_file()
+    return [replace(source, functions=functions_by_file[str(source.module.__file__)]) for source in sources]
+
+
+def _import_source(path: Path) -> Source:
+    """Import and parse a file. Its function objects are not collected yet."""
+    module = importlib.import_module(".".join(path.with_suffix("").parts))
+    text = path.read_text()
+    return Source(path=str(path), text=text, tree=ast.parse(text), module=module, functions=[])
+
+
+def _live_functions_by_file() -> defaultdict[str, list[FunctionType]]:
+    """Return all function objects by source file. Only the garbage collector knows closures and wrapped ones too."""
+    functions: defaultdict[str, list[FunctionType]] = defaultdict(list)
     for candidate in gc.get_objects():
-        if type(candidate) is FunctionType and candidate.__code__.co_filename in by_file:
-            by_file[candidate.__code__.co_filename].functions.append(candidate)
-    return list(by_file.values())
+        if type(candidate) is FunctionType:
+            functions[candidate.__code__.co_filename].append(candidate)
+    return functions

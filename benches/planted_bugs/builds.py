@@ -113,15 +113,24 @@ class SkippedSyncs:
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
         """Compile the library that skips syncs into ``scratch/server``, with a script that starts Valkey with it."""
-        original = _fetched(cluster) / "bin/valkey-server"
-        library = scratch / "server/syncs.so"
-        library.parent.mkdir()
+        valkey = _download_release(cluster) / "bin/valkey-server"
+        output = scratch / "server/syncs.so"
+        output.parent.mkdir()
         source = CHANGES / self.sources[0]
-        tool_output(["cc", "-shared", "-fPIC", "-O2", f"-D{self.macro}", "-o", str(library), str(source)], scratch)
-        cached_library = shlex.quote(str(_folder_of(self, cluster) / library.name))
-        launcher = f'#!/bin/sh\nLD_PRELOAD={cached_library}" $LD_PRELOAD" exec {shlex.quote(str(original))} "$@"\n'
-        # The lab looks for the names of settings in the program's file. The shell never reads beyond its `exec`.
-        _write_program(scratch / "server/valkey-server", launcher.encode() + original.read_bytes())
+        tool_output(["cc", "-shared", "-fPIC", "-O2", f"-D{self.macro}", "-o", str(output), str(source)], scratch)
+        final_path = _folder_of(self, cluster) / output.name  # the folder moves into the cache after the build
+        _write_program(scratch / "server/valkey-server", _preloading_script(valkey, library=final_path))
+
+
+def _preloading_script(program: Path, library: Path) -> bytes:
+    """Return a shell script that runs a program with a preloaded library.
+
+    The program's bytes are appended, since the lab searches the file for the names of supported settings. The shell
+    never reads beyond its `exec`.
+    """
+    preload = f'LD_PRELOAD={shlex.quote(str(library))}" $LD_PRELOAD"'
+    script = f'#!/bin/sh\n{preload} exec {shlex.quote(str(program))} "$@"\n'
+    return script.encode() + program.read_bytes()
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +146,7 @@ class JavaMethod:
     def build(self, cluster: Cluster, scratch: Path) -> None:
         """Copy the release to ``scratch/server``, and replace the method in its jar with Javassist."""
         jar = scratch / f"server/{self.jar}-{cluster.release}.jar"
-        shutil.copytree(_fetched(cluster), jar.parent)
+        shutil.copytree(_download_release(cluster), jar.parent)
         javassist = scratch / "javassist"
         javassist.mkdir()
         copy_dependencies(JAVASSIST_POM, javassist)
@@ -155,7 +164,7 @@ class ErlangFunction:
 
     def build(self, cluster: Cluster, scratch: Path) -> None:
         """Copy RabbitMQ to ``scratch/server``, and replace the function in its compiled module."""
-        original = _fetched(cluster) / "lib"
+        original = _download_release(cluster) / "lib"
         libraries = scratch / "server/lib"
         shutil.copytree(original / "rabbitmq", libraries / "rabbitmq", symlinks=True)
         erlang = original / "erlang"
@@ -198,26 +207,32 @@ WEAKENINGS: Final[Mapping[str, Change]] = {
 
 def prepared_version(subject: Subject) -> str:
     """Fetch or build the server to test, and return the lab's `--version` for it: the path of a build, or the number of
-    an unchanged release. All NATS bugs share one build, with a program for each. Raises SetupError."""
-    cluster = subject.cluster
-    if cluster == NATS:
-        install_library(NATS_SERVER.module, NATS_SERVER.requirement)
-        names = tuple(_switch_of(other) for other in SUBJECTS if other.cluster == NATS)
-        return str(_built(NatsMutants(names), cluster) / _switch_of(subject))
-    _fetched(cluster)
-    return str(_built(WEAKENINGS[subject.name], cluster)) if subject.has_planted_bug else cluster.release
+    an unchanged release. Raises SetupError."""
+    if subject.cluster == NATS:
+        return str(_build_nats_program(subject))
+    _download_release(subject.cluster)
+    if not subject.has_planted_bug:
+        return subject.cluster.release
+    return str(_build_cached(change=WEAKENINGS[subject.name], cluster=subject.cluster))
 
 
-def _switch_of(subject: Subject) -> str:
+def _build_nats_program(subject: Subject) -> Path:
+    """Return the NATS program with a subject's bug. One cached build makes the programs for all bugs."""
+    install_library(NATS_SERVER.module, NATS_SERVER.requirement)  # the client, which otherwise comes with a download
+    names = tuple(_nats_program_name(other) for other in SUBJECTS if other.cluster == NATS)
+    return _build_cached(NatsMutants(names), NATS) / _nats_program_name(subject)
+
+
+def _nats_program_name(subject: Subject) -> str:
     """Return the program name that switches a bug on in the NATS build, such as ``no-quorum``."""
     return subject.name.removeprefix("nats-")
 
 
-def _fetched(cluster: Cluster) -> Path:
-    """Return the folder of the vendor's server, and install its client library."""
-    if cluster.system == "rocketmq":
+def _download_release(cluster: Cluster) -> Path:
+    """Download the vendor's release unless it is cached, and return the folder of its server."""
+    if cluster.system == "rocketmq":  # it has a downloader of its own
         return ReleaseDownload().fetch(cluster.release, ()) / "server"
-    return download(cluster.system, cluster.release)
+    return download(cluster.system, cluster.release)  # also installs the client library
 
 
 def _folder_of(change: Change, cluster: Cluster) -> Path:
@@ -228,7 +243,7 @@ def _folder_of(change: Change, cluster: Cluster) -> Path:
     return cache_root() / "planted-bugs" / f"{cluster.system}-{cluster.release}-{digest.hexdigest()[:12]}"
 
 
-def _built(change: Change, cluster: Cluster) -> Path:
+def _build_cached(change: Change, cluster: Cluster) -> Path:
     """Return the cache folder of a changed server, after building it if it is missing. Raises SetupError."""
     folder = _folder_of(change, cluster)
     if not folder.is_dir():

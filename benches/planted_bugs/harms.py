@@ -18,24 +18,28 @@ class Harm:
     defects: tuple[str, ...] = ()
 
     def shown_by(self, run: ExaminedRun, accepted: Collection[str]) -> list[str]:
-        """Return the evidence that a run has hit this bug: those of the expected known `defects`, or else of the
-        expected `violations`, that it has.
+        """Return the expected defects or violations that a run shows. The list is empty if it has not hit this bug.
 
-        Violations do not count if an `accepted` defect of the release may have caused them, or if the run had no proven
-        fault with the effect that the bug `needs`.
+        `accepted` has the ids of the release's other known defects.
         """
         if run.verdict != "invalid":
             return []
         if self.defects:
-            return [defect for defect in run.known_losses if defect in self.defects]
-        if any(defect in accepted for defect in run.known_losses):
-            return []
-        if self.needs is not None and run.proven.keys().isdisjoint(kinds_with(self.needs)):
-            return []
-        violations_of_run = []
-        for check, findings in run.violations.items():
-            violations_of_run += [f"{check}/{finding}" for finding in findings]
-        return [violation for violation in self.violations if violation in violations_of_run]
+            recognized_defects = run.known_losses
+            return [defect for defect in recognized_defects if defect in self.defects]
+        return self._expected_violations(run) if self._can_be_blamed(run, accepted) else []
+
+    def _can_be_blamed(self, run: ExaminedRun, accepted_defects: Collection[str]) -> bool:
+        """Tell whether no accepted defect explains a run, and it had a fault with the effect that the bug `needs`."""
+        if any(defect in accepted_defects for defect in run.known_losses):
+            return False
+        proven_fault_kinds = run.proven.keys()
+        return self.needs is None or any(kind in proven_fault_kinds for kind in kinds_with(self.needs))
+
+    def _expected_violations(self, run: ExaminedRun) -> list[str]:
+        """Return those of the bug's violations that a run has, each as CHECK/FINDING."""
+        found = {f"{check}/{finding}" for check, findings in run.violations.items() for finding in findings}
+        return [violation for violation in self.violations if violation in found]
 
 
 _MISSING_WRITES: Final = (

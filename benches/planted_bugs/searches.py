@@ -49,29 +49,36 @@ class Score(msgspec.Struct, kw_only=True):
     stalls: list[FailedRun] = []
     other_findings: list[FailedRun] = []
 
+    def add_miss(self, run: SearchRun, accepted_defects: Sequence[str]) -> None:
+        """Classify a run that does not show the searched bug: as unknown, a known defect, a stall, or another one."""
+        symptom = run.outcome.symptom
+        if symptom is None:
+            if not run.outcome.passed:
+                self.unknown += 1
+        elif symptom.known_loss in accepted_defects:
+            self.known_defects.append(_summarize(run, shows=run.outcome.known_losses))
+        else:
+            summary = _summarize(run, shows=[f"{symptom.check}/{symptom.anomaly or symptom.category}"])
+            if symptom.category is Category.STALL:
+                self.stalls.append(summary)
+            else:
+                self.other_findings.append(summary)
+
 
 def score_of(subject: Subject, runs: Sequence[SearchRun]) -> Score:
     """Return the score of a search: count and classify its runs, up to the first one that shows the subject's bug."""
     score = Score(code=code_digest())
     accepted_defects = subject.accepted
     for run in runs:
-        outcome = run.outcome
-        symptom = outcome.symptom
         score.runs += 1
-        if evidence := subject.harm.shown_by(outcome, accepted_defects):
-            score.found = _failed(run, evidence)
+        if evidence := subject.harm.shown_by(run.outcome, accepted_defects):
+            score.found = _summarize(run, evidence)
             break
-        if symptom is None:
-            score.unknown += not outcome.passed
-        elif symptom.known_loss in accepted_defects:
-            score.known_defects.append(_failed(run, outcome.known_losses))
-        else:
-            runs_of_category = score.stalls if symptom.category is Category.STALL else score.other_findings
-            runs_of_category.append(_failed(run, [f"{symptom.check}/{symptom.anomaly or symptom.category}"]))
+        score.add_miss(run, accepted_defects)
     return score
 
 
-def _failed(run: SearchRun, shows: Sequence[str]) -> FailedRun:
+def _summarize(run: SearchRun, shows: Sequence[str]) -> FailedRun:
     return FailedRun(seed=run.seed, after_s=run.ended_s, shows=tuple(shows), folder=run.outcome.folder)
 
 

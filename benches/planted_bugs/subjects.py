@@ -57,10 +57,15 @@ class Subject:
 
     @property
     def accepted(self) -> list[str]:
-        """The ids of the release's known defects that the lab can recognize, except those that are searched for."""
-        recognized = [defect for defect in known_losses_of(self.cluster.system) if defect.evidence is not None]
-        of_release = [defect.id for defect in recognized if self.cluster.release in defect.affects]
-        return [name for name in of_release if name not in self.harm.defects]
+        """The ids of the known defects that a search tolerates: all of the release, except those that it looks for."""
+        searched_for = self.harm.defects
+        return [defect for defect in _recognizable_defects(self.cluster) if defect not in searched_for]
+
+
+def _recognizable_defects(cluster: Cluster) -> list[str]:
+    """Return the ids of a release's known defects for which the lab knows what evidence they leave in a run."""
+    defects = known_losses_of(cluster.system)
+    return [defect.id for defect in defects if defect.evidence is not None and cluster.release in defect.affects]
 
 
 NATS: Final = Cluster("nats", "2.14.10", 3, ("sync_interval=always",))

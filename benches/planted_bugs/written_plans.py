@@ -48,14 +48,21 @@ def _judged_runs(folder: Path) -> set[Path]:
 
 
 def plan_of(bug: Subject) -> str:
-    """Return the file of a planted bug's plan, or the name of a known defect's."""
+    """Return the plan that reproduces a bug: a file if we planted it, or a built-in plan if the vendor has it."""
     if bug.has_planted_bug:
         return str(PLANS / f"{bug.name}.toml")
-    return next(defect.run for defect in known_losses_of(bug.cluster.system) if defect.id == bug.harm.defects[0])
+    plan_by_defect = {defect.id: defect.run for defect in known_losses_of(bug.cluster.system)}
+    first_searched_defect = bug.harm.defects[0]
+    return plan_by_defect[first_searched_defect]
 
 
 def plan_runs_of(server: Subject) -> list[PlanRun]:
-    """Return a subject's own plan, or for a control the plans of all bugs that are planted in its system."""
-    if server.kind is not Kind.CONTROL:
-        return [PlanRun(server, server)]
-    return [PlanRun(bug, server) for bug in SUBJECTS if bug.has_planted_bug and bug.cluster == server.cluster]
+    """Return the plans to run on a server. One with a bug runs the plan for that bug.
+
+    A control has no bug. It runs the plans of all bugs that are planted in the same release with the same settings.
+    """
+    if server.kind is Kind.CONTROL:
+        bugs = [other for other in SUBJECTS if other.has_planted_bug and other.cluster == server.cluster]
+    else:
+        bugs = [server]
+    return [PlanRun(bug=bug, server=server) for bug in bugs]
