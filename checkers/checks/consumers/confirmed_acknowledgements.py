@@ -26,12 +26,12 @@ UNANSWERED_ACK_DELAY_NS: Final = 60_000_000_000
 
 
 class _Delivery(NamedTuple):
-    """A message that a group got: the server delivered it between the events `delivered_after` and `received`."""
+    """A message that a group got: the server delivered it between the events `after_event` and `received`."""
 
     value: str
     position: int
     received: int
-    delivered_after: int
+    after_event: int
 
 
 def has_confirmed_acknowledgements(history: History) -> bool:
@@ -63,7 +63,7 @@ def _forgotten_anomaly(
     redelivery = Redelivery(
         ack_sent_ns=ack.invoked.time,
         ack_confirmed_ns=history.time_of(ack.ops[-1]),
-        delivered_after_ns=history.time_of(delivery.delivered_after),
+        delivered_after_ns=history.time_of(delivery.after_event),
         received_ns=history.time_of(delivery.received),
     )
     severity, reason = excuses.judge(redelivery)
@@ -84,30 +84,55 @@ def _forgotten_acks(
     """
     deliveries = list(_deliveries(history, group, queue))
     positions = _positions_by_value(deliveries)
-    ack_positions = np.array([min(positions.get(ack.argument, [-1])) for ack in acks])  # -1: may be older than any
-    ack_begins = np.array([ack.invoked.time for ack in acks])
-    ack_ends = np.array([_latest_effect_ns(history, ack) for ack in acks])
-    for ack, delivery in _deliveries_after_confirmation(acks, deliveries, positions):
-        is_in_between = (ack_ends >= ack.invoked.time) & (ack_begins <= history.time_of(delivery.received))
-        is_of_older_message = ack_positions < delivery.position
-        if not (is_in_between & is_of_older_message).any():
+    all_acks = _AckTable(history, acks, positions)
+    for ack, delivery in _deliveries_after_confirmation(acks, _stored_once(deliveries, positions)):
+        received_ns = history.time_of(delivery.received)
+        if not all_acks.has_ack_below(delivery.position, begin_ns=ack.invoked.time, end_ns=received_ns):
             yield ack, delivery
+
+
+class _AckTable:
+    """A group's acknowledgements on one queue, as arrays for fast searches."""
+
+    def __init__(self, history: History, acks: list[Operation], positions_by_value: dict[str, set[int]]) -> None:
+        """Store for each acknowledgement its message's lowest position, and when it may have taken effect."""
+        unknown = {-1}  # lower than any real position
+        self._positions = np.array([min(positions_by_value.get(ack.argument, unknown)) for ack in acks])
+        self._earliest_ns = np.array([ack.invoked.time for ack in acks])
+        self._latest_ns = np.array([_latest_effect_ns(history, ack) for ack in acks])
+
+    def has_ack_below(self, position: int, *, begin_ns: int, end_ns: int) -> bool:
+        """Tell whether an acknowledgement of a lower position may have taken effect between two times."""
+        is_in_between = (self._latest_ns >= begin_ns) & (self._earliest_ns <= end_ns)
+        return bool((is_in_between & (self._positions < position)).any())
+
+
+def _stored_once(deliveries: list[_Delivery], positions_by_value: dict[str, set[int]]) -> list[_Delivery]:
+    """Keep the deliveries of messages with exactly one known position. A second copy may rightly be delivered too."""
+    return [
+        delivery for delivery in deliveries if delivery.position >= 0 and len(positions_by_value[delivery.value]) == 1
+    ]
 
 
 def _deliveries_after_confirmation(
-    acks: list[Operation], deliveries: list[_Delivery], positions_by_value: dict[str, set[int]]
+    acks: list[Operation], deliveries: list[_Delivery]
 ) -> Iterator[tuple[Operation, _Delivery]]:
     """Pair each message's first confirmed acknowledgement with the first delivery that certainly came after it."""
-    first_confirmed = {ack.argument: ack for ack in reversed(acks) if ack.type == "ok"}
+    unpaired_acks = _first_confirmed_by_value(acks)
     for delivery in deliveries:
-        ack = first_confirmed.get(delivery.value)
-        if ack is None:
-            continue
-        confirmation_event = ack.ops[-1]
-        is_stored_once = delivery.position >= 0 and len(positions_by_value[delivery.value]) == 1
-        if is_stored_once and delivery.delivered_after > confirmation_event:
-            del first_confirmed[delivery.value]
-            yield ack, delivery
+        if delivery.value in unpaired_acks:
+            confirmation_event = unpaired_acks[delivery.value].ops[-1]
+            if delivery.after_event > confirmation_event:
+                yield unpaired_acks.pop(delivery.value), delivery
+
+
+def _first_confirmed_by_value(acks: list[Operation]) -> dict[str, Operation]:
+    """Return the first successful acknowledgement of each message. The argument of an `ack` is the message's value."""
+    first: dict[str, Operation] = {}
+    for ack in acks:
+        if ack.type == "ok":
+            first.setdefault(ack.argument, ack)
+    return first
 
 
 def _positions_by_value(deliveries: list[_Delivery]) -> dict[str, set[int]]:
@@ -125,26 +150,30 @@ def _latest_effect_ns(history: History, ack: Operation) -> int:
 
 
 def _deliveries(history: History, group: str, queue: str) -> Iterator[_Delivery]:
-    """Yield each message that a group polled from a queue.
+    """Yield each message that a group polled from a queue, with an event after which the server delivered it.
 
-    A client may buffer messages. So the server is only known to have delivered one after the start of the client, and
-    after the sends of all messages that the client had got before.
+    Clients buffer messages, so the poll is no such event. The start of the client is one, and so is the send of any
+    message that it got earlier.
     """
-    reads = history.reads
-    entries = history.entries
-    lower_bound_by_process = _client_start_events(history)
+    after_event_by_process = _client_start_events(history)
     send_event_by_value = dict(zip(history.sends.value.tolist(), history.sends.invoked.tolist(), strict=True))
     for entry in _polled_entries(history, group, queue):
-        read = entries.read[entry]
-        process = int(reads.process[read])
-        value = int(entries.value[entry])
-        yield _Delivery(
-            value=str(history.values[value]),
-            position=int(entries.offset[entry]),
-            received=int(reads.returned[read]),
-            delivered_after=lower_bound_by_process[process],
-        )
-        lower_bound_by_process[process] = max(lower_bound_by_process[process], send_event_by_value.get(value, -1))
+        process = int(history.reads.process[history.entries.read[entry]])
+        after_event = after_event_by_process[process]
+        send_event = send_event_by_value.get(int(history.entries.value[entry]), -1)
+        after_event_by_process[process] = max(after_event, send_event)  # for its next message
+        yield _delivery_of(history, entry, after_event)
+
+
+def _delivery_of(history: History, entry: int, after_event: int) -> _Delivery:
+    """Convert a row of `history.entries` (one message that a read returned) to a delivery."""
+    entries = history.entries
+    return _Delivery(
+        value=str(history.values[int(entries.value[entry])]),
+        position=int(entries.offset[entry]),
+        received=int(history.reads.returned[entries.read[entry]]),
+        after_event=after_event,
+    )
 
 
 def _polled_entries(history: History, group: str, queue: str) -> list[int]:

@@ -12,12 +12,9 @@ good. Takes O(n log n) time.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
-from itertools import accumulate
 from typing import Any, Final, NamedTuple
-
-import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.consumers.confirmed_acknowledgements import (
@@ -25,13 +22,14 @@ from checkers.checks.consumers.confirmed_acknowledgements import (
     has_confirmed_acknowledgements,
     judge_acknowledgements,
 )
+from checkers.checks.consumers.queue_timeline import queue_lengths, reported_begins, was_undisturbed_master
 from checkers.checks.declaration import Checker
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.observations import as_integer
 from checkers.facts.text import seconds_text
-from checkers.history.columns import NEVER, OK, Int
+from checkers.history.columns import NEVER
 from checkers.history.rare_operations import Operation, operations_of
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
@@ -39,6 +37,7 @@ NAME: Final = CheckCode.CONSUMER_OFFSETS_KEPT
 TITLE: Final = "consumer offsets are found again"
 
 KINDS: Final = ("commit", "fetch-offset")
+_NO_OFFSET: Final = -1
 
 
 def check_consumer_offsets(facts: Facts) -> Record:
@@ -92,17 +91,18 @@ def _calls_by_group_and_queue(facts: Facts, findings: Findings) -> dict[tuple[st
 
 def _record_recoveries(facts: Facts, findings: Findings, group_queues: list[_GroupQueue]) -> None:
     """Store a table of how long groups got wrong offsets after each fault, and the longest time as a metric."""
-    rows: list[dict[str, Any]] = []
-    for group_queue in group_queues:
-        rows += _recoveries(facts, group_queue)
+    rows = [row for group_queue in group_queues for row in _recoveries(facts, group_queue)]
     findings.details["after faults"] = rows
-    durations = []
-    for row in rows:
-        least_s, most_s = row["right after"]
-        durations.append((float("inf") if most_s is None else most_s, least_s))
-    if durations:
-        most_s, least_s = max(durations)
-        findings.metrics["right after a fault s"] = (least_s, most_s)
+    seconds_until_correct = [row["right after"] for row in rows]
+    if seconds_until_correct:
+        findings.metrics["right after a fault s"] = _longest_duration(seconds_until_correct)
+
+
+def _longest_duration(durations: list[Any]) -> tuple[float, float]:
+    """Of durations given as (least, most), return the one with the largest upper bound. None stands for infinity."""
+    bounds: list[tuple[float, float]] = [(least, float("inf") if most is None else most) for least, most in durations]
+    largest = max(most for _, most in bounds)
+    return max(least for least, most in bounds if most == largest), largest
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,10 +211,10 @@ class _GroupQueue:
     begins: tuple[list[int], list[tuple[int, int]]] | None = None
     last_commit: _StoredOffset | None = None
     highest_committed: int = -1
-    lengths: tuple[Sequence[int], Sequence[int]] | None = None
-    commit_beyond_end: int = 0
+    queue_lengths: tuple[Sequence[int], Sequence[int]] | None = None
+    largest_commit_beyond_end: int = 0
     """The largest commit that covered messages which are not in the queue at the end of the run."""
-    lowered_below: int = 0
+    lowering_limit: int = 0
     """Such a commit can have been lowered to an offset below this one, which is at most that of any later commit."""
     committed_offsets: set[int] = field(default_factory=set)
     possibly_late_offsets: set[int] = field(default_factory=set)
@@ -236,7 +236,7 @@ class _GroupQueue:
 
     def judge_calls(self, calls: Iterable[_OffsetCall]) -> None:
         """Judge all commits and fetches by going through their invocations and completions in order."""
-        self.lengths = _queue_lengths(self.facts, self.queue)
+        self.queue_lengths = queue_lengths(self.facts, self.queue)
         for _, is_completion, call in _invocations_and_completions(self.facts, calls):
             if call.operation.f == "commit":
                 self._track_commit(call, is_completion=is_completion)
@@ -282,7 +282,8 @@ class _GroupQueue:
         """Track a commit from its invocation on. It may take effect late, after a newer commit, if it gets no answer
         ("info") or overlaps another commit."""
         if commit.type != "fail":
-            self._allow_as_answer(commit, offset)
+            self._allow_as_answer(offset)
+            self._allow_lowering(commit, offset)
         if commit.type == "info":
             self.possibly_late_offsets.add(offset)
         if self.open_commits:
@@ -293,93 +294,113 @@ class _GroupQueue:
         if commit.end < NEVER:
             self.open_commits[commit.invoked.index] = offset
 
-    def _allow_as_answer(self, commit: Operation, offset: int) -> None:
-        """Record that fetches may answer the offset of a commit from now on, including those that are under way. If it
-        lies beyond the end of the queue, the broker may also lower it."""
+    def _allow_as_answer(self, offset: int) -> None:
+        """Record that fetches may answer a committed offset from now on, including those that are under way."""
         self.highest_committed = max(self.highest_committed, offset)
         self.committed_offsets.add(offset)
-        if self.lengths is not None and offset > self._length_at(commit.begin):
-            self.commit_beyond_end = max(self.commit_beyond_end, offset)
-            self.lowered_below = max(self.lowered_below, offset)
         for offsets in self.commits_during_fetch.values():
             offsets.add(offset)
+
+    def _allow_lowering(self, commit: Operation, offset: int) -> None:
+        """If a commit lies beyond the end of the queue, record that the broker may replace it by a lower offset."""
+        if self.queue_lengths is not None and offset > self._length_at(commit.begin):
+            self.lowering_limit = max(self.lowering_limit, offset)
+            self.largest_commit_beyond_end = max(self.largest_commit_beyond_end, offset)  # only for the report
 
     def _end_commit(self, commit: Operation, offset: int) -> None:
         """Stop tracking a commit. If it succeeded, its offset is the least that later fetches must answer."""
         self.open_commits.pop(commit.invoked.index, None)
         if commit.type == "ok":
             self.last_commit = _StoredOffset(offset, commit)  # a later commit counts, even of a smaller offset
-            self.lowered_below = min(self.lowered_below, offset)
+            # A broker may lower a commit to the end of the queue. From now on, that explains only smaller answers.
+            self.lowering_limit = min(self.lowering_limit, offset)
 
     def _length_at(self, position: int) -> int:
         """Return the greatest length that the queue can have had at a position in the history. Unacknowledged
         messages that it lost later do not count."""
-        assert self.lengths is not None
-        send_positions, lengths = self.lengths
+        assert self.queue_lengths is not None
+        send_positions, lengths = self.queue_lengths
         last_send = bisect_left(send_positions, position) - 1
         return lengths[last_send] if last_send >= 0 else 0
 
     def _judge_fetch(self, fetch: Operation, answer: Any, last_commit: _StoredOffset | None) -> bool:
         """Report what is wrong with the offset that a fetch answered, and return whether it was right. `last_commit` is
         the last one that was acknowledged before the fetch."""
-        offset = -1 if answer is None else as_integer(answer)
-        if offset is None:
+        offset = _NO_OFFSET if answer is None else as_integer(answer)
+        if offset is None:  # the answer is not a number
             self.findings.doubt(f"a fetch-offset of {self.group} on {self.queue} ended with no offset")
             return False
         self.judged += 1
+        is_wrong = self._report_if_wrong(fetch, offset, last_commit)
+        self._report_before_begin(fetch, offset)  # only a note: a right offset may point at an expired message
+        return not is_wrong
+
+    def _report_if_wrong(self, fetch: Operation, offset: int, last_commit: _StoredOffset | None) -> bool:
+        """Report a fetched offset that is too low, uncommitted or too high. Return whether anything was reported."""
         findings_before = self.finding_count
-        # An answer that is the offset of a concurrent commit is not a rollback: a later commit may be a smaller one.
-        if last_commit is not None and offset not in self.commits_during_fetch[fetch.invoked.index]:
-            self._report_rollback(fetch, offset, last_commit)
+        is_of_concurrent_commit = offset in self.commits_during_fetch[fetch.invoked.index]
+        if last_commit is not None and not is_of_concurrent_commit:  # a concurrent commit may be a smaller one
+            self._report_if_below_commit(fetch, offset, last_commit)
         self._report_uncommitted(fetch, offset)
         self._report_beyond_end(fetch, offset)
-        is_right = self.finding_count == findings_before
-        self._report_before_begin(fetch, offset)
-        return is_right
+        return self.finding_count > findings_before
+
+    def _report_if_below_commit(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
+        """Report a fetched offset below the last commit, and expect the lower one from now on to report it once."""
+        if offset >= last_commit.offset:
+            return
+        if offset <= 0 < last_commit.offset:
+            self._report_vanished(fetch, offset, last_commit)
+        else:
+            self._report_rollback(fetch, offset, last_commit)
+        self._lower_expected_offset(max(offset, 0), fetch)
+
+    def _report_vanished(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
+        """Report a fetch that found no offset, or 0, after a commit. It is only a note if a fault explains it."""
+        is_unexplained = not self._may_have_lost_offsets(fetch) or self._forgot_without_fault(
+            last_commit.operation, fetch
+        )
+        severity = Severity.VIOLATION if is_unexplained else Severity.NOTE
+        self._report("vanished", severity, fetch, f"answered {'none' if offset < 0 else offset}", last_commit)
 
     def _report_rollback(self, fetch: Operation, offset: int, last_commit: _StoredOffset) -> None:
-        """Report a fetched offset that is below the last acknowledged commit: as "vanished" if the broker has none
-        (-1) or 0, and otherwise as "rollback"."""
-        committed, commit = last_commit
-        if committed > 0 and offset <= 0:
-            is_excused = self._may_have_lost_offsets(fetch) and not self._forgot_without_fault(commit, fetch)
-            severity = Severity.NOTE if is_excused else Severity.VIOLATION
-            self._report("vanished", severity, fetch, f"answered {'none' if offset < 0 else offset}", last_commit)
-            self._lower_expected_offset(0, fetch)
-        elif offset < committed:
-            lost = committed - max(offset, 0)
-            self.largest_rollback = max(self.largest_rollback, lost)
-            self.total_rollback += lost
-            severity = self._rollback_severity(lost, commit, fetch)
-            if offset in self.possibly_late_offsets:  # an older commit may have taken effect after the last one
-                severity = Severity.NOTE
-            self._report("rollback", severity, fetch, f"answered {offset}, {lost} less", last_commit)
-            self._lower_expected_offset(max(offset, 0), fetch)
+        """Report how far a fetched offset lies below the last commit, and add that to the statistics."""
+        lost = last_commit.offset - max(offset, 0)
+        self.largest_rollback = max(self.largest_rollback, lost)
+        self.total_rollback += lost
+        severity = self._rollback_severity(lost, last_commit.operation, fetch)
+        if offset in self.possibly_late_offsets:  # an older commit may have taken effect after the last one
+            severity = Severity.NOTE
+        self._report("rollback", severity, fetch, f"answered {offset}, {lost} less", last_commit)
 
     def _report_uncommitted(self, fetch: Operation, offset: int) -> None:
         """Report an answer that is the offset of no commit. Zero and below mean that the group has no offset."""
         if offset <= 0 or offset in self.committed_offsets:
             return
-        kind = "from-nowhere"
-        severity = Severity.VIOLATION
-        if self.highest_committed < 0:
-            if not self.commits_recorded:
-                self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
-                return
-            text = f"answered {offset}, and nothing was committed yet"
-        elif offset > self.highest_committed:
-            text = f"answered {offset}, and at most {self.highest_committed} was committed"
-        elif offset < self.lowered_below and offset <= self._length_at(fetch.end):
-            kind = "lowered-to-end"
-            severity = Severity.NOTE
-            text = f"answered {offset}; the commit of {self.commit_beyond_end} lay beyond the end of the queue"
+        if self.highest_committed < 0 and not self.commits_recorded:  # the client library may commit by itself
+            self.findings.doubt(f"{self.group} found offsets of which no commit is recorded")
+        elif self._may_be_lowered_commit(fetch, offset):
+            text = f"answered {offset}; the commit of {self.largest_commit_beyond_end} lay beyond the end of the queue"
+            self._report("lowered-to-end", Severity.NOTE, fetch, text)
         else:
-            text = f"answered {offset}, which nobody ever committed"
-        self._report(kind, severity, fetch, text)
+            self._report("from-nowhere", Severity.VIOLATION, fetch, self._uncommitted_text(offset))
+
+    def _may_be_lowered_commit(self, fetch: Operation, offset: int) -> bool:
+        """Tell whether a fetched offset may be a commit that the broker lowered to the end of a truncated queue."""
+        is_below_commit = offset <= self.highest_committed and offset < self.lowering_limit
+        return is_below_commit and offset <= self._length_at(fetch.end)
+
+    def _uncommitted_text(self, offset: int) -> str:
+        """Describe a fetched offset that nobody committed."""
+        if self.highest_committed < 0:
+            return f"answered {offset}, and nothing was committed yet"
+        if offset > self.highest_committed:
+            return f"answered {offset}, and at most {self.highest_committed} was committed"
+        return f"answered {offset}, which nobody ever committed"
 
     def _report_beyond_end(self, fetch: Operation, offset: int) -> None:
         """Report an answer beyond the end of the queue, unless that end may rightly have moved back."""
-        if self.lengths is None or offset <= 0:
+        if self.queue_lengths is None or offset <= 0:
             return
         may_be_truncated = self.facts.logs.may_be_truncated_by_queue[self.facts.history.queue_numbers[self.queue]]
         length = self._length_at(fetch.end)
@@ -400,7 +421,7 @@ class _GroupQueue:
     def _queue_begin(self, fetch: Operation) -> tuple[int, int] | None:
         """Return the queue's highest start offset that was reported before a fetch, and its event; None if none was."""
         if self.begins is None:
-            self.begins = _reported_begins(self.facts, self.queue)
+            self.begins = reported_begins(self.facts, self.queue)
         times, highest_by_then = self.begins
         last_report = bisect_left(times, self.facts.history.time_of(fetch.invoked.index)) - 1
         return highest_by_then[last_report] if last_report >= 0 else None
@@ -429,32 +450,7 @@ class _GroupQueue:
         end = fetch.returned.time
         if any(begin <= event.time <= end for event in history.lab("node-exit")):
             return False
-        return self._was_undisturbed_master(address, begin, end)
-
-    def _was_undisturbed_master(self, address: str, begin: int, end: int) -> bool:
-        """Tell whether there was no other master and no fault, from the last send that a broker answered before the
-        time `begin` until `end`. A fault can lead clients to a slave, whose offsets its master overwrites."""
-        by_this_broker, by_others = self._times_of_answered_sends(address)
-        was_master_at = int(by_this_broker[by_this_broker < begin].max(initial=-1))
-        had_other_master = ((by_others > was_master_at) & (by_others < end)).any()
-        if had_other_master:
-            return False
-        faults = [fault for fault in self.facts.windows if fault.inject_begin <= end]
-        fault_ends = [fault.inject_end if fault.permanent else fault.heal_end for fault in faults]
-        return all(fault_end < was_master_at for fault_end in fault_ends)
-
-    def _times_of_answered_sends(self, address: str) -> tuple[Int, Int]:
-        """Return when the successful sends to the queue's group began: those that the broker at `address` answered,
-        and those that another one did."""
-        history = self.facts.history
-        sends = history.sends
-        broker_group = split_queue(self.queue).group
-        in_group = [split_queue(name).group == broker_group for name in history.queues]
-        in_group.append(False)  # an unknown queue has the index -1
-        answered = (sends.type == OK) & (sends.node >= 0) & np.array(in_group)[self.facts.send_queue]
-        is_own = sends.node == (history.nodes.index(address) if address in history.nodes else -2)  # -2 matches none
-        sent_at = history.events.time[sends.invoked]
-        return sent_at[answered & is_own], sent_at[answered & ~is_own]
+        return was_undisturbed_master(self.facts, self.queue, address, begin, end)
 
     def _rollback_severity(self, lost: int, stored: Operation, fetch: Operation) -> Severity:
         """Return the severity of a rollback by `lost` messages. `max_rollback` decides if it is set. Otherwise it is a
@@ -505,45 +501,6 @@ def _invocations_and_completions(facts: Facts, calls: Iterable[_OffsetCall]) -> 
         elif operation.returned is not None:  # it returned with an unknown outcome
             events.append((int(facts.history.events.position[operation.returned.index]), True, call))
     return sorted(events, key=lambda event: event[:2])
-
-
-def _reported_begins(facts: Facts, queue: str) -> tuple[list[int], list[tuple[int, int]]]:
-    """Return the sorted times at which serving nodes reported the start offset of a queue, and for each time the
-    highest (start offset, event) until then."""
-    reports = []
-    for status in facts.observed.statuses:
-        if status.serving and queue in status.queues:
-            start_offset, _ = status.queues[queue]
-            reports.append((status.time, start_offset, status.index))
-    reports.sort()
-    times = [time for time, _, _ in reports]
-    begins = [(start_offset, event) for _, start_offset, event in reports]
-    return times, list(accumulate(begins, max))
-
-
-def _queue_lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | None:
-    """Return two parallel lists: where in the history each send to a queue began, and the queue's greatest possible
-    length from then on. Offsets 0, 2, 1 in the order of their sends give the lengths 1, 3, 3.
-
-    Returns None if the queue was not read to its end, or holds a message whose send is unknown.
-    """
-    numbers: Mapping[Any, int] = facts.history.queue_numbers
-    queue_number = numbers.get(queue, -1)
-    if queue_number < 0 or not facts.drain.is_conclusive_by_queue[queue_number]:
-        return None
-    log_rows = np.arange(*facts.logs.span(queue_number))
-    if facts.logs.may_be_truncated_by_queue[
-        queue_number
-    ]:  # leave out the unacknowledged messages of a tail that was truncated
-        log_rows = log_rows[facts.logs.keeps_offset_by_row[log_rows]]
-    values = facts.logs.value[log_rows]
-    send_rows = np.where(values >= 0, facts.logs.send_by_value[np.maximum(values, 0)], -1)
-    if bool((send_rows < 0).any()):
-        return None
-    sent_at = facts.history.sends.begin[send_rows]
-    send_order = np.argsort(sent_at, kind="stable")
-    lengths = np.maximum.accumulate(facts.logs.offset[log_rows][send_order] + 1)
-    return sent_at[send_order].tolist(), lengths.tolist()
 
 
 def _applies(facts: Facts) -> bool:

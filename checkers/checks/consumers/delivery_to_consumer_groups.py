@@ -34,7 +34,7 @@ from checkers.facts.group_deliveries import RECEIVERS, deliveries_to, occurrence
 from checkers.facts.message_order import passed_by_consumers
 from checkers.facts.subscriptions import subscribed_sends
 from checkers.facts.text import names_text
-from checkers.history.columns import HANDLE, POLL, Int, Mask
+from checkers.history.columns import HANDLE, POLL, History, Int, Mask, mask_of
 from checkers.verdict import Findings, Record, Severity
 
 NAME: Final = CheckCode.DELIVERY
@@ -116,80 +116,111 @@ def _retried_or_dead(final_state: dict[str, Any] | None) -> list[Any]:
     return _listed(final_state, "retry") + _listed(final_state, "dead")
 
 
-def _handled_values_and_queues(
-    facts: Facts, group: str, final_state: dict[str, Any] | None
-) -> tuple[Mask, Mask, set[int]]:
-    """Return a mask of the values that a group handled, one of those that it may have handled, and the queues it read.
-
-    Without handlers, a poll counts as handling. So does a message's presence in the retry or dead-letter topic.
-    """
-    history = facts.history
-    reads = history.reads
-    of_group = reads_of(history, group)
-    has_handlers = history.meta.handling_ns is not None or bool((of_group & (reads.kind == HANDLE)).any())
-    kind = HANDLE if has_handlers else POLL
-    handled = occurrences(history, group, kind).mask(history)
-    perhaps_handled = unknown_outcomes(facts, group, kind)
-    for name in _retried_or_dead(final_state):
-        value = history.value_numbers.get(name)
-        if value is not None and value >= 0:
-            handled[value] = True
-    return handled, perhaps_handled, set(np.unique(reads.queue[of_group]).tolist())
+def _handling_kind(history: History, group: str) -> int:
+    """Return which kind of read counts as handling a message: HANDLE if the group has handlers, and else POLL."""
+    plan_sets_handling_time = history.meta.handling_ns is not None
+    is_handler_call = reads_of(history, group) & (history.reads.kind == HANDLE)
+    return HANDLE if plan_sets_handling_time or is_handler_call.any() else POLL
 
 
-def _subscribed_queues(facts: Facts, used: set[int], final_state: dict[str, Any] | None) -> Mask:
-    """Mark the queues that a group must read: all queues of the topics that it `used` or that its final state names."""
-    names = facts.history.queues
-    known_queues = [names[queue] for queue in used] + _listed(final_state, "lag")
-    topics = {split_queue(str(name)).topic for name in known_queues}
+def _handled_values(history: History, group: str, final_state: dict[str, Any] | None) -> Mask:
+    """Mark the values that a group handled, or that its retry or dead-letter topic held at the end of the run."""
+    handlings = occurrences(history, group, _handling_kind(history, group))
+    is_handled = handlings.mask(history)
+    for value in _retried_or_dead(final_state):
+        number = history.value_numbers.get(value, -1)
+        if number >= 0:
+            is_handled[number] = True
+    return is_handled
+
+
+def _subscribed_topics(history: History, group: str, final_state: dict[str, Any] | None) -> set[str]:
+    """Return the topics that a group read from, or that its state at the end of the run names."""
+    queue_numbers = np.unique(history.reads.queue[reads_of(history, group)])
+    queues_read = [history.queues[number] for number in queue_numbers.tolist()]
+    queues_in_lag_table = _listed(final_state, "lag")
+    topics = {split_queue(str(queue)).topic for queue in queues_read + queues_in_lag_table}
     topics.update(map(str, _listed(final_state, "topics")))
-    topics.discard("")
+    return topics - {""}
+
+
+def _subscribed_queues(facts: Facts, topics: set[str]) -> Mask:
+    """Mark the queues of these topics, except those that hold duplicates, such as retry queues.
+
+    All topics count if none is given, or if the run records subscriptions, which are then applied to each send.
+    """
     is_original: Mask = ~facts.logs.holds_duplicates_by_queue
-    if not topics or facts.history.meta.traits.routes is not None:  # recorded subscriptions decide for each send
+    records_subscriptions = facts.history.meta.traits.routes is not None
+    if not topics or records_subscriptions:
         return is_original
-    is_in_topics: Mask = np.array([split_queue(name).topic in topics for name in names], dtype=bool)
+    is_in_topics: Mask = np.array([split_queue(name).topic in topics for name in facts.history.queues], dtype=bool)
     return is_in_topics & is_original
 
 
 def _judge_group(facts: Facts, group: str, final: dict[str, Any] | None, findings: Findings) -> list[Unhandled]:
     """Return the messages that a consumer group is proven never to have handled, and add its counts and all that is
     undecided to the findings. `final` is the group's state at the end of the run."""
-    handled, perhaps_handled, read_queues = _handled_values_and_queues(facts, group, final)
-    queues = _subscribed_queues(facts, read_queues, final)
-    is_owed = _acknowledged_and_retained(facts, queues) & _sends_matching_subscription(facts, group)
-    has_caught_up = _judge_catching_up(facts, findings, group, final, is_owed)
-    waited_until = max((wait.time for wait in _waits_for(facts, group)), default=0)
-    is_required = is_owed & ~_exempt_sends(facts, waited_until)
-
-    unhandled = _certainly_unhandled(facts, findings, group, is_required, handled, perhaps_handled)
+    is_for_group = _sends_for_group(facts, group, final)
+    has_caught_up = _judge_catching_up(facts, findings, group, final, is_for_group)
+    _doubt_unmatched_subscriptions(facts, findings, group, is_for_group)
+    is_required = is_for_group & ~_exempt_sends(facts, _waited_until_ns(facts, group))
+    unhandled_sends = _count_and_find_unhandled(facts, findings, group, final, is_required)
     _report_foreign_retries(facts, findings, group, final)
-    proven, undecided = _proven_and_undecided(facts, group, unhandled, waited_until, has_caught_up=has_caught_up)
+    return _judge_unhandled(facts, findings, group, unhandled_sends, has_caught_up=has_caught_up)
+
+
+def _sends_for_group(facts: Facts, group: str, final_state: dict[str, Any] | None) -> Mask:
+    """Mark the acknowledged and retained sends that a consumer group subscribes to."""
+    queues = _subscribed_queues(facts, _subscribed_topics(facts.history, group, final_state))
+    return _acknowledged_and_retained(facts, queues) & _sends_matching_subscription(facts, group)
+
+
+def _waited_until_ns(facts: Facts, group: str) -> int:
+    """Return when the lab stopped waiting for a group to catch up, or 0 if it never waited."""
+    return max((wait.time for wait in _catch_up_waits(facts, group)), default=0)
+
+
+def _count_and_find_unhandled(
+    facts: Facts, findings: Findings, group: str, final_state: dict[str, Any] | None, is_required: Mask
+) -> Int:
+    """Record a group's counts of messages, and return the rows of the required sends that it did not handle."""
+    handled = _handled_values(facts.history, group, final_state)
+    perhaps_handled = unknown_outcomes(facts, group, _handling_kind(facts.history, group))
+    for name, count in _group_counts(facts, group, final_state, is_required, handled).items():
+        findings.counts[f"{group} {name}"] = count
+    return _certainly_unhandled(facts, findings, group, is_required, handled, perhaps_handled)
+
+
+def _judge_unhandled(
+    facts: Facts, findings: Findings, group: str, send_rows: Int, *, has_caught_up: bool
+) -> list[Unhandled]:
+    """Of a group's unhandled messages, report those that may still come as undecided, and return the others."""
+    waited_until = _waited_until_ns(facts, group)
+    proven, undecided = _proven_and_undecided(facts, group, send_rows, waited_until, has_caught_up=has_caught_up)
     report_unhandled(facts, findings, group, undecided, Severity.UNDECIDED)
     if has_caught_up and not all(is_overdue(facts, message, waited_until) for message in undecided):
         findings.doubt(f"group {group}: the run ended before the time for a redelivery (redelivery_s) had passed")
-
-    for name, count in _group_counts(facts, group, final, is_required, handled).items():
-        findings.counts[f"{group} {name}"] = count
     return proven
 
 
 def _judge_catching_up(
-    facts: Facts, findings: Findings, group: str, final_state: dict[str, Any] | None, is_owed: Mask
+    facts: Facts, findings: Findings, group: str, final_state: dict[str, Any] | None, is_for_group: Mask
 ) -> bool:
-    """Return whether a group is proven to have read its queues to the end. `is_owed` marks the sends that it must get.
-
-    The check becomes undecided without that proof, or if the group's subscriptions match no message.
-    """
-    owed_queues = delivering_queues(facts.history, facts.send_queue, group)[is_owed]
-    reason = _why_not_caught_up(facts, final_state, _waits_for(facts, group), owed_queues)
+    """Return whether a group provably read the queues of the marked sends to the end. If not, record a doubt."""
+    queue_by_send = delivering_queues(facts.history, facts.send_queue, group)
+    reason = _why_not_caught_up(facts, group, final_state, queues=queue_by_send[is_for_group])
     if reason:
         findings.doubt(f"group {group}: {reason}")
     has_caught_up = not reason
     findings.coverage[group] = float(has_caught_up)
-    has_subscriptions = facts.history.meta.traits.routes is not None
-    if has_subscriptions and not is_owed.any():
-        findings.doubt(f"group {group}: no acknowledged message matches its subscriptions")
     return has_caught_up
+
+
+def _doubt_unmatched_subscriptions(facts: Facts, findings: Findings, group: str, is_for_group: Mask) -> None:
+    """Make the check undecided if a group has subscriptions, and no send matches them."""
+    has_subscriptions = facts.history.meta.traits.routes is not None
+    if has_subscriptions and not is_for_group.any():
+        findings.doubt(f"group {group}: no acknowledged message matches its subscriptions")
 
 
 def _certainly_unhandled(
@@ -235,43 +266,58 @@ def _sends_matching_subscription(facts: Facts, group: str) -> Mask:
     If a deployment changed the filter, the first filter still applies to the messages that the group had read past well
     before the run's first step.
     """
-    history = facts.history
-    owed = subscribed_sends(history, group)
-    routes = history.meta.traits.routes
-    if routes is None or routes.bound or not deployments(facts.windows):
-        return owed
-    for row in _passed_before_first_step(facts, group, ~owed).tolist():
-        topic = split_queue(facts.queue_name(int(facts.send_queue[row])))[0]
-        owed[row] = routes.is_for(group, topic, str(history.values[history.sends.value[row]]))
-    return owed
+    matches = subscribed_sends(facts.history, group)
+    first_filters = facts.history.meta.traits.routes
+    if first_filters is None or first_filters.bound or not deployments(facts.windows):
+        return matches  # no filter can have changed
+    for send in _passed_before_first_step(facts, group, is_candidate=~matches).tolist():
+        topic, value = _topic_and_value(facts, send)
+        matches[send] = first_filters.is_for(group, topic, value)
+    return matches
+
+
+def _topic_and_value(facts: Facts, send_row: int) -> tuple[str, str]:
+    """Return the topic that a send went to, and the value of its message."""
+    queue = facts.queue_name(int(facts.send_queue[send_row]))
+    value_number = facts.history.sends.value[send_row]
+    return split_queue(queue).topic, str(facts.history.values[value_number])
 
 
 def _passed_before_first_step(facts: Facts, group: str, is_candidate: Mask) -> Int:
     """Return the rows of the acknowledged sends, among the candidates, that a group never received although it had
     read past them well before the run's first fault or deployment."""
-    history = facts.history
-    is_received = deliveries_to(history, group).mask(history)[history.sends.value]
-    has_queue = facts.send_queue >= 0
-    unreceived: Int = np.flatnonzero(is_candidate & ~is_received & facts.is_acknowledged_by_send & has_queue)
-    margin_ns = max(1.0, history.meta.claims.redelivery_s or 0) * 1e9
-    read_past_at = passed_by_consumers(history, facts.send_queue, unreceived, group)
-    first_step_ns = facts.windows[0].inject_begin
-    return unreceived[read_past_at < first_step_ns - margin_ns]
+    send_rows: Int = np.flatnonzero(is_candidate & _is_never_received(facts, group))
+    read_past_ns = passed_by_consumers(facts.history, facts.send_queue, send_rows, group)
+    # For so long, a message that the group has read past may still come as a redelivery.
+    margin_ns = max(1.0, facts.history.meta.claims.redelivery_s or 0) * 1e9
+    first_fault_or_deployment = facts.windows[0]
+    return send_rows[read_past_ns < first_fault_or_deployment.inject_begin - margin_ns]
+
+
+def _is_never_received(facts: Facts, group: str) -> Mask:
+    """Mark the acknowledged sends to a known queue whose message a group never received."""
+    is_received_by_value = deliveries_to(facts.history, group).mask(facts.history)
+    is_received = is_received_by_value[facts.history.sends.value]
+    has_queue: Mask = facts.send_queue >= 0
+    return facts.is_acknowledged_by_send & has_queue & ~is_received
 
 
 def _acknowledged_and_retained(facts: Facts, is_queue_subscribed: Mask) -> Mask:
     """Mark the acknowledged sends to subscribed queues, except those that retention deleted while the group lagged."""
-    offset_of_send = facts.history.sends.offset
-    queue_of_send = facts.send_queue  # -1 if unknown, as for offsets
-    first_retained_offset = facts.begins()  # by queue
-    marked: Mask = facts.is_acknowledged_by_send & (queue_of_send >= 0)
-    marked[marked] = is_queue_subscribed[queue_of_send[marked]]
-    with_offset = np.flatnonzero(marked & (offset_of_send >= 0))
-    marked[with_offset] = offset_of_send[with_offset] >= first_retained_offset[queue_of_send[with_offset]]
-    return marked
+    is_subscribed = np.isin(facts.send_queue, np.flatnonzero(is_queue_subscribed))
+    return facts.is_acknowledged_by_send & is_subscribed & ~_is_before_queue_begin(facts)
 
 
-def _waits_for(facts: Facts, group: str) -> list[Step]:
+def _is_before_queue_begin(facts: Facts) -> Mask:
+    """Mark the sends whose offset is known to be below the first offset that their queue retained."""
+    sends = facts.history.sends
+    first_offset_by_queue = facts.begins()
+    known = np.flatnonzero((facts.send_queue >= 0) & (sends.offset >= 0))
+    is_below = sends.offset[known] < first_offset_by_queue[facts.send_queue[known]]
+    return mask_of(known[is_below], len(sends))
+
+
+def _catch_up_waits(facts: Facts, group: str) -> list[Step]:
     """Return the steps at the end of the run in which the lab waited until this consumer group had caught up. The
     scope of such a step is the whole run, the group, or a queue."""
     whole_run = ("*", "")
@@ -279,23 +325,34 @@ def _waits_for(facts: Facts, group: str) -> list[Step]:
     return [step for step in waits if step.scope in (*whole_run, group) or step.scope in facts.history.queues]
 
 
-def _why_not_caught_up(facts: Facts, final_state: dict[str, Any] | None, waits: list[Step], owed_queues: Int) -> str:
-    """Return why it is not proven that a group read to the end of each of the `owed_queues`; "" if it is."""
+def _why_not_caught_up(facts: Facts, group: str, final_state: dict[str, Any] | None, queues: Int) -> str:
+    """Return why it is not proven that a group read to the end of each of the `queues`; "" if it is."""
     if is_broken(facts.history):
         return "the history is broken, and may lack what the group handled"
     if final_state is None:
         return "nothing was recorded of it after the drain"
-    lag: dict[str, Any] = final_state.get("lag") or {}
-    if lagging := [name for name, count in lag.items() if not isinstance(count, int) or count != 0]:
+    queue_names = {facts.queue_name(queue) for queue in np.unique(queues).tolist()}
+    return _why_lag_may_remain(final_state, queue_names) or _why_wait_is_incomplete(facts, group)
+
+
+def _why_lag_may_remain(final_state: dict[str, Any], queues: set[str]) -> str:
+    """Return why a group's final state does not show a lag of 0 in all `queues`; "" if it does."""
+    lag_by_queue: dict[str, Any] = final_state.get("lag") or {}
+    lagging = [queue for queue, lag in lag_by_queue.items() if not isinstance(lag, int) or lag != 0]
+    if lagging:
         return f"it still lags, or is beyond the end, in {names_text(lagging)}"
     if final_state.get("ok") is not True:
         return "the lab could not read its final state"
-    queues = {facts.queue_name(queue) for queue in np.unique(owed_queues).tolist()}
-    if without_lag := queues - set(lag):
-        return f"nobody knows how far it has read {names_text(sorted(without_lag))}"
-    if not waits or not all(step.ok for step in waits):
-        return "it was not waited for until it had caught up (D9)"
-    return ""
+    unreported = queues - set(lag_by_queue)
+    return f"nobody knows how far it has read {names_text(sorted(unreported))}" if unreported else ""
+
+
+def _why_wait_is_incomplete(facts: Facts, group: str) -> str:
+    """Return a reason if the lab did not wait until a group had caught up, as drain rule D9 demands; else ""."""
+    waits = _catch_up_waits(facts, group)
+    if waits and all(wait.ok for wait in waits):
+        return ""
+    return "it was not waited for until it had caught up (D9)"
 
 
 def _late_sentinels(facts: Facts, finished: int) -> Mask:

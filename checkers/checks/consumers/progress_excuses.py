@@ -40,10 +40,9 @@ class ProgressExcuses:
         """Collect what can explain a redelivery from this queue: faults, leaders, deleted topics and lost messages."""
         self._faults = facts.cluster_windows
         self._meta = facts.history.meta
-        self._leaders = leaderships(facts, split_queue(queue).group)
+        self._leaders_oldest_first = leaderships(facts, split_queue(queue).group)
         self._deletions = [effect.command for effect in command_effects(facts) if effect.is_deletion]
-        lost_rows = [*facts.lost.never_read_sends, *facts.lost.read_then_lost_sends]
-        self._has_lost_messages = facts.history.queue_numbers.get(queue) in facts.send_queue[lost_rows]
+        self._has_lost_messages = _has_lost_messages(facts, queue)
 
     def judge(self, redelivery: Redelivery) -> tuple[Severity, str]:
         """Return the severity of a redelivery, and a clause that says why it is no violation."""
@@ -92,19 +91,41 @@ class ProgressExcuses:
                 yield f"the delivery may have come from a leader that {_fault_text(fault)} had deposed"
 
     def _may_depose(self, fault: Window, redelivery: Redelivery) -> bool:
-        """Return whether a fault can have isolated a leader from the confirmation of an acknowledgement until the
-        redelivery, so that it went on serving without knowing that it had been replaced."""
-        isolates = fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, *DEGRADES)
-        if not isolates or self._meta.claims.replicas == 1:
+        """Tell whether a fault may have cut off a leader from before an acknowledgement until the redelivery. Such a
+        leader does not learn of its successor, and goes on delivering."""
+        if not _may_isolate_node(fault) or self._meta.claims.replicas == 1:
             return False
-        noticed_by = end_of(fault) + max(MAX_EFFECT_DELAY_NS, self._meta.recovery_ns)
-        return fault.disturbs_from <= redelivery.ack_confirmed_ns and redelivery.delivered_after_ns <= noticed_by
+        began_before_ack = fault.disturbs_from <= redelivery.ack_confirmed_ns
+        earliest_delivery_ns = redelivery.delivered_after_ns
+        return began_before_ack and earliest_delivery_ns <= self._latest_step_down_ns(fault)
+
+    def _latest_step_down_ns(self, fault: Window) -> int:
+        """Return by when a leader that a fault had cut off must have stepped down: a grace period after the fault."""
+        grace_ns = max(MAX_EFFECT_DELAY_NS, self._meta.recovery_ns)
+        return end_of(fault) + grace_ns
 
     def _deposed_leader(self, redelivery: Redelivery) -> str:
-        """Return a node that had a successor at the confirmation, and called itself the leader until the delivery."""
-        leaders_so_far = [leader for leader in self._leaders if leader.first <= redelivery.ack_confirmed_ns]
-        replaced = leaders_so_far[:-1]
-        return next((leader.node for leader in replaced if leader.last >= redelivery.received_ns), "")
+        """Return a leader that was replaced before the acknowledgement, yet claimed to lead until the redelivery; ""
+        if there is none. `first` and `last` are the times of a leader's first and last claim."""
+        leaders_before_ack = [
+            leader for leader in self._leaders_oldest_first if leader.first <= redelivery.ack_confirmed_ns
+        ]
+        for replaced in leaders_before_ack[:-1]:
+            if replaced.last >= redelivery.received_ns:
+                return replaced.node
+        return ""
+
+
+def _has_lost_messages(facts: Facts, queue: str) -> bool:
+    """Tell whether a queue has lost an acknowledged message."""
+    lost_sends = [*facts.lost.never_read_sends, *facts.lost.read_then_lost_sends]
+    queues_with_loss = facts.send_queue[lost_sends]
+    return facts.history.queue_numbers.get(queue) in queues_with_loss
+
+
+def _may_isolate_node(fault: Window) -> bool:
+    """Tell whether a fault can keep a running node from hearing its peers."""
+    return fault.loses_packets or fault.has(Effect.FREEZES_PROCESS, *DEGRADES)
 
 
 def _strikes_between(fault: Window, redelivery: Redelivery) -> bool:
@@ -118,11 +139,12 @@ def _may_erase_ack(fault: Window, redelivery: Redelivery) -> bool:
         return False
     if fault.has(Effect.CORRUPTS_STORE):  # a later restart may discard all that follows the damage
         return True
-    if fault.is_command:
+    if fault.is_command:  # it may take effect after it has returned
         return redelivery.ack_sent_ns <= fault.inject_end + MAX_EFFECT_DELAY_NS
-    if fault.has(Effect.FAILS_DISK):
+    if fault.has(Effect.FAILS_DISK):  # writes may be lost for as long as it lasts
         return redelivery.ack_sent_ns <= end_of(fault)
-    return fault.has(Effect.LOSES_UNSYNCED, *TAKES_STORE) and _strikes_between(fault, redelivery)
+    drops_data_at_once = fault.has(Effect.LOSES_UNSYNCED, *TAKES_STORE)
+    return drops_data_at_once and _strikes_between(fault, redelivery)
 
 
 def _fault_text(fault: Window) -> str:

@@ -21,8 +21,8 @@ from checkers.checks.messages.due_times import TIMING_FINDINGS, Delivery, report
 from checkers.checks.soundness.history_sound import is_broken
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import TIMER_PRECISION_NS
-from checkers.history.columns import FAIL
-from checkers.history.rare_operations import operations_of
+from checkers.history.columns import FAIL, History
+from checkers.history.rare_operations import Operation, operations_of
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.RECEIVED_UNTIL_ACKNOWLEDGED
@@ -43,27 +43,17 @@ class _Consumption:
         self.first_ack_ns: dict[str, int] = {}  # when the first ack began that may have taken effect
         self.acknowledged_ns: dict[str, int] = {}  # when the first successful ack returned
         self.failures: Counter[str] = Counter()  # of acks, by their error
-        self.quiet_ns = 0
+        receives = list(operations_of(facts.history, "receive"))
+        self.quiet_ns = _final_quiet_ns(facts, receives)
         """For how long, at the end of the run, all receives succeeded and were empty."""
-        self._add_receives(facts)
+        self._add_deliveries(receives)
         self._add_acknowledgements(facts)
 
-    def _add_receives(self, facts: Facts) -> None:
-        """Fill `deliveries`, and set `quiet_ns` to the time that empty receives cover after the last activity: the
-        load, a fault, a delivery or a failed receive."""
-        last_healed_ns = max((window.heal_end for window in facts.windows if window.heal_seen), default=0)
-        last_activity_ns = max(last_healed_ns, facts.span.load_end)
-        empty_spans: list[tuple[int, int]] = []
-        for receive in operations_of(facts.history, "receive"):
-            if receive.returned is None or (receive.type != "ok" and receive.returned.error is None):
-                continue  # the run ended during its long poll
-            if receive.type == "ok" and not receive.result:
-                empty_spans.append((receive.invoked.time, receive.returned.time))
-                continue
-            last_activity_ns = max(last_activity_ns, receive.returned.time)
+    def _add_deliveries(self, receives: list[Operation]) -> None:
+        """Record a delivery for each message that a receive returned."""
+        for receive, returned_ns in _completed(receives):
             for value, _attempt in receive.result or ():
-                self.deliveries[value].append(Delivery(receive.invoked.time, receive.returned.time, receive.ops))
-        self.quiet_ns = _extent_ns([(begin, end) for begin, end in empty_spans if begin >= last_activity_ns])
+                self.deliveries[value].append(Delivery(receive.invoked.time, returned_ns, receive.ops))
 
     def _add_acknowledgements(self, facts: Facts) -> None:
         """Record when each message's acknowledgement was first tried and first succeeded, and count the errors."""
@@ -74,6 +64,32 @@ class _Consumption:
                 self.acknowledged_ns.setdefault(ack.argument, ack.returned.time)
             elif error := ack.field("error"):
                 self.failures[f"{error['code']} {error['text']}"] += 1
+
+
+def _completed(receives: list[Operation]) -> Iterator[tuple[Operation, int]]:
+    """Yield each receive that got an answer or an error, with its end time. The end of the run cut off the others."""
+    for receive in receives:
+        completion = receive.returned
+        if completion is not None and (receive.type == "ok" or completion.error is not None):
+            yield receive, completion.time
+
+
+def _final_quiet_ns(facts: Facts, receives: list[Operation]) -> int:
+    """Return for how long, after the load and the faults, the run ended with only successful, empty receives."""
+    last_activity_ns = _end_of_load_and_faults_ns(facts)
+    empty_spans = []
+    for receive, returned_ns in _completed(receives):
+        if receive.type == "ok" and not receive.result:
+            empty_spans.append((receive.invoked.time, returned_ns))
+        else:
+            last_activity_ns = max(last_activity_ns, returned_ns)
+    return _extent_ns([(begin, end) for begin, end in empty_spans if begin >= last_activity_ns])
+
+
+def _end_of_load_and_faults_ns(facts: Facts) -> int:
+    """Return the end of the load, or of the last recorded healing of a fault if that is later."""
+    last_healed_ns = max((fault.heal_end for fault in facts.windows if fault.heal_seen), default=0)
+    return max(last_healed_ns, facts.span.load_end)
 
 
 def _extent_ns(spans: list[tuple[int, int]]) -> int:
@@ -118,24 +134,33 @@ def _election_times(facts: Facts) -> list[int | None]:
 
 
 def _undisturbed_predicate(facts: Facts) -> Callable[[int, int], bool]:
-    """Return a function that tells whether a span of time is clear of all faults and elections, and of the
-    `AFTERMATH_NS` after each.
-
-    The kill of a client does not count, since it changes nothing that a broker promises. Its pause does, since it may
-    reorder answers. An election at an unknown time disturbs the whole run.
-    """
-    faults = [fault for fault in facts.windows if not fault.only_kills or fault in facts.cluster_windows]
-    disturbances = [(fault.inject_begin, fault.inject_end if fault.permanent else fault.heal_end) for fault in faults]
-    for elected_ns in _election_times(facts):
-        if elected_ns is None:
-            disturbances.append((0, facts.span.end))
-        elif elected_ns > facts.span.load_begin:
-            disturbances.append((elected_ns, elected_ns))
+    """Return a function that tells whether a span of time is clear of faults, elections and their aftermath."""
+    disturbances = [*_fault_spans(facts), *_election_spans(facts)]
 
     def is_undisturbed(begin_ns: int, end_ns: int) -> bool:
         return all(end_ns < since or begin_ns > until + AFTERMATH_NS for since, until in disturbances)
 
     return is_undisturbed
+
+
+def _fault_spans(facts: Facts) -> Iterator[tuple[int, int]]:
+    """Yield (begin, end) of each fault. A permanent one is never healed, so only its injection counts.
+
+    Kills of clients are left out, since they change no promise of a broker. Pauses of clients may reorder answers.
+    """
+    for fault in facts.windows:
+        is_client_kill = fault.only_kills and fault not in facts.cluster_windows
+        if not is_client_kill:
+            yield fault.inject_begin, fault.inject_end if fault.permanent else fault.heal_end
+
+
+def _election_spans(facts: Facts) -> Iterator[tuple[int, int]]:
+    """Yield (begin, end) of each election since the load began. One at an unknown time spans the whole run."""
+    for elected_ns in _election_times(facts):
+        if elected_ns is None:
+            yield 0, facts.span.end
+        elif elected_ns > facts.span.load_begin:
+            yield elected_ns, elected_ns
 
 
 def _report(findings: Findings, kind: str, severity: Severity, value: str, text: str, ops: tuple[int, ...]) -> None:
@@ -156,29 +181,42 @@ def _report_never_sent(facts: Facts, consumption: _Consumption, findings: Findin
 
 
 def _report_missing(facts: Facts, consumption: _Consumption, findings: Findings) -> None:
-    """Report stored messages that no consumer even tried to acknowledge.
+    """Count and report the stored messages that no consumer tried to acknowledge."""
+    missing = [row for row, value in _stored_sends(facts) if value not in consumption.first_ack_ns]
+    is_count_reliable = _has_waited_long_enough(facts, consumption) and not is_broken(facts.history)
+    findings.counts[NEVER_HANDLED] = len(missing) if is_count_reliable else 0
+    severity, reason = _severity_of_missing(facts, consumption, count=len(missing))
+    for send_row in missing:
+        findings.found(_missing_anomaly(facts.history, consumption, send_row, severity, reason))
 
-    That they would never have come is proven only if consumers got nothing for several visibility timeouts at the end.
-    """
-    history = facts.history
-    visibility_timeout_ns = history.meta.invisible_ns
-    is_proven = visibility_timeout_ns > 0 and consumption.quiet_ns >= QUIET_TIMES * visibility_timeout_ns
-    missing = [(row, str(value)) for row, value in _stored_sends(facts) if value not in consumption.first_ack_ns]
-    findings.counts[NEVER_HANDLED] = len(missing) if is_proven and not is_broken(history) else 0
-    if is_proven:
-        allowed_count = history.meta.bounds.never_handled or 0
-        severity = Severity.NOTE if len(missing) <= allowed_count else Severity.VIOLATION
-        ending = f"consumers got nothing for the last {consumption.quiet_ns / 1e9:.0f} s"
+
+def _has_waited_long_enough(facts: Facts, consumption: _Consumption) -> bool:
+    """Tell whether no more messages can be expected: consumers got nothing for several visibility timeouts."""
+    visibility_timeout_ns = facts.history.meta.invisible_ns
+    return visibility_timeout_ns > 0 and consumption.quiet_ns >= QUIET_TIMES * visibility_timeout_ns
+
+
+def _severity_of_missing(facts: Facts, consumption: _Consumption, count: int) -> tuple[Severity, str]:
+    """Return how severe it is that `count` messages were never handled, and the reason."""
+    if not _has_waited_long_enough(facts, consumption):
+        return Severity.UNDECIDED, "consumers may have needed more time (drain.consume_within)"
+    allowed_count = facts.history.meta.bounds.never_handled or 0
+    severity = Severity.NOTE if count <= allowed_count else Severity.VIOLATION
+    return severity, f"consumers got nothing for the last {consumption.quiet_ns / 1e9:.0f} s"
+
+
+def _missing_anomaly(
+    history: History, consumption: _Consumption, send_row: int, severity: Severity, reason: str
+) -> Anomaly:
+    """Return the finding for an unacknowledged message: it was either not redelivered, or never received at all."""
+    value = str(history.values[int(history.sends.value[send_row])])
+    if deliveries := consumption.deliveries.get(value):
+        kind, text = "not-redelivered", "was not acknowledged, and did not come again"
+        events = deliveries[-1].ops
     else:
-        severity = Severity.UNDECIDED
-        ending = "consumers may have needed more time (drain.consume_within)"
-    for row, value in missing:
-        if deliveries := consumption.deliveries.get(value):
-            text = f"was not acknowledged, and did not come again; {ending}"
-            _report(findings, "not-redelivered", severity, value, text, deliveries[-1].ops)
-        else:
-            ops = (int(history.sends.invoked[row]), int(history.sends.returned[row]))
-            _report(findings, "never-received", severity, value, f"is in its topic, and never came; {ending}", ops)
+        kind, text = "never-received", "is in its topic, and never came"
+        events = (int(history.sends.invoked[send_row]), int(history.sends.returned[send_row]))
+    return Anomaly(kind, severity, f"{value} {text}; {reason}", values=(value,), ops=events, core=events)
 
 
 def _stored_sends(facts: Facts) -> Iterator[tuple[int, str]]:
@@ -226,20 +264,24 @@ def _redelivered_and_stored_once(facts: Facts, consumption: _Consumption) -> Ite
 def _report_overtaking(
     facts: Facts, consumption: _Consumption, is_undisturbed: Callable[[int, int], bool], findings: Findings
 ) -> None:
-    """Report messages of an ordered group that came before their predecessor was acknowledged, unless both came in one
-    answer, in order. It is only a note around a fault or an election."""
-    delivery_rank = {value: rank for rank, value in enumerate(consumption.deliveries)}
+    """Report ordered messages that overtook their predecessor. It is only a note around a fault or an election."""
+    arrival_rank = {value: rank for rank, value in enumerate(consumption.deliveries)}  # keys are in order of arrival
     for value, previous, previous_sent_ns in _with_predecessors(facts):
-        if value not in consumption.deliveries:
-            continue
-        delivery = consumption.deliveries[value][0]
-        in_one_answer = delivery in consumption.deliveries.get(previous, ())
-        if in_one_answer and delivery_rank[previous] < delivery_rank[value]:
-            continue
-        previous_ack_ns = consumption.first_ack_ns.get(previous)
-        if previous_ack_ns is None or previous_ack_ns >= delivery.end_ns:
+        if value in arrival_rank and _has_overtaken(consumption, value, previous, arrival_rank):
+            delivery = consumption.deliveries[value][0]
             severity = Severity.VIOLATION if is_undisturbed(previous_sent_ns, delivery.end_ns) else Severity.NOTE
-            _report(findings, "overtook", severity, value, f"came before {previous} was acknowledged", delivery.ops)
+            text = f"came before {previous} was acknowledged"
+            _report(findings, "overtook", severity, value, text, ops=delivery.ops)
+
+
+def _has_overtaken(consumption: _Consumption, value: str, previous: str, arrival_rank: dict[str | None, int]) -> bool:
+    """Tell whether a message came before the `previous` one was acknowledged, except behind it in the same batch."""
+    batch = consumption.deliveries[value][0]
+    batches_with_previous = consumption.deliveries.get(previous, ())
+    if batch in batches_with_previous and arrival_rank[previous] < arrival_rank[value]:
+        return False
+    previous_ack_ns = consumption.first_ack_ns.get(previous)
+    return previous_ack_ns is None or previous_ack_ns >= batch.end_ns
 
 
 def _with_predecessors(facts: Facts) -> Iterator[tuple[str, str, int]]:

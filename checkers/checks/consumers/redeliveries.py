@@ -15,7 +15,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import deliveries_to, occurrences
 from checkers.facts.outages import disruptions
 from checkers.facts.text import value_text
-from checkers.history.columns import FAIL, HANDLE, Int
+from checkers.history.columns import FAIL, HANDLE, Int, Mask
 from checkers.verdict import Anomaly, Findings, Severity
 
 REDELIVERED: Final = "redelivered"
@@ -60,10 +60,15 @@ def _rows_by_fault(facts: Facts, group: str, values: Int, times: Int) -> list[di
     """Return table rows that count a group's redeliveries (their `values` and `times`) by the last fault before each.
     The fault is None if there was none yet, or if a handler had refused the message."""
     faults = disruptions(facts.windows)
-    fault_ids = [None, *(fault.id for fault in faults)]
-    fault_index = np.searchsorted([fault.inject_begin for fault in faults], times, side="right")
+    id_by_number = {number: fault.id for number, fault in enumerate(faults, start=1)}  # 0 stands for no fault
+    fault_numbers = np.searchsorted([fault.inject_begin for fault in faults], times, side="right")
+    fault_numbers[_was_refused_before(facts, group, values, times)] = 0
+    counts = enumerate(np.bincount(fault_numbers).tolist())
+    return [{"group": group, "fault": id_by_number.get(number), "messages": count} for number, count in counts if count]
+
+
+def _was_refused_before(facts: Facts, group: str, values: Int, times: Int) -> Mask:
+    """Mark the deliveries (their `values` and `times`) of messages that a handler of the group had refused earlier."""
     refusals = occurrences(facts.history, group, HANDLE, FAIL)
-    was_refused_before = refusals.first_times(facts.history)[values] < times
-    fault_index[was_refused_before] = fault_ids.index(None)
-    counts = enumerate(np.bincount(fault_index).tolist())
-    return [{"group": group, "fault": fault_ids[index], "messages": count} for index, count in counts if count]
+    first_refusal_by_value = refusals.first_times(facts.history)
+    return first_refusal_by_value[values] < times

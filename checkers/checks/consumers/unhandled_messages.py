@@ -14,7 +14,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import client_kills, deliveries_to, occurrences
 from checkers.facts.text import send_text, value_text
-from checkers.history.columns import FAIL, HANDLE, INFO, Int, Mask
+from checkers.history.columns import FAIL, HANDLE, INFO, History, Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 NEVER_HANDLED: Final = "never handled"
@@ -37,6 +37,11 @@ class Unhandled:
     last_seen: int
     cause: str
     kill: Window | None = None
+
+    @property
+    def was_received(self) -> bool:
+        """Whether some event shows the message at a consumer."""
+        return self.last_seen >= 0
 
 
 def unknown_outcomes(facts: Facts, group: str, kind: int) -> Mask:
@@ -87,52 +92,63 @@ def _with_cause(facts: Facts, kills: Sequence[Window], send_row: int, receipt: i
 
 
 def _kill_after_receipt(facts: Facts, kills: Sequence[Window], receipt: int) -> Window | None:
-    """Return the first kill of the consumer after it received a message in the event `receipt`, or else a kill of it
-    that was in force at that time."""
-    history = facts.history
-    consumer = history.events.process[[receipt]]
-    received_ns = history.time_of(receipt)
-    of_consumer = [kill for kill in kills if hit_processes(history, kill, consumer)[0]]
-    for kill in of_consumer:
-        if received_ns <= kill.inject_end:
-            return kill
-    return next((kill for kill in of_consumer if kill.covers(received_ns)), None)
+    """Return the kill of the consumer that got a message in the event `receipt`: the first one after the receipt, or
+    else an earlier one that was not healed yet."""
+    received_ns = facts.history.time_of(receipt)
+    consumer_kills = _kills_of_process(facts.history, kills, process=int(facts.history.events.process[receipt]))
+    later = [kill for kill in consumer_kills if received_ns <= kill.inject_end]
+    unhealed = [kill for kill in consumer_kills if kill.covers(received_ns)]
+    return next(iter(later + unhealed), None)
+
+
+def _kills_of_process(history: History, kills: Sequence[Window], process: int) -> list[Window]:
+    """Return those of the kills that hit a client process."""
+    return [kill for kill in kills if hit_processes(history, kill, np.array([process])).any()]
 
 
 def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
-    """Tell whether it is useless to wait beyond `until_ns` for an unhandled message: it has left its queue, or the
-    system claims no time for a redelivery (`redelivery_s`), or that time has passed."""
-    claims = facts.history.meta.claims
+    """Tell whether an unhandled message cannot come after `until_ns`: it has left its queue, or its time is up."""
     value = facts.history.sends.value[message.row]
     if facts.retention.removed[value] and not _may_be_at_consumer(facts, message):
         return True
-    if claims.consuming_removes and not facts.logs.in_final_read_by_value[value]:
-        # The final read lacks it. That proves that it has left the queue only if the read was complete.
+    if facts.history.meta.claims.consuming_removes and not facts.logs.in_final_read_by_value[value]:
         queue = facts.send_queue[message.row]
-        return bool(facts.drain.is_conclusive_by_queue[queue])
-    if not claims.redelivery_s:
-        return True
-    return until_ns - _redelivery_wait_begin_ns(facts, message) >= claims.redelivery_s * 1e9
+        return bool(facts.drain.is_conclusive_by_queue[queue])  # only a complete final read proves that it has left
+    return _has_redelivery_time_passed(facts, message, until_ns)
+
+
+def _has_redelivery_time_passed(facts: Facts, message: Unhandled, until_ns: int) -> bool:
+    """Tell whether the system had to redeliver a message by `until_ns`. Unless it claims a delay, it gets none."""
+    delay_s = facts.history.meta.claims.redelivery_s
+    return not delay_s or until_ns - _redelivery_wait_begin_ns(facts, message) >= delay_s * 1e9
 
 
 def _redelivery_wait_begin_ns(facts: Facts, message: Unhandled) -> int:
-    """Return from when the time for a redelivery counts: the end of the last fault or, if that is later, when the
-    message was last seen or sent. For the end marker of a queue (a sentinel) only the faults count."""
-    sends = facts.history.sends
-    fault_ends = [
-        fault.inject_end if fault.only_kills or fault.permanent else fault.heal_end for fault in facts.windows
-    ]
-    if sends.sentinel[message.row] != 0:
+    """Return from when the time for a redelivery counts: the end of the faults or the message's last event."""
+    fault_ends = [_disturbance_end_ns(fault) for fault in facts.windows]
+    is_end_marker = facts.history.sends.sentinel[message.row] != 0
+    if is_end_marker:  # sent after the faults, so its send starts no new wait
         return max([0, *fault_ends])
-    last_event = message.last_seen if message.last_seen >= 0 else int(sends.invoked[message.row])
-    return max([facts.history.time_of(last_event), *fault_ends])
+    return max([_last_event_ns(facts.history, message), *fault_ends])
+
+
+def _disturbance_end_ns(fault: Window) -> int:
+    """Return when a fault stopped acting. Kills and permanent faults act once; others last until they are healed."""
+    return fault.inject_end if fault.only_kills or fault.permanent else fault.heal_end
+
+
+def _last_event_ns(history: History, message: Unhandled) -> int:
+    """Return when a message was last seen at a consumer or, if it never was, when it was sent."""
+    event = message.last_seen if message.was_received else int(history.sends.invoked[message.row])
+    return history.time_of(event)
 
 
 def _may_be_at_consumer(facts: Facts, message: Unhandled) -> bool:
-    """Tell whether a consumer has received a message, and no kill came after that."""
-    if message.last_seen < 0:
+    """Tell whether a consumer may still hold a message: it got it after all killed clients had been restarted."""
+    if not message.was_received:
         return False
-    return all(kill.heal_end < facts.history.time_of(message.last_seen) for kill in client_kills(facts))
+    received_ns = _last_event_ns(facts.history, message)
+    return all(kill.heal_end < received_ns for kill in client_kills(facts))
 
 
 def report_unhandled(

@@ -7,12 +7,15 @@ messages that were answered with a weaker status are counted if they are gone, a
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.capped_findings import report_capped
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.messages.missing_sends import possibly_lost_sends, proven_lost_sends
 from checkers.checks.messages.removal_excuses import removal_excuses
 from checkers.checks.order.contradicting_offsets import events_of_row
 from checkers.drain_rules import DrainRule
@@ -22,7 +25,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import undelivered_loss_count
 from checkers.facts.queue_logs import first_seen
 from checkers.facts.text import names_text, send_text, value_text
-from checkers.history.columns import FAIL, INFO, OK, Int, Mask, mask_of
+from checkers.history.columns import FAIL, INFO, OK, History, Int, Mask, mask_of
 from checkers.history.event import DAMAGED
 from checkers.history.rare_operations import operations_of
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
@@ -55,21 +58,30 @@ def check_acknowledged_survive(facts: Facts) -> Record:
 
 
 def _report_sends(facts: Facts, findings: Findings, kind: str, severity: Severity, rows: Int, outcome: str) -> None:
-    """Add a finding for each of these rows of `Sends`. The text `outcome` says what became of the message."""
-    sends = facts.history.sends
+    """Report these rows of `Sends`: the first few in full, the rest as a count. `outcome` says what became of them."""
     examples = rows[:KEPT_PER_TYPE]
-    faults = causing_faults(facts, examples) if kind in _LOSSES else [None] * KEPT_PER_TYPE
+    faults = causing_faults(facts, examples) if kind in _LOSSES else [None] * len(examples)  # only losses name a fault
     for row, fault in zip(examples.tolist(), faults, strict=False):
-        text = f"{send_text(facts.history, row)}; {outcome}"
-        queue = facts.queue_name(int(facts.send_queue[row]))
-        value = value_text(facts.history, int(sends.value[row]))
-        offset = int(sends.offset[row])
-        offsets = (offset,) if offset >= 0 else ()
-        ops = sends.events_of(row)
-        findings.found(
-            Anomaly(kind, severity, text, scope=queue, values=(value,), offsets=offsets, ops=ops, core=ops, fault=fault)
-        )
+        anomaly = _send_anomaly(facts, kind, severity, row, outcome)
+        findings.found(replace(anomaly, fault=fault))
     findings.count_beyond_kept(kind, severity, total=len(rows))
+
+
+def _send_anomaly(facts: Facts, kind: str, severity: Severity, row: int, outcome: str) -> Anomaly:
+    """Return a finding about one send, with its queue, value, offset (if known) and events."""
+    sends = facts.history.sends
+    offset = int(sends.offset[row])
+    events = sends.events_of(row)
+    return Anomaly(
+        kind,
+        severity,
+        f"{send_text(facts.history, row)}; {outcome}",
+        scope=facts.queue_name(int(facts.send_queue[row])),
+        values=(value_text(facts.history, int(sends.value[row])),),
+        offsets=(offset,) if offset >= 0 else (),
+        ops=events,
+        core=events,
+    )
 
 
 def _report_losses(facts: Facts, findings: Findings) -> None:
@@ -147,12 +159,11 @@ def _kept_lost_and_undecided(facts: Facts) -> tuple[Mask, Mask, Mask]:
     One that was never stored, or that an operator's command removed, does not count as kept.
     """
     sends = facts.history.sends
-    lost = facts.lost
-    is_lost = mask_of(np.concatenate([lost.never_read_sends, lost.read_then_lost_sends, lost.weak]), len(sends))
-    is_undecided = mask_of(np.concatenate([lost.undecided, lost.weak_undecided]), len(sends))
-    is_removed = facts.retention.by_commands.excused[sends.value]
+    is_lost = mask_of(proven_lost_sends(facts), len(sends))
+    is_undecided = mask_of(possibly_lost_sends(facts), len(sends))
+    is_removed_by_command = facts.retention.by_commands.excused[sends.value]
     was_stored = facts.logs.was_read_by_value[sends.value] | (sends.type == OK)
-    is_kept = was_stored & ~(is_lost | is_undecided | is_removed)
+    is_kept = was_stored & ~(is_lost | is_undecided | is_removed_by_command)
     return is_kept, is_lost, is_undecided
 
 
@@ -181,18 +192,31 @@ def _count(mask: Mask) -> int:
 
 def _report_never_sent(facts: Facts, findings: Findings) -> None:
     """Report delivered values that nobody sent, that were rolled back, or that have a damaged body."""
-    history = facts.history
-    was_read = facts.logs.was_read_by_value  # both are indexed by the number of a value
-    was_sent = facts.logs.attempted
-    unexpected = np.flatnonzero(was_read & ~was_sent)
-    order_of_first_reads = np.argsort(first_seen(history)[unexpected], kind="stable")
-    unexpected = unexpected[order_of_first_reads]
-    is_damaged = np.array([history.values[value].endswith(DAMAGED) for value in unexpected.tolist()], dtype=bool)
-    rolled_back = {operation.argument for operation in operations_of(history, "rollback")} if len(unexpected) else set()
-    for kind, values in (("damaged", unexpected[is_damaged]), ("unexpected", unexpected[~is_damaged])):
-        for value in values[:KEPT_PER_TYPE].tolist():
-            findings.found(_never_sent_anomaly(facts, kind, value, rolled_back))
-        findings.count_beyond_kept(kind, Severity.VIOLATION, total=len(values))
+    damaged, intact = _split_damaged(facts.history, _read_but_never_sent(facts))
+    for kind, values in (("damaged", damaged), ("unexpected", intact)):
+        report_capped(findings, _never_sent_anomalies(facts, kind, values), total=len(values))
+
+
+def _read_but_never_sent(facts: Facts) -> Int:
+    """Return the numbers of the values that were read although nobody sent them, in the order of their first reads."""
+    values: Int = np.flatnonzero(facts.logs.was_read_by_value & ~facts.logs.attempted)
+    first_reads = first_seen(facts.history)[values]
+    return values[np.argsort(first_reads, kind="stable")]
+
+
+def _split_damaged(history: History, values: Int) -> tuple[Int, Int]:
+    """Split value numbers into (damaged, intact). A reader appends `DAMAGED` to a value whose body is corrupt."""
+    is_damaged = np.array([history.values[value].endswith(DAMAGED) for value in values.tolist()], dtype=bool)
+    return values[is_damaged], values[~is_damaged]
+
+
+def _never_sent_anomalies(facts: Facts, kind: str, values: Int) -> Iterator[Anomaly]:
+    """Yield a violation for each value. Its text mentions if the value was rolled back."""
+    if not len(values):
+        return
+    rolled_back = {rollback.argument for rollback in operations_of(facts.history, "rollback")}
+    for value in values.tolist():
+        yield _never_sent_anomaly(facts, kind, value, rolled_back)
 
 
 def _never_sent_anomaly(facts: Facts, kind: str, value: int, rolled_back: set[str]) -> Anomaly:
@@ -266,35 +290,30 @@ def _copy_counts(facts: Facts, rows: Int) -> Int:
 
 def _judge_copies(facts: Facts, findings: Findings) -> None:
     """Count at how many offsets readers found each value, record the totals, and report the duplicates."""
-    logs = facts.logs
-    read_rows = np.flatnonzero(logs.observed & (logs.value >= 0))
-    copies_by_value = _copy_counts(facts, read_rows)
-    is_outside_logs = logs.was_read_by_value & (
-        copies_by_value == 0
-    )  # read only from topics of duplicates, such as a retry topic
-    copies_by_value[is_outside_logs] = 1
+    is_readable = facts.logs.value >= 0
+    read_rows = np.flatnonzero(facts.logs.observed & is_readable)
+    # A value that was read has at least one copy, even if it came from a retry topic, which the logs leave out.
+    copies_by_value = np.maximum(_copy_counts(facts, read_rows), facts.logs.was_read_by_value)
     _count_deliveries(facts, findings, copies_by_value)
     _report_duplicates(facts, findings, copies_by_value, read_rows)
 
 
 def _report_duplicates(facts: Facts, findings: Findings, copies_by_value: Int, read_rows: Int) -> None:
-    """Report sent values with several copies among the log rows that were read. It is only a note if the send had as
-    many attempts, or if the run allows copies."""
-    history = facts.history
-    logs = facts.logs
-    duplicated = np.flatnonzero(logs.attempted & (copies_by_value > 1))
-    if not len(duplicated):
-        return
-    send_rows = logs.send_by_value[duplicated]
-    is_allowed = (copies_by_value[duplicated] <= history.sends.attempts[send_rows]) | history.meta.allows_copies
-    for values, kind, severity in (
-        (duplicated[~is_allowed], "duplicated", Severity.VIOLATION),
-        (duplicated[is_allowed], "retry-duplicate", Severity.NOTE),
-    ):
-        for value in values[:KEPT_PER_TYPE].tolist():
-            rows = read_rows[logs.value[read_rows] == value]
-            findings.found(_duplicate_anomaly(facts, kind, severity, value, rows))
-        findings.count_beyond_kept(kind, severity, total=len(values))
+    """Report sent values with several copies among the log rows that were read. Allowed copies are only notes."""
+    forbidden, allowed = _forbidden_and_allowed_duplicates(facts, copies_by_value)
+    violations = (_duplicate_anomaly(facts, "duplicated", Severity.VIOLATION, value, read_rows) for value in forbidden)
+    report_capped(findings, violations, total=len(forbidden))
+    notes = (_duplicate_anomaly(facts, "retry-duplicate", Severity.NOTE, value, read_rows) for value in allowed)
+    report_capped(findings, notes, total=len(allowed))
+
+
+def _forbidden_and_allowed_duplicates(facts: Facts, copies_by_value: Int) -> tuple[list[int], list[int]]:
+    """Split the sent values with several copies. Allowed is one copy per attempt, or any number if the run says so."""
+    was_sent_by_value = facts.logs.attempted
+    values = np.flatnonzero(was_sent_by_value & (copies_by_value > 1))
+    attempts = facts.history.sends.attempts[facts.logs.send_by_value[values]]
+    is_allowed = (copies_by_value[values] <= attempts) | facts.history.meta.allows_copies
+    return values[~is_allowed].tolist(), values[is_allowed].tolist()
 
 
 def _count_deliveries(facts: Facts, findings: Findings, copies: Int) -> None:
@@ -309,10 +328,11 @@ def _count_deliveries(facts: Facts, findings: Findings, copies: Int) -> None:
     findings.counts.update({"delivered": delivered, "delivered ok": ok})
 
 
-def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, rows: Int) -> Anomaly:
-    """Return the finding for a value that readers found in several `rows` of the logs."""
+def _duplicate_anomaly(facts: Facts, kind: str, severity: Severity, value: int, read_rows: Int) -> Anomaly:
+    """Return the finding for a value that readers found in several of the logs' `read_rows`."""
     history = facts.history
     logs = facts.logs
+    rows = read_rows[logs.value[read_rows] == value]
     send = int(logs.send_by_value[value])
     events = history.sends.events_of(send)
     for row in rows[:2].tolist():

@@ -10,8 +10,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -19,7 +18,8 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
-from checkers.claims import Claims
+from checkers.checks.messages.level_promises import LOCAL, REPLICATED, WEAK, Level, level_promise_text, spare_disks
+from checkers.checks.messages.missing_sends import doubt_undrained_queues, possibly_lost_sends, proven_lost_sends
 from checkers.explanation.loss_faults import blames, causing_faults, explained_losses
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import SILENCES, TAKES_STORE, Effect
@@ -31,33 +31,12 @@ from checkers.facts.text import send_text, value_text
 from checkers.facts.weaker_promises import weaker_promises
 from checkers.history.columns import NEVER, OK, Int, Mask, mask_of
 from checkers.history.meta import GroupMeta
-from checkers.reasons import ReasonKind
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.ACKNOWLEDGEMENT_LEVELS_HOLD
 TITLE: Final = "each level of acknowledgement holds"
 
 KILLS: Final = (Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS)
-
-_WRITTEN: Final = Claims(written=True)
-
-REPLICATED: Final = "replicated"
-LOCAL: Final = "local"
-WEAK: Final = "accepted"
-
-
-@dataclass(frozen=True, slots=True)
-class Level:
-    """How a send was acknowledged: `kind` is replicated, local or accepted, and `flushed` tells whether the copies
-    were synced to disk."""
-
-    kind: str
-    flushed: bool
-
-    @property
-    def text(self) -> str:
-        """Return the level as it is printed."""
-        return self.kind + (", synced" if self.flushed and self.kind != WEAK else "")
 
 
 class _JudgedSend(NamedTuple):
@@ -67,85 +46,34 @@ class _JudgedSend(NamedTuple):
     reason: str
 
 
-def level_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claims = _WRITTEN) -> str:
-    """Return a text that says which faults a message survives if a group has acknowledged it at this level."""
-    if level.kind == WEAK:
-        return "nothing"
-    survives_kills = level.flushed or claims.written
-    faults = "kills, pauses, partitions" if survives_kills else "pauses and partitions"
-    if claims.may_split and len(meta.nodes) > 1:
-        if not survives_kills:
-            return "nothing: a kill may lose it, and a pause or a partition may leave two leaders"
-        faults = "kills (but no pause or partition, which may leave two leaders)"
-    if level.flushed:
-        faults += " and power loss"
-    if level.kind == LOCAL:
-        return _local_promise_text(level, meta, claims, faults)
-    return _replicated_promise_text(level, meta, elects, claims, faults)
-
-
-def _local_promise_text(level: Level, meta: GroupMeta, claims: Claims, faults: str) -> str:
-    """Return the conditions under which a message with only one promised copy survives `faults`."""
-    if meta.unclean:
-        return "nothing: unclean elections are allowed"
-    if claims.successor_has_all:
-        text = f"on every replica in sync, which may be one: survives {faults}, if these keep their disks"
-    else:
-        text = f"survives {faults}, if its node returns with its disk and nobody else takes over"
-    if level.flushed:
-        return text
-    if claims.written:
-        return f"{text}; weaker, not power loss{_why_unsynced(claims)}"
-    return f"{text}; a power loss or a kill may lose it"
-
-
-def _replicated_promise_text(level: Level, group: GroupMeta, election_rule: str, claims: Claims, faults: str) -> str:
-    """Return the conditions under which a message with several promised copies survives `faults`.
-
-    For example: "on 2 nodes: survives kills, pauses, partitions and power loss, if one of them is promoted".
-    """
-    text = f"on {group.copies} nodes: survives {faults}"
-    some_node_may_lack_it = group.copies < len(group.nodes)
-    if group.partial or (election_rule == "any" and some_node_may_lack_it):
-        text += ", if a replica that holds it takes over"
-    if election_rule == "by-hand" and some_node_may_lack_it:
-        text += ", if one of them is promoted"
-    if election_rule == "majority":
-        spare_disks = group.copies + group.votes - len(group.electors) - 1
-        if spare_disks > 0:
-            text += f" and the loss of {spare_disks} of their disks"
-    if not level.flushed:
-        text += "; weaker, power loss counts as the loss of a disk"
-        text += _why_unsynced(claims) if claims.written else ", and a kill may do the same harm"
-    if group.unclean:
-        text += "; not if all are down at once (unclean elections are allowed)"
-    return text
-
-
-def _why_unsynced(claims: Claims) -> str:
-    """Return the end of a sentence that says why the system does not sync each message, or "" if that is unknown."""
-    return "" if claims.to_sync is None else claims.to_sync.because
-
-
 def check_acknowledgement_levels(facts: Facts) -> Record:
     """Check that no message is lost which the cluster's settings promised to keep under the faults of this run."""
     findings = Findings(NAME, TITLE)
-    lost = facts.lost
-    lost_rows = np.concatenate([lost.never_read_sends, lost.read_then_lost_sends, lost.weak])
-    undecided_rows = np.concatenate([lost.undecided, lost.weak_undecided])
     judge = _SurvivalJudge(facts)
-    lost_despite_promise, lost_without_promise = judge.split_by_promise(lost_rows)
-    undecided, _ = judge.split_by_promise(undecided_rows)
+    _report_losses(facts, judge, findings)
+    findings.details["durability"] = _durability_table(
+        facts, judge, proven_lost_sends(facts), possibly_lost_sends(facts)
+    )
+    _describe_promises(facts, findings)
+    _add_doubts(facts, judge, findings)
+    return findings.record()
+
+
+def _report_losses(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> None:
+    """Report the missing messages. Only the proven loss of one that had to survive is a violation."""
+    lost_despite_promise, lost_without_promise = judge.split_by_promise(proven_lost_sends(facts))
+    undecided, _ = judge.split_by_promise(possibly_lost_sends(facts))
     _report_missing(facts, findings, "lost-promised", Severity.VIOLATION, lost_despite_promise)
     _report_missing(facts, findings, "promised-undecided", Severity.UNDECIDED, undecided)
     _report_missing(facts, findings, "lost-weak", Severity.NOTE, lost_without_promise)
-    findings.details["durability"] = _durability_table(facts, judge, lost_rows, undecided_rows)
+
+
+def _describe_promises(facts: Facts, findings: Findings) -> None:
+    """Add to the report where the cluster promises less, and that the check acknowledged-survive fails on any loss."""
     if weaker := weaker_promises(facts):
         findings.details["weaker promises"] = msgspec.to_builtins(weaker)
     ack_name = facts.history.meta.words.acknowledgement or "acknowledged message"
     findings.details["promise"] = f"acknowledged-survive decides whether a lost {ack_name} is a violation: it always is"
-    _add_doubts(facts, judge, findings)
-    return findings.record()
 
 
 def _report_missing(
@@ -167,22 +95,17 @@ def _report_missing(
 
 def _add_doubts(facts: Facts, judge: _SurvivalJudge, findings: Findings) -> None:
     """Make the check undecided if an acknowledged message has no known broker group, or its queue was not drained."""
-    if not facts.history.meta.groups:
+    meta = facts.history.meta
+    if not meta.groups:
         findings.doubt("the run names no broker group, so nothing says what an acknowledgement promised")
-    without_group = facts.is_acknowledged_by_send & (judge.group_of_send < 0)
-    if bool(without_group.any()):
-        acks_name = facts.history.meta.words.acknowledgements
-        findings.doubt(f"{int(without_group.sum())} {acks_name} belong to no broker group that the run names")
-    used_queues = np.unique(facts.send_queue[facts.is_acknowledged_by_send])
-    undecided_queues = [
-        queue for queue in used_queues.tolist() if queue >= 0 and not facts.drain.is_conclusive_by_queue[queue]
-    ]
-    if undecided_queues and not len(facts.lost.undecided):
-        text = f"{len(undecided_queues)} of {len(used_queues)} queues were not drained so that loss could be decided"
-        findings.doubt(text, ReasonKind.NOT_READ_BACK)
+    without_group = np.count_nonzero(facts.is_acknowledged_by_send & (judge.group_of_send < 0))
+    if without_group:
+        findings.doubt(f"{without_group} {meta.words.acknowledgements} belong to no broker group that the run names")
+    if not len(facts.lost.undecided):  # otherwise the messages that those queues lack are judged one by one
+        doubt_undrained_queues(facts, findings)
 
 
-def _successions(facts: Facts) -> dict[str, list[tuple[int, str]]]:
+def _leader_changes(facts: Facts) -> dict[str, list[tuple[int, str]]]:
     """Return each group's changes of leader as (last time at which the old leader may have acknowledged, new leader).
 
     They come from the nodes' statuses, and are needed only if acknowledgements do not name their node.
@@ -222,23 +145,37 @@ def _group_of_sends(facts: Facts, groups: list[str]) -> Int:
 def _last_acknowledgements(facts: Facts) -> dict[str, list[tuple[int, str]]]:
     """Return for each group a pair (time, node) for each node: when the last send that it acknowledged began."""
     acks = acknowledgements(facts)
-    by_group: dict[str, list[tuple[int, str]]] = {}
-    for number, name in enumerate(acks.groups):
-        of_group = np.flatnonzero((acks.group == number) & (acks.node >= 0) & acks.strong)
-        for node in np.unique(acks.node[of_group]).tolist():
-            of_node = of_group[acks.node[of_group] == node]
-            last = int(acks.begin[of_node].max())
-            by_group.setdefault(name, []).append((last, acks.nodes[node]))
+    group_names, node_names = acks.groups, acks.nodes
+    is_full_ack_of_known_node = acks.strong & (acks.node >= 0)
+    by_group = {}
+    for number, name in enumerate(group_names):
+        is_selected = is_full_ack_of_known_node & (acks.group == number)
+        by_group[name] = _last_time_of_each_node(acks.begin[is_selected], acks.node[is_selected], node_names)
     return by_group
 
 
-def _unpromised_losses(facts: Facts) -> dict[int, str]:
+def _last_time_of_each_node(times: Int, node_numbers: Int, node_names: Sequence[str]) -> list[tuple[int, str]]:
+    """Given the times and nodes of some events, return (latest time, name) for each node."""
+    return [(int(times[node_numbers == node].max()), node_names[node]) for node in np.unique(node_numbers).tolist()]
+
+
+def _allowed_loss_reasons(facts: Facts) -> dict[int, str]:
     """Return the lost sends whose explanation says that the settings allow the loss: the reason by row."""
     reasons: dict[int, str] = {}
     for loss, explanation in explained_losses(facts):
         if explanation.unpromised:
             reasons |= dict.fromkeys(loss.rows.tolist(), explanation.unpromised)
     return reasons
+
+
+class _CacheKey(NamedTuple):
+    """All that decides whether a send had to survive. A period lies between two faults or changes of leader."""
+
+    level: Level
+    group: int
+    node: int
+    acked_period: int
+    stored_period: int
 
 
 class _SurvivalJudge:
@@ -249,22 +186,21 @@ class _SurvivalJudge:
         self.facts = facts
         self.group_names = sorted(facts.history.meta.groups)
         self.group_of_send = _group_of_sends(facts, self.group_names)
-        self._levels = list(facts.history.acks)
         self._last_acknowledgements = _last_acknowledgements(facts)
-        self._successions = _successions(facts)
+        self._leader_changes = _leader_changes(facts)
         self._two_leader_spans = [possible_splits(facts, name) for name in self.group_names]
-        self._allowed_loss_reasons = _unpromised_losses(facts)
-        self._change_times = self._times_of_changes()
-        self._decisions: dict[tuple[Level, int, int, int, int], tuple[bool, str]] = {}
+        self._allowed_loss_reasons = _allowed_loss_reasons(facts)
+        self._cache_period_ends = self._decisive_times()
+        self._decisions: dict[_CacheKey, tuple[bool, str]] = {}
 
-    def _times_of_changes(self) -> list[int]:
-        """Return the sorted times of faults and changes of leader. Between two of them, the time of a send does not
-        affect whether it had to survive, so the decision can be cached."""
+    def _decisive_times(self) -> list[int]:
+        """Return all times with which this class compares the time of a send, sorted. Sends between the same two of
+        them can share a cached decision."""
         times: set[int] = set()
-        for window in self.facts.windows:
-            times.update((window.inject_end, window.heal_end))
-        for changes in (*self._successions.values(), *self._last_acknowledgements.values()):
-            times.update(time for time, _ in changes)
+        for fault in self.facts.windows:
+            times.update((fault.inject_end, fault.heal_end))
+        for times_and_nodes in (*self._leader_changes.values(), *self._last_acknowledgements.values()):
+            times.update(time for time, _node in times_and_nodes)
         return sorted(times)
 
     def split_by_promise(self, rows: Int) -> tuple[list[_JudgedSend], list[_JudgedSend]]:
@@ -280,19 +216,27 @@ class _SurvivalJudge:
         return sorted(promised), sorted(unpromised)
 
     def level(self, row: int) -> Level:
-        """Return the level of one acknowledged send. A SEND_OK without a recorded level has the one that its group
-        guarantees."""
-        sends = self.facts.history.sends
-        flushed = int(sends.flushed[row]) == 1
-        if not self.facts.is_acknowledged_by_send[row]:
-            return Level(WEAK, False)
-        level_number = int(sends.ack[row])
-        recorded_kind = self._levels[level_number] if level_number >= 0 else ""
-        group = int(self.group_of_send[row])
-        if recorded_kind in (REPLICATED, LOCAL, WEAK, "weak"):
-            return Level(WEAK if recorded_kind == "weak" else recorded_kind, flushed)
-        copies = self.facts.history.meta.groups[self.group_names[group]].copies if group >= 0 else 1
-        return Level(REPLICATED if copies >= 2 else LOCAL, flushed)
+        """Return how durably a successful send was stored: as its answer says, or else as its group guarantees."""
+        if not self.facts.is_acknowledged_by_send[row]:  # it got a weaker status, such as a flush timeout
+            return Level(WEAK, flushed=False)
+        kind = self._recorded_kind(row) or self._guaranteed_kind(row)
+        return Level(kind, flushed=int(self.facts.history.sends.flushed[row]) == 1)
+
+    def _recorded_kind(self, send_row: int) -> str:
+        """Return the kind of acknowledgement that the history has for a send; "" if it has no valid one."""
+        index = int(self.facts.history.sends.ack[send_row])
+        kind: str = self.facts.history.acks[index] if index >= 0 else ""
+        if kind == "weak":  # another spelling of the same kind
+            return WEAK
+        return kind if kind in (REPLICATED, LOCAL, WEAK) else ""
+
+    def _guaranteed_kind(self, send_row: int) -> str:
+        """Return REPLICATED if a send's broker group is known and guarantees several copies, and else LOCAL."""
+        number = int(self.group_of_send[send_row])
+        if number < 0:
+            return LOCAL
+        group = self.facts.history.meta.groups[self.group_names[number]]
+        return REPLICATED if group.copies >= 2 else LOCAL
 
     def must_survive(self, row: int) -> tuple[bool, str]:
         """Tell whether a send was promised to survive what happened, and return the reason as text."""
@@ -313,9 +257,9 @@ class _SurvivalJudge:
         """Tell whether a send had to survive, and why. Sends share one decision if they have the same level, group and
         node, and no fault or change of leader lies between them."""
         node = int(self.facts.history.sends.node[row])
-        acked_period = bisect_left(self._change_times, acked_ns)
-        stored_period = bisect_left(self._change_times, self._stored_from_ns(row))
-        cache_key = (level, group, node, acked_period, stored_period)
+        acked_period = bisect_left(self._cache_period_ends, acked_ns)
+        stored_period = bisect_left(self._cache_period_ends, self._stored_from_ns(row))
+        cache_key = _CacheKey(level, group, node, acked_period, stored_period)
         if cache_key not in self._decisions:
             self._decisions[cache_key] = self._decide(row, level, group, acked_ns)
         return self._decisions[cache_key]
@@ -325,8 +269,8 @@ class _SurvivalJudge:
         group = self.group_names[group_number]
         meta = self.facts.history.meta.groups[group]
         if level.kind == REPLICATED:
-            return self._must_replicated_survive(level, row, group, meta, acked_ns)
-        return self._must_local_survive(level, row, group, meta, acked_ns)
+            return self._must_survive_with_replicas(level, row, group, meta, acked_ns)
+        return self._must_survive_with_one_copy(level, row, group, meta, acked_ns)
 
     def _stored_from_ns(self, row: int) -> int:
         """Return from when on a message may have been stored. A fault may strike while the answer is on its way."""
@@ -349,26 +293,43 @@ class _SurvivalJudge:
                 destroyed.update({node: fault for node in targets if node in group.nodes or node in group.electors})
         return destroyed
 
-    def _must_replicated_survive(
+    def _must_survive_with_replicas(
         self, level: Level, row: int, group: str, meta: GroupMeta, acked_ns: int
     ) -> tuple[bool, str]:
         """Tell whether a message with several promised copies had to survive, and why."""
-        if excuse := self._election_excuse(row, group, meta, acked_ns):
+        excuse = self._election_excuse(row, group, meta, acked_ns)
+        if excuse:
             return False, excuse
-        if destroyed := self._destroyed_copies(meta, self._stored_from_ns(row), level.flushed):
+        destroyed = self._destroyed_copies(meta, stored_ns=self._stored_from_ns(row), flushed=level.flushed)
+        if destroyed:
             return self._must_survive_disk_loss(row, group, meta, sorted(destroyed))
-        may_promote_any = self.facts.history.meta.elects(group) == "by-hand" and meta.copies < len(meta.nodes)
-        if may_promote_any and (promoted := self._promoted_node(meta, acked_ns)):
+        return self._must_survive_with_all_disks(group, meta, acked_ns)
+
+    def _must_survive_with_all_disks(self, group: str, meta: GroupMeta, acked_ns: int) -> tuple[bool, str]:
+        """Tell whether a message with intact copies had to survive, and why. Only a promotion by hand excuses it."""
+        election_rule = self.facts.history.meta.elects(group)
+        promoted = self._promoted_by_hand(meta, acked_ns)
+        if promoted and election_rule == "by-hand" and meta.copies < len(meta.nodes):
             return False, f"{promoted} was promoted by hand, which need not have been one of the {meta.copies} holders"
         return True, f"it was on {meta.copies} copies and no disk of the group was lost"
 
-    def _election_excuse(self, row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
+    def _election_excuse(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
         """Return why the settings allowed a node without a replicated message to become leader; "" if they did not."""
         if meta.unclean and self._all_down(meta, acked_ns):
             return "all replicas were down at once and unclean elections are allowed"
-        if meta.partial and (successor := self._later_master(group, self._answering_node(row), acked_ns)):
+        return self._in_sync_excuse(send_row, group, meta, acked_ns) or self._few_copies_excuse(group, meta, acked_ns)
+
+    def _in_sync_excuse(self, send_row: int, group: str, meta: GroupMeta, acked_ns: int) -> str:
+        """Return an excuse if a send waited for only a part of the in-sync replicas, and another node took over."""
+        successor = self._later_acknowledger(group, self._answering_node(send_row), acked_ns)
+        if meta.partial and successor:
             return f"{successor} took over, which was in sync and need not have held it"
-        if self._may_elect_node_without_copy(group, meta) and (successor := self._successor(group, acked_ns)):
+        return ""
+
+    def _few_copies_excuse(self, group: str, meta: GroupMeta, acked_ns: int) -> str:
+        """Return an excuse if a node without a copy could win an election, and the leader has changed; else ""."""
+        successor = self._next_reported_leader(group, acked_ns)
+        if successor and self._may_elect_node_without_copy(group, meta):
             return f"{successor} took over, which need not have been one of the {meta.copies} holders"
         return ""
 
@@ -383,42 +344,52 @@ class _SurvivalJudge:
 
     def _must_survive_disk_loss(self, row: int, group: str, meta: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
         """Tell whether a replicated message had to survive although the `destroyed` nodes lost their data, and why."""
-        copies = meta.copies
-        voters = len(meta.electors)
-        quorum = meta.votes
         election_rule = self.facts.history.meta.elects(group)
-        copies_left = copies - len(destroyed)
-        names = ", ".join(destroyed)
         if election_rule == "majority":
-            if copies_left + quorum > voters:
-                meets = f"every quorum of {quorum} of {voters} still meets a holder"
-                return True, f"of {copies} copies at most {len(destroyed)} were destroyed ({names}), and {meets}"
-            return False, f"{names} lost its copy, and {quorum} of {voters} that never held it may elect each other"
+            return _must_survive_majority_election(meta, destroyed)
+        names = ", ".join(destroyed)
         if election_rule == "leaderless":
-            return copies_left > 0, f"of {copies} copies up to {len(destroyed)} were destroyed ({names})"
-        if election_rule == "by-hand" and len(destroyed) < len(meta.nodes) <= copies:
+            return len(
+                destroyed
+            ) < meta.copies, f"of {meta.copies} copies up to {len(destroyed)} were destroyed ({names})"
+        was_on_all_nodes = meta.copies >= len(meta.nodes)
+        if election_rule == "by-hand" and was_on_all_nodes and len(destroyed) < len(meta.nodes):
             return True, f"every replica held it, and only {names} lost its disk"
-        leader = "primary" if self._answering_node(row) is not None else self.facts.history.meta.words.leader
-        return False, f"{names} lost its copy, and no majority elects the next {leader}"
+        return False, f"{names} lost its copy, and no majority elects the next {self._word_for_leader(row)}"
 
-    def _must_local_survive(
+    def _word_for_leader(self, send_row: int) -> str:
+        """Return what a finding calls the leader: "primary" if the send's node is known, else the system's term."""
+        return "primary" if self._answering_node(send_row) is not None else self.facts.history.meta.words.leader
+
+    def _must_survive_with_one_copy(
         self, level: Level, row: int, group: str, meta: GroupMeta, acked_ns: int
     ) -> tuple[bool, str]:
         """Tell whether a message with only one promised copy had to survive, and why. In general it had to, unless its
         node lost its disk or another node took over."""
-        node = self._answering_node(row)
         if meta.unclean:
             return False, "one copy promises nothing where unclean elections are allowed"
-        destroyed = self._destroyed_copies(meta, self._stored_from_ns(row), level.flushed)
-        claims = self.facts.history.meta.claims
-        if claims.successor_has_all and not destroyed and not self._promoted_node(meta, acked_ns):
+        destroyed = self._destroyed_copies(meta, stored_ns=self._stored_from_ns(row), flushed=level.flushed)
+        if not destroyed and self._only_in_sync_nodes_took_over(meta, acked_ns):
             return True, "it was on every replica in sync, only those may take over, and no disk of the group was lost"
+        node = self._answering_node(row)
         if node is None:
             return self._must_survive_on_unknown_node(group, meta, acked_ns, destroyed)
-        if node in destroyed or node in self.facts.drain.excluded:
+        return self._must_survive_on_node(node, group, meta, acked_ns, destroyed)
+
+    def _only_in_sync_nodes_took_over(self, group: GroupMeta, acked_ns: int) -> bool:
+        """Tell whether the system elects only nodes with all messages, and no promotion by hand overrode that."""
+        return self.facts.history.meta.claims.successor_has_all and not self._promoted_by_hand(group, acked_ns)
+
+    def _must_survive_on_node(
+        self, node: str, group: str, meta: GroupMeta, acked_ns: int, nodes_with_lost_data: Mapping[str, Window]
+    ) -> tuple[bool, str]:
+        """Tell whether a message that only `node` had to store had to survive, and why."""
+        emptied_nodes = self.facts.drain.excluded
+        if node in nodes_with_lost_data or node in emptied_nodes:
             return False, f"the only promised copy was on {node}, whose disk was lost"
-        promoted = self._promoted_node(meta, acked_ns, node)
-        successor = promoted or self._later_master(group, node, acked_ns)
+        successor = self._promoted_by_hand(meta, acked_ns, besides=node) or self._later_acknowledger(
+            group, node, acked_ns
+        )
         if successor:
             return False, f"the only promised copy was on {node}, and {successor} took over"
         return True, f"its copy was on {node}, which kept its disk, and nobody else took over"
@@ -426,12 +397,14 @@ class _SurvivalJudge:
     def _must_survive_on_unknown_node(
         self, group: str, meta: GroupMeta, acked_ns: int, nodes_with_lost_data: Mapping[str, Window]
     ) -> tuple[bool, str]:
-        """Tell whether a message had to survive whose only promised copy may have been on any node, and why. It had
-        to, unless some node took over or lost its data."""
-        new_leader = self._promoted_node(meta, acked_ns) or self._successor(group, acked_ns)
-        cause = new_leader or min(nodes_with_lost_data, default="")
-        if cause:
-            return False, f"nobody knows which node held the only promised copy, and {cause} lost its copy or took over"
+        """Tell whether a message on a single, unknown node had to survive, and why.
+
+        Any new leader excuses its loss, and so does any node that lost data. The reason names one such node.
+        """
+        new_leader = self._promoted_by_hand(meta, acked_ns) or self._next_reported_leader(group, acked_ns)
+        node = new_leader or min(nodes_with_lost_data.keys(), default="")
+        if node:
+            return False, f"nobody knows which node held the only promised copy, and {node} lost its copy or took over"
         return True, "the node that held the only promised copy is not known, and no disk of the group was lost"
 
     def _answering_node(self, row: int) -> str | None:
@@ -440,18 +413,21 @@ class _SurvivalJudge:
         number = int(history.sends.node[row])
         return history.meta.node_at(history.nodes[number]) if number >= 0 else None
 
-    def _later_master(self, group: str, node: str | None, acked_ns: int) -> str:
+    def _later_acknowledger(self, group: str, node: str | None, acked_ns: int) -> str:
         """Return a node of the group, other than `node`, that acknowledged a send made after `acked_ns`; else ""."""
         for last_send_ns, other in self._last_acknowledgements.get(group, ()):
             if other != node and last_send_ns > acked_ns:
                 return other
         return ""
 
-    def _successor(self, group: str, acked_ns: int) -> str:
+    def _next_reported_leader(self, group: str, acked_ns: int) -> str:
         """Return a node that may have replaced the leader that gave an acknowledgement; empty if there is none."""
-        return next((node for until, node in self._successions.get(group, ()) if until >= acked_ns), "")
+        for old_leader_active_until_ns, new_leader in self._leader_changes.get(group, ()):
+            if acked_ns <= old_leader_active_until_ns:
+                return new_leader
+        return ""
 
-    def _promoted_node(self, meta: GroupMeta, acked_ns: int, besides: str = "") -> str:
+    def _promoted_by_hand(self, meta: GroupMeta, acked_ns: int, besides: str = "") -> str:
         """Return a node other than `besides` that was promoted by hand after an acknowledgement; empty if there is
         none."""
         for window in self.facts.windows:
@@ -473,6 +449,16 @@ class _SurvivalJudge:
             if down.issuperset(meta.nodes):
                 return True
         return False
+
+
+def _must_survive_majority_election(group: GroupMeta, destroyed: list[str]) -> tuple[bool, str]:
+    """Tell whether every quorum still has a copy of a message after the `destroyed` nodes lost theirs, and why."""
+    names = ", ".join(destroyed)
+    quorum = f"{group.votes} of {len(group.electors)}"
+    if len(destroyed) > spare_disks(group):
+        return False, f"{names} lost its copy, and {quorum} that never held it may elect each other"
+    damage = f"of {group.copies} copies at most {len(destroyed)} were destroyed ({names})"
+    return True, f"{damage}, and every quorum of {quorum} still meets a holder"
 
 
 def _durability_table(facts: Facts, judge: _SurvivalJudge, lost_rows: Int, undecided_rows: Int) -> list[dict[str, Any]]:
@@ -512,27 +498,31 @@ def _table_order(group_and_level: tuple[int, Level]) -> tuple[int, int]:
 
 def _sends_by_group_and_level(facts: Facts, judge: _SurvivalJudge) -> dict[tuple[int, Level], Mask]:
     """Return a mask of the successful sends for each pair of a group's number and a level of acknowledgement."""
-    sends = facts.history.sends
-    is_answered = (sends.type == OK) & (judge.group_of_send >= 0)
-    keys = _level_keys(facts, judge.group_of_send)  # for speed, the level is computed for only one send of each key
     masks: dict[tuple[int, Level], Mask] = {}
-    for key in np.unique(keys[is_answered]).tolist():
-        has_key = is_answered & (keys == key)
-        first_row = int(np.argmax(has_key))
-        pair = (int(judge.group_of_send[first_row]), judge.level(first_row))
-        masks[pair] = has_key | masks.get(pair, False)
+    for example_row, is_alike in _alike_sends(facts, judge.group_of_send):  # faster than a level for each send
+        group = int(judge.group_of_send[example_row])
+        level = judge.level(example_row)
+        masks[group, level] = is_alike | masks.get((group, level), False)  # different answers can mean one level
     return masks
 
 
-def _level_keys(facts: Facts, group: Int) -> Int:
-    """Return one number for each send, which is equal for sends that agree in `group`, `flushed`, `promised` and `ack`.
+def _alike_sends(facts: Facts, group_of_send: Int) -> Iterator[tuple[int, Mask]]:
+    """Partition the successful sends by broker group and answer. Yield the first row and a mask of each part."""
+    is_answered = (facts.history.sends.type == OK) & (group_of_send >= 0)
+    keys = _group_and_answer_keys(facts, group_of_send)
+    for key in np.unique(keys[is_answered]).tolist():
+        has_key = is_answered & (keys == key)
+        yield int(np.flatnonzero(has_key)[0]), has_key
 
-    Each column is one digit of the number. 1 is added to those that use -1 for "unknown".
-    """
+
+def _group_and_answer_keys(facts: Facts, group_of_send: Int) -> Int:
+    """Return a number for each send, which is equal for sends with the same broker group and the same answer."""
     sends = facts.history.sends
-    with_flushed = group * 4 + sends.flushed + 1
-    with_promised = with_flushed * 2 + facts.is_acknowledged_by_send
-    keys: Int = with_promised * (len(facts.history.acks) + 1) + sends.ack + 1
+    keys = group_of_send
+    for column in (sends.flushed, facts.is_acknowledged_by_send, sends.ack):
+        digit = column.astype(np.int64) + 1  # a column has -1 for "unknown"
+        base = int(digit.max(initial=0)) + 1
+        keys = keys * base + digit
     return keys
 
 

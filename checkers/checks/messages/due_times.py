@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -11,7 +11,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.group_deliveries import TIMER_PRECISION_NS
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
-from checkers.history.columns import FAIL
+from checkers.history.columns import FAIL, History
 from checkers.summary import outage_text
 from checkers.verdict import Anomaly, Findings, Severity
 
@@ -55,21 +55,31 @@ class _Arrival(NamedTuple):
 
 def report_early(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:
     """Report the messages that came before their time, unless a fault has changed a clock."""
-    history = facts.history
-    sends = history.sends
-    if not history.meta.delay_ns or any(window.has(Effect.SHIFTS_CLOCK) for window in facts.windows):
+    if not facts.history.meta.delay_ns or any(fault.has(Effect.SHIFTS_CLOCK) for fault in facts.windows):
         return
-    delayed_sends = np.flatnonzero((sends.type != FAIL) & sends.is_from_workload).tolist()
-    send_event_by_value = {history.values[int(sends.value[row])]: int(sends.invoked[row]) for row in delayed_sends}
-    for value, delivery in first_deliveries.items():
-        send_event = send_event_by_value.get(value)
-        if send_event is None:
-            continue
-        due_ns = history.time_of(send_event) + history.meta.delay_ns
-        early_ns = due_ns - delivery.end_ns
+    for arrival in _all_arrivals(facts.history, first_deliveries):
+        early_ns = arrival.due_ns - arrival.received_ns
         if early_ns > TIMER_PRECISION_NS:
             text = f"was received {early_ns / 1e9:.1f} s before its time"
-            _report(findings, "too-early", Severity.VIOLATION, value, text, (send_event, *delivery.ops))
+            _report(findings, "too-early", Severity.VIOLATION, value=arrival.value, text=text, ops=arrival.ops)
+
+
+def _all_arrivals(history: History, first_deliveries: Mapping[str, Delivery]) -> Iterator[_Arrival]:
+    """Yield when each delivered message of the workload was due and when it came. All have the same delay."""
+    send_event_by_value = _send_event_by_value(history)
+    for value, delivery in first_deliveries.items():
+        send_event = send_event_by_value.get(value)
+        if send_event is not None:
+            due_ns = history.time_of(send_event) + history.meta.delay_ns
+            yield _Arrival(value, due_ns, received_ns=delivery.end_ns, ops=(send_event, *delivery.ops))
+
+
+def _send_event_by_value(history: History) -> dict[str, int]:
+    """Return the index of the event that sent each message of the workload, except for failed sends."""
+    sends = history.sends
+    is_selected = (sends.type != FAIL) & sends.is_from_workload
+    values = [history.values[number] for number in sends.value[is_selected].tolist()]
+    return dict(zip(values, sends.invoked[is_selected].tolist(), strict=True))
 
 
 def report_lateness(facts: Facts, first_deliveries: Mapping[str, Delivery], findings: Findings) -> None:

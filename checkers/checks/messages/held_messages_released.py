@@ -11,12 +11,13 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.capped_findings import report_capped
 from checkers.checks.declaration import Checker
 from checkers.checks.messages.due_times import TIMING_FINDINGS, Delivery, report_early, report_lateness
 from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.held_messages import stuck_messages
+from checkers.facts.held_messages import StuckMessages, stuck_messages
 from checkers.history.columns import DRAIN, History, Int
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
@@ -24,17 +25,21 @@ from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 def check_release(facts: Facts) -> Record:
     """Check that the broker makes each delayed or committed message visible to consumers, and none before its time."""
     findings = Findings(CHECKER.name, CHECKER.title)
-    meta = facts.history.meta
     _report_stuck(facts, findings)
     _report_repeated(facts, findings)
-    has_pop_consumers = bool(meta.invisible_ns)  # the check received-until-acknowledged times their deliveries
-    if meta.delay_ns and not has_pop_consumers:
-        first_deliveries = _first_deliveries(facts.history)
-        report_early(facts, first_deliveries, findings)
-        report_lateness(facts, first_deliveries, findings)
-        if not first_deliveries:
-            findings.doubt("no consumer or reader got a delayed message, so it is not known when they were released")
+    has_pop_consumers = bool(facts.history.meta.invisible_ns)  # only they have a visibility timeout
+    if facts.history.meta.delay_ns and not has_pop_consumers:  # another check covers POP consumers
+        _judge_delivery_times(facts, findings)
     return findings.record()
+
+
+def _judge_delivery_times(facts: Facts, findings: Findings) -> None:
+    """Report delayed messages that came too early or too late. If none came, the check is undecided."""
+    first_deliveries = _first_deliveries(facts.history)
+    report_early(facts, first_deliveries, findings)
+    report_lateness(facts, first_deliveries, findings)
+    if not first_deliveries:
+        findings.doubt("no consumer or reader got a delayed message, so it is not known when they were released")
 
 
 def _first_deliveries(history: History) -> dict[str, Delivery]:
@@ -65,18 +70,19 @@ def _first_entry_of_each_value(history: History) -> Int:
 
 def _report_stuck(facts: Facts, findings: Findings) -> None:
     """Report messages that a broker still held back long after they were due or committed."""
-    history = facts.history
-    sends = history.sends
     severity = Severity.VIOLATION if _could_release_on_time(facts) else Severity.UNDECIDED
     for stuck in stuck_messages(facts):
-        for row in stuck.rows[:KEPT_PER_TYPE].tolist():
-            value = history.values[int(sends.value[row])]
-            text = f"{value} still waited inside {stuck.group}, which had been healthy for {stuck.waited_s:.0f} s"
-            ops = (int(sends.invoked[row]), int(sends.returned[row]), stuck.event)
-            findings.found(
-                Anomaly("stuck", severity, text, scope=stuck.group, values=(value,), offsets=(), ops=ops, core=ops)
-            )
-        findings.count_beyond_kept("stuck", severity, total=len(stuck.rows))
+        anomalies = (_stuck_anomaly(facts.history, severity, stuck, row) for row in stuck.rows.tolist())
+        report_capped(findings, anomalies, total=len(stuck.rows))
+
+
+def _stuck_anomaly(history: History, severity: Severity, stuck: StuckMessages, send_row: int) -> Anomaly:
+    """Return the finding for one of the messages that a broker group still held back."""
+    sends = history.sends
+    value = history.values[int(sends.value[send_row])]
+    text = f"{value} still waited inside {stuck.group}, which had been healthy for {stuck.waited_s:.0f} s"
+    events = (int(sends.invoked[send_row]), int(sends.returned[send_row]), stuck.event)
+    return Anomaly("stuck", severity, text, scope=stuck.group, values=(value,), ops=events, core=events)
 
 
 def _could_release_on_time(facts: Facts) -> bool:

@@ -10,12 +10,14 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from itertools import groupby
 from typing import Any, Final
 
 import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.messages.missing_sends import doubt_undrained_queues, proven_lost_sends
 from checkers.explanation.loss_faults import Blame, blames
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
@@ -47,28 +49,48 @@ class Loss:
 
     def to_json(self) -> dict[str, Any]:
         """Return the loss as a row of the report. The two `rpo_` entries are intervals: [at least, at most]."""
+        lost_count_during_fault = self.acked_during
         return {
             "fault": self.fault,
             "lost SEND_OK": self.promised,
             "lost weaker": self.weak,
-            "rpo_count": [self.promised, self.promised + self.undecided],
-            "rpo_time": [round(self.age[0], 3), round(self.age[1], 3)],
-            "acked_during_lost": self.acked_during,
-            "acked_during": None if self.acked_during_span is None else [round(t, 3) for t in self.acked_during_span],
+            "rpo_count": list(self.lost_count_range),
+            "rpo_time": _rounded(self.age),
+            "acked_during_lost": lost_count_during_fault,
+            "acked_during": _rounded(self.acked_during_span),
             "longest_run": self.longest_run,
             "shared_with": list(self.shared_with),
             "proven": self.is_proven,
         }
+
+    @property
+    def lost_count_range(self) -> tuple[int, int]:
+        """The least and the most acknowledged messages lost: the proven losses, and those plus the undecided ones."""
+        return self.promised, self.promised + self.undecided
+
+
+def _rounded(interval_s: tuple[float, float] | None) -> list[float] | None:
+    """Round both ends of an interval of seconds to milliseconds."""
+    return None if interval_s is None else [round(seconds, 3) for seconds in interval_s]
 
 
 @dataclass(slots=True)
 class _MissingSends:
     """The rows of `Sends` whose messages are missing after one fault, and why the fault is blamed for them."""
 
-    promised: list[int] = field(default_factory=list)
-    weak: list[int] = field(default_factory=list)
+    acknowledged: list[int] = field(default_factory=list)
+    weakly_acknowledged: list[int] = field(default_factory=list)
     undecided: list[int] = field(default_factory=list)
     blames: set[Blame] = field(default_factory=set)
+
+    def is_cause_proven(self) -> bool:
+        """Tell whether the fault provably caused one of the losses. True if there is no loss to explain."""
+        return not self.blames or any(blame.is_proven for blame in self.blames)
+
+    def other_blamed_faults(self, fault_id: str) -> tuple[str, ...]:
+        """Return the sorted ids of the other faults that had a part in these losses."""
+        blamed = {name for blame in self.blames for name in blame.faults}
+        return tuple(sorted(blamed - {fault_id}))
 
 
 def losses(facts: Facts) -> list[Loss]:
@@ -85,10 +107,10 @@ def _missing_by_fault(facts: Facts) -> defaultdict[str, _MissingSends]:
     lost = facts.lost
     missing: defaultdict[str, _MissingSends] = defaultdict(_MissingSends)
     for row, fault, blame in _blamed_faults(facts, np.concatenate([lost.never_read_sends, lost.read_then_lost_sends])):
-        missing[fault].promised.append(row)
+        missing[fault].acknowledged.append(row)
         missing[fault].blames.add(blame)
     for row, fault, blame in _blamed_faults(facts, lost.weak):
-        missing[fault].weak.append(row)
+        missing[fault].weakly_acknowledged.append(row)
         missing[fault].blames.add(blame)
     for row, fault, blame in _blamed_faults(facts, lost.undecided):
         missing[fault].undecided.append(row)
@@ -104,31 +126,22 @@ def _blamed_faults(facts: Facts, rows: Int) -> Iterator[tuple[int, str, Blame]]:
 
 
 def _measure_loss(facts: Facts, fault: Window | None, missing: _MissingSends) -> Loss:
-    """Return how many messages one fault lost, how old the oldest was, and how many were acknowledged during the fault.
-    `fault` is None for the messages that no fault explains."""
-    lost_sends = np.array(missing.promised, dtype=np.int64)
+    """Summarize the messages that are missing after one fault. `fault` is None for those that no fault explains."""
+    fault_id = fault.id if fault else UNATTRIBUTED
+    lost_sends = np.array(missing.acknowledged, dtype=np.int64)
     acked_ns = facts.history.events.time[facts.history.sends.returned[lost_sends]]
-    if fault is None:
-        fault_id = UNATTRIBUTED
-        oldest_age_s = (0.0, 0.0)
-        acked_during_ns = acked_ns[:0]
-    else:
-        fault_id = fault.id
-        oldest_age_s = _oldest_age_s(acked_ns, fault)
-        acked_during_ns = acked_ns[acked_ns >= fault.inject_end]
-    blamed_faults = {name for blame in missing.blames for name in blame.faults}
-    is_proven = not missing.blames or any(blame.is_proven for blame in missing.blames)
+    acked_during_fault_ns = acked_ns[acked_ns >= fault.inject_end] if fault else np.empty(0, np.int64)
     return Loss(
         fault=fault_id,
-        promised=len(lost_sends),
-        weak=len(missing.weak),
+        promised=len(missing.acknowledged),
+        weak=len(missing.weakly_acknowledged),
         undecided=len(missing.undecided),
-        age=oldest_age_s,
-        acked_during=len(acked_during_ns),
-        acked_during_span=_first_and_last_s(acked_during_ns),
+        age=_oldest_age_s(acked_ns, fault) if fault else (0.0, 0.0),
+        acked_during=len(acked_during_fault_ns),
+        acked_during_span=_first_and_last_s(acked_during_fault_ns),
         longest_run=_longest_run(facts, lost_sends),
-        shared_with=tuple(sorted(blamed_faults - {fault_id})),
-        is_proven=is_proven,
+        shared_with=missing.other_blamed_faults(fault_id),
+        is_proven=missing.is_cause_proven(),
     )
 
 
@@ -150,72 +163,80 @@ def _first_and_last_s(times_ns: Int) -> tuple[float, float] | None:
 def _longest_run(facts: Facts, lost: Int) -> int:
     """Return the length of the longest series of `lost` sends among the acknowledged sends of one queue, in the order
     of their offsets."""
-    sends = facts.history.sends
     if not len(lost):
         return 0
-    is_lost = np.zeros(len(sends), dtype=bool)
-    is_lost[lost] = True
-    acked = np.flatnonzero(facts.is_acknowledged_by_send & (sends.offset >= 0))
-    in_log_order = acked[np.lexsort((sends.begin[acked], sends.offset[acked], sends.queue[acked]))]
-    longest = 1
-    length = 0
-    previous_queue = -1
-    for queue, was_lost in zip(sends.queue[in_log_order].tolist(), is_lost[in_log_order].tolist(), strict=True):
-        if queue != previous_queue:
-            length = 0
-        length = length + 1 if was_lost else 0
-        longest = max(longest, length)
-        previous_queue = queue
-    return longest
+    rows = _acknowledged_in_log_order(facts)
+    queue_and_loss = zip(facts.history.sends.queue[rows].tolist(), np.isin(rows, lost).tolist(), strict=True)
+    lengths = [len(list(series)) for (_queue, is_lost), series in groupby(queue_and_loss) if is_lost]
+    return max(lengths, default=1)  # a lost send without a known offset is a series of one
+
+
+def _acknowledged_in_log_order(facts: Facts) -> Int:
+    """Return the rows of the acknowledged sends with a known offset, sorted by queue, offset and begin."""
+    sends = facts.history.sends
+    rows: Int = np.flatnonzero(facts.is_acknowledged_by_send & (sends.offset >= 0))
+    order: Int = np.lexsort((sends.begin[rows], sends.offset[rows], sends.queue[rows]))
+    return rows[order]
 
 
 def check_loss(facts: Facts) -> Record:
     """Measure how many messages each fault lost and how old they were, and compare that with the plan's bounds."""
     findings = Findings(NAME, TITLE)
-    measured = losses(facts)
-    lost = facts.lost
-    findings.counts["lost SEND_OK"] = len(lost.never_read_sends) + len(lost.read_then_lost_sends)
-    findings.counts["lost weaker"] = len(lost.weak)
-    findings.counts["undecided SEND_OK"] = len(lost.undecided)
-    findings.details["losses"] = [loss.to_json() for loss in measured]
-    findings.details["taken over"] = _leader_changes_with_loss(facts)
-    promise = facts.history.meta.words.an_acknowledgement
-    findings.details["promise"] = f"only {promise} is a promise; acknowledged-survive decides whether one was broken"
-    for loss in measured:
+    loss_per_fault = losses(facts)
+    _record_totals(facts, findings)
+    _record_tables(facts, findings, loss_per_fault)
+    for loss in loss_per_fault:
         _judge_loss(facts, findings, loss)
     _doubt_incomplete_drain(facts, findings)
     return findings.record()
 
 
+def _record_totals(facts: Facts, findings: Findings) -> None:
+    """Count the run's missing messages: lost after a full acknowledgement, lost after a weaker one, and undecided."""
+    lost = facts.lost
+    findings.counts["lost SEND_OK"] = len(lost.never_read_sends) + len(lost.read_then_lost_sends)
+    findings.counts["lost weaker"] = len(lost.weak)
+    findings.counts["undecided SEND_OK"] = len(lost.undecided)
+
+
+def _record_tables(facts: Facts, findings: Findings, loss_per_fault: list[Loss]) -> None:
+    """Store the losses by fault and by change of leader, and a remark that names the check which judges losses."""
+    findings.details["losses"] = [loss.to_json() for loss in loss_per_fault]
+    findings.details["taken over"] = _leader_changes_with_loss(facts)
+    ack_name = facts.history.meta.words.an_acknowledgement
+    findings.details["promise"] = f"only {ack_name} is a promise; acknowledged-survive decides whether one was broken"
+
+
 def _judge_loss(facts: Facts, findings: Findings, loss: Loss) -> None:
     """Record the number and the age of one fault's lost messages as intervals, and compare them with their bounds."""
     bounds = facts.history.meta.bounds
-    most_lost = loss.promised + loss.undecided
+    least_lost, most_lost = loss.lost_count_range
     least_age_s, most_age_s = loss.age
-    findings.metrics[f"RPO {loss.fault} messages"] = (loss.promised, most_lost)
+    findings.metrics[f"RPO {loss.fault} messages"] = (least_lost, most_lost)
     findings.metrics[f"RPO {loss.fault} s"] = (round(least_age_s, 3), round(most_age_s, 3))
-    _check_bound(facts, findings, loss, "rpo_count", lower=loss.promised, upper=most_lost, bound=bounds.rpo_count)
+    _check_bound(facts, findings, loss, "rpo_count", lower=least_lost, upper=most_lost, bound=bounds.rpo_count)
     _check_bound(facts, findings, loss, "rpo_s", lower=least_age_s, upper=most_age_s, bound=bounds.rpo_s)
-    _check_bound(facts, findings, loss, "lost_weak", lower=loss.weak, upper=loss.weak, bound=bounds.lost_weak)
+    weak_count = loss.weak  # lost after less than a full acknowledgement
+    _check_bound(facts, findings, loss, "lost_weak", lower=weak_count, upper=weak_count, bound=bounds.lost_weak)
 
 
 def _doubt_incomplete_drain(facts: Facts, findings: Findings) -> None:
     """Make the check undecided if the drain did not read enough to tell how many messages are lost."""
-    lost = facts.lost
-    if facts.history.meta.bounds.lost_weak is not None and len(lost.weak_undecided):
-        findings.doubt(
-            f"{len(lost.weak_undecided)} messages with a weaker status are missing, and the drain proves nothing"
-        )
-    used_queues = np.unique(facts.send_queue[facts.is_acknowledged_by_send])
-    undecided_queues = [
-        queue for queue in used_queues.tolist() if queue >= 0 and not facts.drain.is_conclusive_by_queue[queue]
-    ]
-    if len(lost.undecided):
-        text = f"{len(lost.undecided)} acknowledged messages are missing where the drain proves nothing"
+    _doubt_weak_losses(facts, findings)
+    missing_count = len(facts.lost.undecided)
+    if missing_count:
+        text = f"{missing_count} acknowledged messages are missing where the drain proves nothing"
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
-    elif undecided_queues:
-        text = f"{len(undecided_queues)} of {len(used_queues)} queues were not drained so that loss could be decided"
-        findings.doubt(text, ReasonKind.NOT_READ_BACK)
+    else:
+        doubt_undrained_queues(facts, findings)
+
+
+def _doubt_weak_losses(facts: Facts, findings: Findings) -> None:
+    """Record a doubt if messages with less than a full acknowledgement may be lost, and the plan limits such losses."""
+    has_limit = facts.history.meta.bounds.lost_weak is not None
+    missing_count = len(facts.lost.weak_undecided)
+    if has_limit and missing_count:
+        findings.doubt(f"{missing_count} messages with a weaker status are missing, and the drain proves nothing")
 
 
 _DESCRIPTION_OF_BOUND: Final = {
@@ -227,17 +248,21 @@ _DESCRIPTION_OF_BOUND: Final = {
 
 def _leader_changes_with_loss(facts: Facts) -> list[dict[str, Any]]:
     """Return a table row for each change of leader that lost messages, ordered by group and term."""
-    lost_sends = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends, facts.lost.weak])
-    lost_by_change: Counter[Cause] = Counter()
-    weakly_acked_by_change: Counter[Cause] = Counter()
-    for row, cause, blame in zip(lost_sends, loss_causes(facts, lost_sends), blames(facts, lost_sends), strict=True):
-        is_leader_change = cause.at is not None
-        if is_leader_change:
-            change = replace(cause, fault=blame.faults[-1])
-            lost_by_change[change] += 1
-            weakly_acked_by_change[change] += int(facts.weak[row])
-    changes = sorted(lost_by_change, key=lambda change: (change.group, change.term or 0))
-    return [_change_row(change, lost_by_change[change], weakly_acked_by_change[change]) for change in changes]
+    lost: Counter[Cause] = Counter()
+    weakly_acknowledged: Counter[Cause] = Counter()
+    for send_row, change in _sends_lost_by_leader_change(facts):
+        lost[change] += 1
+        weakly_acknowledged[change] += int(facts.weak[send_row])
+    changes = sorted(lost, key=lambda change: (change.group, change.term or 0))
+    return [_change_row(change, lost[change], weakly_acknowledged[change]) for change in changes]
+
+
+def _sends_lost_by_leader_change(facts: Facts) -> Iterator[tuple[int, Cause]]:
+    """Yield each send that a change of leader lost, and that change, labelled with the last fault blamed for it."""
+    rows = proven_lost_sends(facts)
+    for row, cause, blame in zip(rows.tolist(), loss_causes(facts, rows), blames(facts, rows), strict=True):
+        if cause.at is not None:  # only a change of leader has a time
+            yield row, replace(cause, fault=blame.faults[-1])
 
 
 def _change_row(change: Cause, lost: int, lost_weak: int) -> dict[str, Any]:

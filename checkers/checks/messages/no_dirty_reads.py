@@ -10,18 +10,18 @@ that, any fault may take back an unacknowledged message.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import product
 from typing import Any, Final
 
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.capped_findings import report_capped
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
 from checkers.history.columns import Int, Mask, mask_of
 from checkers.reasons import ReasonKind
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.NO_DIRTY_READS
 TITLE: Final = "nothing read is taken back"
@@ -31,24 +31,30 @@ NOBODY_READ: Final = "nobody read a message under load"
 def check_dirty_reads(facts: Facts) -> Record:
     """Check that every message that a client has read is still in the log at the end."""
     findings = Findings(NAME, TITLE)
-    history = facts.history
     findings.counts["entries judged"] = 0
-    # An entry is one message that a read returned. It counts even if its handling or the read failed.
-    is_before_final_read = (~facts.drain.is_final_by_read)[history.entries.read]
-    if not is_before_final_read.any():
+    is_read_by_client = _is_before_final_read(facts)
+    if not is_read_by_client.any():
         findings.judged_nothing = NOBODY_READ
-    if not len(history.entries):
-        if history.meta.abilities.commits_by_majority:
-            findings.doubt("nothing was read, so nothing could be taken back")
-        return findings.record()
-    is_in_a_log = facts.logs.row_by_entry >= 0
-    is_relevant = is_before_final_read & is_in_a_log
-    queue_of_entry = history.reads.queue[history.entries.read]
-    is_final_log_known = facts.drain.is_conclusive_by_queue[queue_of_entry]
-    is_judged = is_relevant & is_final_log_known
-    _record_coverage(findings, judged=int(np.count_nonzero(is_judged)), total=int(np.count_nonzero(is_relevant)))
-    _report_missing_rows(facts, findings, is_judged)
+    if len(facts.history.entries):
+        _judge_entries(facts, findings, is_read_by_client)
+    elif facts.history.meta.abilities.commits_by_majority:  # it promises committed reads, which stay untested
+        findings.doubt("nothing was read, so nothing could be taken back")
     return findings.record()
+
+
+def _is_before_final_read(facts: Facts) -> Mask:
+    """Mark the entries (messages that reads returned) of all reads but the lab's final one, even of failed reads."""
+    read_by_entry = facts.history.entries.read
+    return ~facts.drain.is_final_by_read[read_by_entry]
+
+
+def _judge_entries(facts: Facts, findings: Findings, is_read_by_client: Mask) -> None:
+    """Compare the marked entries (messages that reads returned) with the final log, where that is fully known."""
+    has_log_row = is_read_by_client & (facts.logs.row_by_entry >= 0)
+    queue_by_entry = facts.history.reads.queue[facts.history.entries.read]
+    is_judged = has_log_row & facts.drain.is_conclusive_by_queue[queue_by_entry]
+    _record_coverage(findings, judged=int(is_judged.sum()), total=int(has_log_row.sum()))
+    _report_missing_rows(facts, findings, is_judged)
 
 
 def _record_coverage(findings: Findings, judged: int, total: int) -> None:
@@ -61,45 +67,63 @@ def _record_coverage(findings: Findings, judged: int, total: int) -> None:
         findings.doubt(text, ReasonKind.NOT_READ_BACK)
 
 
-def _missing_rows(facts: Facts, is_judged: Mask) -> Int:
-    """Return the rows of the logs that clients read (`is_judged` marks what they got) and that the final read lacks,
-    except those that retention may have removed."""
+def _missing_rows(facts: Facts, read_log_rows: Int) -> Int:
+    """Return those of the log rows that the final read lacks, each once, unless retention may have removed them."""
     logs = facts.logs
-    read_rows = np.flatnonzero(mask_of(logs.row_by_entry[is_judged], len(logs.queue)))
-    is_in_final_read = logs.in_final_read_by_row[read_rows]
-    is_readable = logs.value[read_rows] >= 0
-    missing: Int = read_rows[is_readable & ~is_in_final_read]
-    must_be_retained = facts.retention.beyond_limits(logs.value[missing])
-    return missing[must_be_retained]
+    was_read = mask_of(read_log_rows, len(logs.queue))
+    is_readable = logs.value >= 0
+    missing: Int = np.flatnonzero(was_read & is_readable & ~logs.in_final_read_by_row)
+    no_limit_explains = facts.retention.beyond_limits(logs.value[missing])
+    return missing[no_limit_explains]
 
 
 def _report_missing_rows(facts: Facts, findings: Findings, is_judged: Mask) -> None:
-    """Report messages that a client read and that the final log lacks, each with its first read and with what has its
-    offset now. `is_judged` selects from all messages that reads returned (`history.entries`)."""
-    logs = facts.logs
-    missing = _missing_rows(facts, is_judged)
-    final_rows = np.flatnonzero(logs.in_final_read_by_row)
-    final_keys = _offset_keys(facts, final_rows)
-    is_replaced = np.isin(_offset_keys(facts, missing), final_keys)
-    for kind, severity, rows in _by_kind_and_severity(facts, missing, is_replaced):
-        for row in rows[:KEPT_PER_TYPE].tolist():
-            first_read = int(facts.history.entries.read[is_judged & (logs.row_by_entry == row)][0])
-            replacements = final_rows[final_keys == _offset_keys(facts, row)]
-            findings.found(_anomaly(facts, kind, severity, row, first_read, replacements))
-        findings.count_beyond_kept(kind, severity, total=len(rows))
+    """Report messages that a client read and the final log lacks. `is_judged` selects from `history.entries`."""
+    missing = _missing_rows(facts, read_log_rows=facts.logs.row_by_entry[is_judged])
+    final_log = _FinalLog(facts)
+    for kind, severity, rows in _by_kind_and_severity(facts, missing, is_replaced=final_log.has_offsets_of(missing)):
+        anomalies = (
+            _anomaly(facts, kind, severity, row, _first_read(facts, row, is_judged), final_log.rows_at_offset_of(row))
+            for row in rows.tolist()
+        )
+        report_capped(findings, anomalies, total=len(rows))
+
+
+def _first_read(facts: Facts, log_row: int, is_judged_by_entry: Mask) -> int:
+    """Return the first judged read that returned the message in a row of the logs."""
+    is_this_message = is_judged_by_entry & (facts.logs.row_by_entry == log_row)
+    return int(facts.history.entries.read[is_this_message][0])
+
+
+class _FinalLog:
+    """Looks up what the final read found at a queue and offset."""
+
+    def __init__(self, facts: Facts) -> None:
+        self._facts = facts
+        self._rows: Int = np.flatnonzero(facts.logs.in_final_read_by_row)
+        self._keys = _offset_keys(facts, self._rows)
+
+    def has_offsets_of(self, log_rows: Int) -> Mask:
+        """Mark the log rows at whose queue and offset the final read found some message."""
+        return np.isin(_offset_keys(self._facts, log_rows), self._keys)
+
+    def rows_at_offset_of(self, log_row: int) -> Int:
+        """Return the rows of the final read that have the same queue and offset as `log_row`."""
+        has_same_offset: Mask = self._keys == _offset_keys(self._facts, log_row)
+        return self._rows[has_same_offset]
 
 
 def _by_kind_and_severity(facts: Facts, missing: Int, is_replaced: Mask) -> Iterator[tuple[str, Severity, Int]]:
     """Group the log rows that were read and are gone: "dirty-read" if another message has their offset now, and else
     "vanished-read". It is only a note for an unacknowledged message that a fault was allowed to discard."""
     is_acknowledged = facts.logs.is_acknowledged_by_row[missing]
-    is_excused = ~is_acknowledged & facts.logs.revocable[missing]
-    for acknowledged, replaced, excused in product((True, False), repeat=3):
-        is_in_group = (is_acknowledged == acknowledged) & (is_replaced == replaced) & (is_excused == excused)
-        prefix = "" if acknowledged else "unacked-"
-        kind = "dirty-read" if replaced else "vanished-read"
-        severity = Severity.NOTE if excused else Severity.VIOLATION
-        yield prefix + kind, severity, missing[is_in_group]
+    may_be_discarded = facts.logs.revocable[missing]
+    kinds = {"dirty-read": is_replaced, "vanished-read": ~is_replaced}
+    for kind, is_of_kind in kinds.items():
+        yield kind, Severity.VIOLATION, missing[is_of_kind & is_acknowledged]
+    for kind, is_of_kind in kinds.items():
+        yield "unacked-" + kind, Severity.NOTE, missing[is_of_kind & ~is_acknowledged & may_be_discarded]
+        yield "unacked-" + kind, Severity.VIOLATION, missing[is_of_kind & ~is_acknowledged & ~may_be_discarded]
 
 
 def _offset_keys(facts: Facts, rows: Any) -> Any:
@@ -134,6 +158,7 @@ def _excuse_text(facts: Facts) -> str:
     meta = facts.history.meta
     words = meta.words
     unacknowledged = "not acknowledged" + (f" with {words.acknowledgement}" if words.acknowledgement else "")
+    # RocketMQ, whose acknowledgements name their node, calls a change of leader a promotion.
     change = "a promotion" if meta.abilities.acknowledgements_name_node else f"a change of the {words.leader}"
     return f"; it was {unacknowledged}, and {change} or the loss of a store took it away"
 

@@ -11,7 +11,7 @@ from checkers.facts.commands import removing_commands
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.fault_windows import Window
-from checkers.history.columns import Int, Mask
+from checkers.history.columns import History, Int, Mask
 from checkers.text.formatting import many
 
 
@@ -52,23 +52,32 @@ def _excuse_for(facts: Facts, removed: Mask, source: str, command: Window | None
     if not len(send_rows):
         return
     values = history.sends.value[send_rows]
-    sent_ns = history.events.time[history.sends.invoked[send_rows]]
-    rivals = _other_possible_causes(facts, values)
-    is_contradicted_by_count = not rivals and facts.retention.contested[values].any()
-    evidence = () if is_contradicted_by_count else _removal_events(facts, removed, command)
-    examples = tuple(history.values[value] for value in values[:LISTED])
-    sent_span_s = span_s(int(sent_ns.min()), int(sent_ns.max()))
+    evidence = () if _is_removal_contradicted(facts, values) else _removal_events(facts, removed, command)
     yield Excuse(
         kind=ExcuseKind.MAY_REMOVE if command else ExcuseKind.RETENTION,
         source=source,
         harm=f"the absence of {many(len(send_rows), 'acknowledged message')}",
-        evidence=evidence[:LISTED],
+        evidence=evidence[:LISTED],  # a report lists only the first few
         steps=(command.id,) if command else (),
         messages=len(send_rows),
-        values=examples,
-        span_s=sent_span_s,
-        rivals=rivals,
+        values=tuple(history.values[value] for value in values[:LISTED]),
+        span_s=_sending_span_s(history, send_rows),
+        rivals=_other_possible_causes(facts, values),
     )
+
+
+def _is_removal_contradicted(facts: Facts, values: Int) -> bool:
+    """Tell whether the server's count of messages contradicts the removal of some values.
+
+    A removal is contested either by that count or by another possible cause. So without such a cause, it is the count.
+    """
+    return bool(facts.retention.contested[values].any()) and not _other_possible_causes(facts, values)
+
+
+def _sending_span_s(history: History, send_rows: Int) -> tuple[float, float]:
+    """Return when the first and the last of these sends began, in seconds."""
+    sent_ns = history.events.time[history.sends.invoked[send_rows]]
+    return span_s(int(sent_ns.min()), int(sent_ns.max()))
 
 
 def _other_possible_causes(facts: Facts, values: Int) -> tuple[str, ...]:
@@ -78,9 +87,12 @@ def _other_possible_causes(facts: Facts, values: Int) -> tuple[str, ...]:
 
 
 def _removal_events(facts: Facts, removed: Mask, command: Window | None) -> tuple[int, ...]:
-    """Return the events that show the removal of some values, beginning with the command or else the final reads."""
-    events = list(command.ops) if command else facts.history.reads.returned[facts.drain.is_final_by_read].tolist()
-    return (*events, *facts.retention.events_showing(removed))
+    """Return the indices of the events that prove a removal by an operator's `command`, or by retention (None)."""
+    observations = facts.retention.events_showing(removed)
+    if command:
+        return (*command.ops, *observations)
+    ends_of_final_reads = facts.history.reads.returned[facts.drain.is_final_by_read]
+    return (*ends_of_final_reads.tolist(), *observations)
 
 
 def _recreated_queue_excuses(facts: Facts) -> Iterator[Excuse]:

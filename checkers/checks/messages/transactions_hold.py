@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -32,22 +32,32 @@ TITLE: Final = "transactions hold"
 def check_transactions(facts: Facts) -> Record:
     """Check that the messages of committed transactions are in their topics, and those of rolled-back ones are not."""
     findings = Findings(NAME, TITLE)
-    history = facts.history
-    answers = _check_back_answers(facts)
     rolled_back = _rolled_back(facts)
-    for kind, value, text, ops in _wrong_outcomes(facts, rolled_back):
-        sentence = f"{value} {text}{_check_back_text(facts, answers.get(value))}"
-        findings.found(Anomaly(kind, Severity.VIOLATION, sentence, values=(value,), ops=ops, core=ops))
+    _report_wrong_outcomes(facts, findings, rolled_back)
     _note_failed_commits_and_rollbacks(facts, findings)
-    findings.counts["committed"] = int(np.count_nonzero(facts.is_acknowledged_by_send & history.sends.is_from_workload))
-    findings.counts["rolled back"] = len(rolled_back)
-    if len(facts.lost.undecided):
-        findings.doubt(f"{len(facts.lost.undecided)} committed messages are missing, and the drain proves nothing")
-    if _uses_check_backs(facts):
-        _count_check_backs(facts, findings, len(answers))
+    _count_outcomes(facts, findings, rolled_back_count=len(rolled_back))
+    if _uses_check_backs(facts):  # as in RocketMQ: one message per transaction, and the broker asks for its outcome
+        _count_check_backs(facts, findings, len(_check_back_answers(facts)))
     else:
         _judge_whole_transactions(facts, findings)
     return findings.record()
+
+
+def _report_wrong_outcomes(facts: Facts, findings: Findings, rolled_back: dict[str, tuple[int, ...]]) -> None:
+    """Report lost commits and visible rollbacks, with what the producer answered if a broker asked for the outcome."""
+    answers = _check_back_answers(facts)
+    for kind, value, text, events in (*_lost_commits(facts), *_visible_rollbacks(facts, rolled_back)):
+        sentence = f"{value} {text}{_check_back_text(facts, answers.get(value))}"
+        findings.found(Anomaly(kind, Severity.VIOLATION, sentence, values=(value,), ops=events, core=events))
+
+
+def _count_outcomes(facts: Facts, findings: Findings, rolled_back_count: int) -> None:
+    """Count the committed and the rolled-back messages, and record a doubt if committed ones may be lost."""
+    is_committed = facts.is_acknowledged_by_send & facts.history.sends.is_from_workload  # the commit acknowledges it
+    findings.counts["committed"] = int(np.count_nonzero(is_committed))
+    findings.counts["rolled back"] = rolled_back_count
+    if possibly_lost := len(facts.lost.undecided):
+        findings.doubt(f"{possibly_lost} committed messages are missing, and the drain proves nothing")
 
 
 def _count_check_backs(facts: Facts, findings: Findings, checked_back: int) -> None:
@@ -97,20 +107,31 @@ def _rolled_back(facts: Facts) -> dict[str, tuple[int, ...]]:
     return events
 
 
-def _wrong_outcomes(
-    facts: Facts, rolled_back: dict[str, tuple[int, ...]]
-) -> Iterator[tuple[str, str, str, tuple[int, ...]]]:
-    """Yield the committed values that are lost and the rolled-back ones that were read, as (finding, value, text,
-    events)."""
-    lost = np.concatenate((facts.lost.never_read_sends, facts.lost.read_then_lost_sends))
-    for value, ops in _events_by_value(facts, lost).items():
-        yield "committed-lost", value, "was committed, and is not in its topic", ops
-    for value, ops in rolled_back.items():
+class _WrongOutcome(NamedTuple):
+    """A message whose presence or absence contradicts the outcome of its transaction."""
+
+    kind: str
+    value: str
+    text: str
+    events: tuple[int, ...]
+
+
+def _lost_commits(facts: Facts) -> Iterator[_WrongOutcome]:
+    """Yield the committed messages that are lost."""
+    lost_sends = np.concatenate((facts.lost.never_read_sends, facts.lost.read_then_lost_sends))
+    for value, events in _events_by_value(facts, lost_sends).items():
+        yield _WrongOutcome("committed-lost", value, "was committed, and is not in its topic", events)
+
+
+def _visible_rollbacks(facts: Facts, rolled_back: dict[str, tuple[int, ...]]) -> Iterator[_WrongOutcome]:
+    """Yield the rolled-back messages that somebody read."""
+    for value, events in rolled_back.items():
         number = facts.history.value_numbers.get(value)
         if number is not None and facts.logs.was_read_by_value[number]:
-            has_stayed = _uses_check_backs(facts) or facts.logs.in_final_read_by_value[number]
-            seen = "is in its topic" if has_stayed else "a reader got it"
-            yield "rolled-back-visible", value, f"was rolled back, and {seen}", ops
+            # With check-backs (RocketMQ), a message can be read only after the broker has moved it to its topic.
+            is_in_topic = _uses_check_backs(facts) or facts.logs.in_final_read_by_value[number]
+            ending = "is in its topic" if is_in_topic else "a reader got it"
+            yield _WrongOutcome("rolled-back-visible", value, f"was rolled back, and {ending}", events)
 
 
 def _note_failed_commits_and_rollbacks(facts: Facts, findings: Findings) -> None:
@@ -199,17 +220,31 @@ def _input_anomalies(
     input, or a commit without an output. `committed_inputs` is None if they are unknown."""
     stored = [output for output in outputs if output.is_there]
     if len(stored) > 1:
-        severity = _severity_of_uncommitted_input(facts, stored[:-1])
-        text = f"{stage} wrote {len(stored)} outputs for input {position}: {', '.join(part.value for part in stored)}"
-        yield _anomaly(facts, "processed-twice", severity, text, stored)
-        if severity is Severity.VIOLATION:
-            return
-    if committed_inputs is None:
-        return
-    if stored and position not in committed_inputs:
+        duplicate = _processed_twice_anomaly(facts, stage, position, stored)
+        yield duplicate
+        if duplicate.severity is Severity.VIOLATION:
+            return  # one violation for an input is enough
+    if committed_inputs is not None:
+        yield from _commit_mismatches(facts, stage, position, outputs, is_committed=position in committed_inputs)
+
+
+def _processed_twice_anomaly(facts: Facts, stage: str, position: int, stored: Sequence[Part]) -> Anomaly:
+    """Return the finding for an input with several stored outputs."""
+    # The input was read again after each output but the last, so those were stored without a commit of the input.
+    severity = _severity_of_uncommitted_input(facts, stored[:-1])
+    text = f"{stage} wrote {len(stored)} outputs for input {position}: {', '.join(part.value for part in stored)}"
+    return _anomaly(facts, "processed-twice", severity, text, stored)
+
+
+def _commit_mismatches(
+    facts: Facts, stage: str, position: int, outputs: Sequence[Part], *, is_committed: bool
+) -> Iterator[Anomaly]:
+    """Yield a finding if an uncommitted input has an output, or if all outputs of a committed one are proven absent."""
+    stored = [output for output in outputs if output.is_there]
+    if stored and not is_committed:
         text = f"{stored[-1].value} is in the topic, and {stage} has not committed its input {position}"
         yield _anomaly(facts, "torn", _severity_of_uncommitted_input(facts, stored), text, stored)
-    elif position in committed_inputs and all(output.is_missing for output in outputs):
+    elif is_committed and all(output.is_missing for output in outputs):
         text = f"{stage} has committed its progress past input {position}, which has no output"
         yield _anomaly(facts, "never-processed", Severity.VIOLATION, text, outputs)
 

@@ -11,9 +11,11 @@ from dataclasses import dataclass
 
 import numpy as np
 
+from checkers.checks.capped_findings import report_capped
+from checkers.checks.order.log_rows import keeps_offset
 from checkers.facts.facts import Facts
 from checkers.facts.text import value_text
-from checkers.history.columns import DRAIN, HANDLE, OK, Int, Mask, equals_next
+from checkers.history.columns import DRAIN, HANDLE, OK, History, Int, Mask, equals_next, mask_of
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 
@@ -36,23 +38,28 @@ class Copies:
 
 
 def find_clashes(facts: Facts) -> Clashes:
-    """Find the offsets that hold two or more values.
-
-    It is only a note if the queue may rightly have been truncated, at most one of the values was acknowledged there,
-    and the others were allowed to lose the offset.
-    """
-    logs = facts.logs
-    rows = logs.clashes
-    if not len(rows):
-        return Clashes(rows, rows)
-    is_acknowledged = logs.is_acknowledged_by_row
-    is_in_final_read = logs.in_final_read_by_value[logs.value]
-    is_wrongly_replaced = ~(logs.revocable | is_acknowledged | is_in_final_read)
-    acknowledged_count = _count_at_same_offset(facts, is_acknowledged)[rows]
-    wrongly_replaced_count = _count_at_same_offset(facts, is_wrongly_replaced)[rows]
-    may_be_truncated = logs.may_be_truncated_by_queue[logs.queue[rows]]
-    is_excused = may_be_truncated & (acknowledged_count <= 1) & (wrongly_replaced_count == 0)
+    """Find the log rows that share their offset with another value. Those that a failover explains are only notes."""
+    rows = facts.logs.clashes
+    is_excused = _is_offset_rightly_reused(facts)[rows] if len(rows) else np.zeros(0, dtype=bool)
     return Clashes(violations=rows[~is_excused], notes=rows[is_excused])
+
+
+def _is_offset_rightly_reused(facts: Facts) -> Mask:
+    """Mark the log rows whose offset may hold several values: the queue may have been truncated, at most one value
+    was acknowledged there, and no other was wrongly discarded."""
+    logs = facts.logs
+    may_be_truncated = logs.may_be_truncated_by_queue[logs.queue]
+    acknowledged_count = _count_at_same_offset(facts, logs.is_acknowledged_by_row)
+    wrongly_discarded_count = _count_at_same_offset(facts, _is_wrongly_discarded(facts))
+    is_right: Mask = may_be_truncated & (acknowledged_count <= 1) & (wrongly_discarded_count == 0)
+    return is_right
+
+
+def _is_wrongly_discarded(facts: Facts) -> Mask:
+    """Mark the unacknowledged log rows whose value is gone in the end, although no fault was allowed to revoke it."""
+    logs = facts.logs
+    is_gone = ~logs.in_final_read_by_value[logs.value]
+    return is_gone & ~logs.is_acknowledged_by_row & ~logs.revocable
 
 
 def _count_at_same_offset(facts: Facts, marked: Mask) -> Int:
@@ -71,18 +78,25 @@ def _count_at_same_offset(facts: Facts, marked: Mask) -> Int:
 
 def find_copies(facts: Facts) -> Copies:
     """Find the values that stand at two or more offsets of one queue, and tell which of them retries explain."""
-    logs = facts.logs
-    sends = facts.history.sends
-    repeated = _repeated_rows(facts)
-    if not len(repeated):
-        return Copies(repeated, repeated)
-    values = logs.value[repeated]
-    copy_counts = np.bincount(logs.value[logs.value >= 0])[values]
-    send_rows = logs.send_by_value[values]
-    attempts = np.where(send_rows >= 0, sends.attempts[send_rows], 1) if len(sends) else np.ones(len(repeated))
-    has_enough_attempts = (attempts > 1) & (copy_counts <= attempts)
-    is_allowed = has_enough_attempts | facts.history.meta.allows_copies
-    return Copies(violations=repeated[~is_allowed], retried=repeated[is_allowed])
+    rows = _repeated_rows(facts)
+    is_allowed = _has_attempt_for_each_copy(facts, facts.logs.value[rows]) | facts.history.meta.allows_copies
+    return Copies(violations=rows[~is_allowed], retried=rows[is_allowed])
+
+
+def _has_attempt_for_each_copy(facts: Facts, values: Int) -> Mask:
+    """Mark the values whose send was retried, with at least as many attempts as the logs have copies."""
+    if not len(values) or not len(facts.history.sends):
+        return np.zeros(len(values), dtype=bool)
+    send_rows = facts.logs.send_by_value[values]  # -1 if never sent
+    attempts = facts.history.sends.attempts[send_rows]
+    copies = _copies_by_value(facts)[values]
+    return (send_rows >= 0) & (attempts > 1) & (copies <= attempts)
+
+
+def _copies_by_value(facts: Facts) -> Int:
+    """Return for each value at how many offsets the logs have it."""
+    is_readable = facts.logs.value >= 0
+    return np.bincount(facts.logs.value[is_readable], minlength=len(facts.history.values))
 
 
 def _repeated_rows(facts: Facts) -> Int:
@@ -94,32 +108,39 @@ def _repeated_rows(facts: Facts) -> Int:
     return by_value[1:][repeats_previous]
 
 
-def _wrong_positions(facts: Facts) -> Mask:
+def _has_wrong_acknowledged_offset(facts: Facts) -> Mask:
     """Mark the rows of the logs whose acknowledgement named a wrong offset: the message was sent once, nobody read it
     there, and the final read found it at exactly one other offset of the queue."""
     logs = facts.logs
-    is_readable = logs.value >= 0
-    was_never_read = is_readable & ~logs.observed
+    if facts.history.meta.allows_copies:  # then both offsets may be right
+        return np.zeros(len(logs.value), dtype=bool)
+    was_never_read = (logs.value >= 0) & ~logs.observed
     suspects = np.flatnonzero(was_never_read & _is_value_finally_in_queue(facts))
-    offset_count_by_value = np.bincount(logs.value[is_readable], minlength=len(logs.is_acknowledged_by_value))
-    suspects = suspects[offset_count_by_value[logs.value[suspects]] == 2]  # the acknowledged offset and the real one
-    send_rows = logs.send_by_value[logs.value[suspects]]
-    was_sent_once = facts.history.sends.attempts[send_rows] <= 1
-    is_wrong = np.zeros(len(logs.value), dtype=bool)
-    if not facts.history.meta.allows_copies:
-        is_wrong[suspects[was_sent_once]] = True
-    return is_wrong
+    is_wrong = _has_two_offsets_from_one_attempt(facts, logs.value[suspects])
+    return mask_of(suspects[is_wrong], len(logs.value))
+
+
+def _has_two_offsets_from_one_attempt(facts: Facts, values: Int) -> Mask:
+    """Mark the values that the logs have at exactly two offsets, although their send was not retried."""
+    attempts = facts.history.sends.attempts[facts.logs.send_by_value[values]]
+    has_two_offsets: Mask = _copies_by_value(facts)[values] == 2
+    return has_two_offsets & (attempts <= 1)
 
 
 def _is_value_finally_in_queue(facts: Facts) -> Mask:
     """Mark the log rows (queue, offset, value) whose value the final read found in that queue, at any offset."""
-    logs = facts.logs
-    value_count = len(logs.is_acknowledged_by_value)
-    in_final_read = (logs.value >= 0) & logs.in_final_read_by_row
-    final_queue_by_value = np.full(value_count + 1, -1, dtype=np.int64)  # the last one is for unreadable values (-1)
-    final_queue_by_value[logs.value[in_final_read]] = logs.queue[in_final_read]
-    is_same_queue: Mask = final_queue_by_value[logs.value] == logs.queue
+    final_queue_by_row = _final_queue_by_value(facts)[facts.logs.value]
+    is_same_queue: Mask = final_queue_by_row == facts.logs.queue
     return is_same_queue
+
+
+def _final_queue_by_value(facts: Facts) -> Int:
+    """Return for each value the queue in which the final read found it, or -1."""
+    logs = facts.logs
+    queue_by_value = np.full(len(facts.history.values), -1, dtype=np.int64)
+    is_found = (logs.value >= 0) & logs.in_final_read_by_row
+    queue_by_value[logs.value[is_found]] = logs.queue[is_found]
+    return np.append(queue_by_value, -1)  # an unreadable value has the index -1, and so gets no queue
 
 
 def events_of_row(facts: Facts, row: int) -> tuple[int, ...]:
@@ -147,99 +168,137 @@ def _send_status_text(facts: Facts, value: int) -> str:
 def report_clashes(facts: Facts, findings: Findings) -> None:
     """Report offsets that hold two values."""
     clashes = find_clashes(facts)
-    violations = clashes.violations
-    if len(violations):
-        # Leave out those caused by an acknowledgement that named a wrong offset: `report_copies` reports them.
-        has_wrong_offset = _wrong_positions(facts)
-        other_rows = violations - 1  # a row clashes with the one before it
-        violations = violations[~(has_wrong_offset[violations] | has_wrong_offset[other_rows])]
+    violations = _without_wrong_acknowledgements(facts, clashes.violations)  # `report_copies` reports those
     for rows, severity in ((violations, Severity.VIOLATION), (clashes.notes, Severity.NOTE)):
-        for row in rows[:KEPT_PER_TYPE].tolist():
-            findings.found(_clash_anomaly(facts, severity, row))
-        findings.count_beyond_kept("inconsistent-offsets", severity, total=len(rows))
+        report_capped(findings, (_clash_anomaly(facts, severity, row) for row in rows.tolist()), total=len(rows))
+
+
+def _without_wrong_acknowledgements(facts: Facts, rows: Int) -> Int:
+    """Each of these log rows clashes with the row before it. Drop it if either was acknowledged at a wrong offset."""
+    if not len(rows):
+        return rows
+    is_wrong = _has_wrong_acknowledged_offset(facts)
+    either_is_wrong = is_wrong[rows] | is_wrong[rows - 1]
+    return rows[~either_is_wrong]
 
 
 def _clash_anomaly(facts: Facts, severity: Severity, row: int) -> Anomaly:
     """Return the finding for a row of the logs that has the same offset as the readable row before it."""
-    logs = facts.logs
-    meta = facts.history.meta
-    other_row = row - 1
-    while logs.value[other_row] < 0:
-        other_row -= 1
-    values = (int(logs.value[other_row]), int(logs.value[row]))
-    names = tuple(value_text(facts.history, value) for value in values)
-    statuses = [_send_status_text(facts, value) for value in values]
-    queue = facts.queue_name(int(logs.queue[row]))
-    offset = int(logs.offset[row])
-    text = (
-        f"{meta.words.position} {offset} of {queue} is both {names[0]} ({statuses[0]}) and {names[1]} ({statuses[1]})"
-    )
-    if severity is not Severity.VIOLATION:
-        change = "a promotion" if meta.abilities.acknowledgements_name_node else f"a change of the {meta.words.leader}"
-        text += f"; after {change} or the loss of a store only a promise must keep its place"
-    ops = events_of_row(facts, other_row) + events_of_row(facts, row)
+    other_row = _previous_readable_row(facts, row)
+    values = facts.logs.value[[other_row, row]].tolist()
+    queue = facts.queue_name(int(facts.logs.queue[row]))
+    offset = int(facts.logs.offset[row])
+    events = events_of_row(facts, other_row) + events_of_row(facts, row)
+    excuse = "" if severity is Severity.VIOLATION else _reused_offset_excuse(facts)
     return Anomaly(
-        "inconsistent-offsets", severity, text, scope=queue, values=names, offsets=(offset,), ops=ops, core=ops
+        "inconsistent-offsets",
+        severity,
+        _clash_text(facts, queue, offset, values) + excuse,
+        scope=queue,
+        values=tuple(value_text(facts.history, value) for value in values),
+        offsets=(offset,),
+        ops=events,
+        core=events,
     )
+
+
+def _previous_readable_row(facts: Facts, row: int) -> int:
+    """Return the last row of the logs before `row` whose value is readable (not negative)."""
+    previous = row - 1
+    while facts.logs.value[previous] < 0:
+        previous -= 1
+    return previous
+
+
+def _clash_text(facts: Facts, queue: str, offset: int, values: list[int]) -> str:
+    """Return a sentence such as "offset 4 of q is both a (acknowledged) and b (unknown outcome)"."""
+    first, second = (f"{value_text(facts.history, value)} ({_send_status_text(facts, value)})" for value in values)
+    return f"{facts.history.meta.words.position} {offset} of {queue} is both {first} and {second}"
+
+
+def _reused_offset_excuse(facts: Facts) -> str:
+    """Return a clause that says that only acknowledged messages must keep their offsets after a failover."""
+    meta = facts.history.meta
+    # RocketMQ, whose acknowledgements name their node, calls a change of leader a promotion.
+    change = "a promotion" if meta.abilities.acknowledgements_name_node else f"a change of the {meta.words.leader}"
+    return f"; after {change} or the loss of a store only a promise must keep its place"
 
 
 def report_copies(facts: Facts, findings: Findings) -> None:
     """Report values at several offsets of one queue, and those at another one than their acknowledgement named."""
-    logs = facts.logs
     copies = find_copies(facts)
-    misplaced = logs.value[_wrong_positions(facts)] if len(copies.violations) else copies.violations
-    is_misplaced = np.isin(logs.value[copies.violations], misplaced)
+    is_misplaced = _is_misplaced(facts, facts.logs.value[copies.violations])
     for rows, kind, severity in (
         (copies.violations[is_misplaced], "wrong-position", Severity.VIOLATION),
         (copies.violations[~is_misplaced], "duplicate", Severity.VIOLATION),
         (copies.retried, "retry-duplicate", Severity.NOTE),
     ):
-        for row in rows[:KEPT_PER_TYPE].tolist():
-            findings.found(_copy_anomaly(facts, kind, severity, row))
-        findings.count_beyond_kept(kind, severity, total=len(rows))
+        report_capped(findings, (_copy_anomaly(facts, kind, severity, row) for row in rows.tolist()), total=len(rows))
+
+
+def _is_misplaced(facts: Facts, values: Int) -> Mask:
+    """Mark the values that are stored at another offset than their acknowledgement named."""
+    if not len(values):
+        return np.zeros(0, dtype=bool)
+    misplaced_values = facts.logs.value[_has_wrong_acknowledged_offset(facts)]
+    return np.isin(values, misplaced_values)
 
 
 def _copy_anomaly(facts: Facts, kind: str, severity: Severity, row: int) -> Anomaly:
     """Return the finding for a row of the logs whose value has several offsets. Up to four of them are the evidence."""
     logs = facts.logs
-    position = facts.history.meta.words.position
-    value = int(logs.value[row])
-    name = value_text(facts.history, value)
+    value = value_text(facts.history, int(logs.value[row]))
     queue = facts.queue_name(int(logs.queue[row]))
-    copy_rows = np.flatnonzero((logs.value == value) & (logs.queue == logs.queue[row]))
-    offsets = tuple(logs.offset[copy_rows].tolist())
-    if kind == "wrong-position":
-        unread_row_first = copy_rows[np.argsort(logs.observed[copy_rows])]
-        acknowledged, found = logs.offset[unread_row_first]
-        text = f"{name} was acknowledged at {position} {acknowledged} of {queue}, and readers found it at {found}"
-    else:
-        send = int(logs.send_by_value[value])
-        attempts = int(facts.history.sends.attempts[send]) if send >= 0 else 1
-        text = f"{name} stands at {position}s {', '.join(map(str, offsets))} of {queue} after {attempts} attempt(s)"
-    ops: tuple[int, ...] = ()
-    for copy_row in copy_rows[:4].tolist():
-        ops += events_of_row(facts, copy_row)
-    return Anomaly(kind, severity, text, scope=queue, values=(name,), offsets=offsets, ops=ops, core=ops)
+    copy_rows = np.flatnonzero((logs.value == logs.value[row]) & (logs.queue == logs.queue[row]))
+    describe = _wrong_offset_text if kind == "wrong-position" else _duplicate_text
+    events = tuple(event for copy_row in copy_rows[:4].tolist() for event in events_of_row(facts, copy_row))
+    return Anomaly(
+        kind,
+        severity,
+        f"{value} {describe(facts, queue, copy_rows)}",
+        scope=queue,
+        values=(value,),
+        offsets=tuple(logs.offset[copy_rows].tolist()),
+        ops=events,
+        core=events,
+    )
+
+
+def _wrong_offset_text(facts: Facts, queue: str, rows: Int) -> str:
+    """Describe a message with two log rows: one that only its acknowledgement named, and one that readers observed."""
+    unobserved_first = rows[np.argsort(facts.logs.observed[rows])]
+    acknowledged, found = facts.logs.offset[unobserved_first]
+    offset_word = facts.history.meta.words.position
+    return f"was acknowledged at {offset_word} {acknowledged} of {queue}, and readers found it at {found}"
+
+
+def _duplicate_text(facts: Facts, queue: str, rows: Int) -> str:
+    """Describe a message with several log rows, such as "stands at offsets 3, 7 of q after 1 attempt(s)"."""
+    value = facts.logs.value[rows[0]]
+    send_row = int(facts.logs.send_by_value[value])
+    attempts = int(facts.history.sends.attempts[send_row]) if send_row >= 0 else 1
+    offsets = ", ".join(map(str, facts.logs.offset[rows].tolist()))
+    return f"stands at {facts.history.meta.words.position}s {offsets} of {queue} after {attempts} attempt(s)"
 
 
 def report_wrong_queues(facts: Facts, findings: Findings) -> None:
-    """Report values in another queue than the one that they were sent to. Negative numbers stand for "unknown"."""
-    logs = facts.logs
-    sends = facts.history.sends
-    if not len(sends):
+    """Report values in another queue than the one that they were sent to."""
+    if not len(facts.history.sends):
         return
-    target_by_send = _only_possible_queues(facts)
-    rows_with_send = np.flatnonzero((logs.value >= 0) & (logs.send_by_value[logs.value] >= 0))
-    send_rows = logs.send_by_value[logs.value[rows_with_send]]
-    targets = target_by_send[send_rows]
-    misplaced = rows_with_send[(targets >= 0) & (targets != logs.queue[rows_with_send])]
-    for row in misplaced[:KEPT_PER_TYPE].tolist():
-        send = int(logs.send_by_value[logs.value[row]])
-        findings.found(_wrong_queue_anomaly(facts, row, send, int(target_by_send[send])))
-    findings.count_beyond_kept("cross-queue", Severity.VIOLATION, total=len(misplaced))
+    targets = _target_queue_by_log_row(facts)
+    misplaced = np.flatnonzero((targets >= 0) & (targets != facts.logs.queue))
+    anomalies = (_wrong_queue_anomaly(facts, row, target=int(targets[row])) for row in misplaced.tolist())
+    report_capped(findings, anomalies, total=len(misplaced))
 
 
-def _only_possible_queues(facts: Facts) -> Int:
+def _target_queue_by_log_row(facts: Facts) -> Int:
+    """Return for each row of the logs the queue to which its message was sent, or -1 if that is unknown."""
+    send_rows = facts.logs.send_by_value[facts.logs.value]
+    is_send_known = (facts.logs.value >= 0) & (send_rows >= 0)
+    return np.where(is_send_known, _target_queues(facts)[send_rows], -1)
+
+
+def _target_queues(facts: Facts) -> Int:
     """Return for each send the only queue in which its message may be stored, or -1 if that is not known.
 
     If the client library chose the queue and retried, an earlier attempt may have been stored in another one.
@@ -249,7 +308,7 @@ def _only_possible_queues(facts: Facts) -> Int:
     return np.where(sends.requested_queue >= 0, sends.requested_queue, chosen_by_library)
 
 
-def _wrong_queue_anomaly(facts: Facts, row: int, send: int, target: int) -> Anomaly:
+def _wrong_queue_anomaly(facts: Facts, row: int, target: int) -> Anomaly:
     """Return the violation for a row of the logs whose message was sent to another queue, `target`."""
     history = facts.history
     value = value_text(history, int(facts.logs.value[row]))
@@ -257,6 +316,7 @@ def _wrong_queue_anomaly(facts: Facts, row: int, send: int, target: int) -> Anom
     offset = int(facts.logs.offset[row])
     position = history.meta.words.position
     text = f"{value} was sent to {facts.queue_name(target)} and stands in {queue} at {position} {offset}"
+    send = int(facts.logs.send_by_value[facts.logs.value[row]])
     ops = (int(history.sends.invoked[send]), *events_of_row(facts, row))
     return Anomaly(
         "cross-queue", Severity.VIOLATION, text, scope=queue, values=(value,), offsets=(offset,), ops=ops, core=ops
@@ -282,44 +342,52 @@ def report_lost_writes(facts: Facts, findings: Findings) -> None:
 
 
 def _sends_passed_unread(facts: Facts, read_in_order: Mask) -> Mask:
-    """Mark the successful sends whose message nobody read, although reads covered its offset and retention cannot
-    have removed it."""
+    """Mark the successful sends that nobody read, although readers went past their offsets.
+
+    `read_in_order` marks the rows of `history.entries` that show how far readers came.
+    """
     sends = facts.history.sends
-    lowest, highest = _offsets_covered_by_reads(facts, read_in_order)  # by queue
-    has_offset: Mask = (sends.type == OK) & (facts.logs.row_by_send >= 0)
+    is_in_log: Mask = (sends.type == OK) & (facts.logs.row_by_send >= 0)
     was_read = facts.logs.was_read_by_value[sends.value]
-    must_be_retained = facts.retention.beyond_limits(sends.value)
-    was_passed = (lowest[sends.queue] <= sends.offset) & (sends.offset <= highest[sends.queue])
-    is_lost: Mask = has_offset & ~was_read & must_be_retained & was_passed
-    return is_lost
+    may_have_expired = ~facts.retention.beyond_limits(sends.value)
+    return is_in_log & ~was_read & ~may_have_expired & _is_in_range_read(facts, read_in_order)
 
 
 def _entries_read_in_order(facts: Facts) -> Mask:
-    """Mark the entries (messages that reads returned) that show how far a reader has come: those of successful reads in
-    offset order, if they are `settled`, which means that no failover has rightly discarded them."""
-    logs = facts.logs
-    reads = facts.history.reads
-    is_in_order = (reads.type == OK) & (reads.kind != HANDLE)
-    if not facts.history.meta.claims.abilities.consumers_read_in_order:
-        is_in_order &= reads.group < 0  # what one member has gone past may be on the way to another
-    marked: Mask = (logs.row_by_entry >= 0) & is_in_order[facts.history.entries.read]
-    marked[marked] = logs.keeps_offset_by_row[logs.row_by_entry[marked]]
-    return marked
+    """Mark the entries (messages that reads returned) that show how far a reader has come in its queue."""
+    is_of_ordered_read = _is_ordered_read(facts)[facts.history.entries.read]
+    return is_of_ordered_read & keeps_offset(facts, facts.logs.row_by_entry)
 
 
-def _offsets_covered_by_reads(facts: Facts, read_in_order: Mask) -> tuple[Int, Int]:
-    """Return for each queue the lowest retained offset at which a reader began, and the highest that one got."""
-    entries = facts.history.entries
+def _is_ordered_read(facts: Facts) -> Mask:
+    """Mark the successful reads that go through a queue by offset. Calls of handlers may run in any order."""
     reads = facts.history.reads
-    queue_count = len(facts.history.queues)
-    lowest = np.full(queue_count, np.iinfo(np.int64).max, dtype=np.int64)
-    highest = np.full(queue_count, -1, dtype=np.int64)
-    queues = reads.queue[entries.read[read_in_order]]
-    np.minimum.at(lowest, queues, entries.offset[read_in_order])
-    np.maximum.at(highest, queues, entries.offset[read_in_order])
-    lowest = np.minimum(lowest, _lowest_requested_offsets(facts))
+    is_ordered: Mask = (reads.type == OK) & (reads.kind != HANDLE)
+    if facts.history.meta.claims.abilities.consumers_read_in_order:
+        return is_ordered
+    has_no_group = reads.group < 0  # in a group, what one member has gone past may be on the way to another
+    return is_ordered & has_no_group
+
+
+def _is_in_range_read(facts: Facts, is_selected_entry: Mask) -> Mask:
+    """Mark the sends at a retained offset between the lowest that readers got or requested and the highest they got."""
+    sends = facts.history.sends
+    lowest_read, highest_read = _offset_range_by_queue(facts.history, is_selected_entry)
+    lowest_covered = np.minimum(lowest_read, _lowest_requested_offsets(facts))
     first_retained = facts.begins()
-    return np.maximum(lowest, first_retained), highest
+    lowest: Int = np.maximum(lowest_covered, first_retained)
+    return (lowest[sends.queue] <= sends.offset) & (sends.offset <= highest_read[sends.queue])
+
+
+def _offset_range_by_queue(history: History, is_selected_entry: Mask) -> tuple[Int, Int]:
+    """Return each queue's lowest and highest offset among the selected entries (messages that reads returned)."""
+    queues = history.reads.queue[history.entries.read[is_selected_entry]]
+    offsets = history.entries.offset[is_selected_entry]
+    lowest = np.full(len(history.queues), np.iinfo(np.int64).max, dtype=np.int64)
+    np.minimum.at(lowest, queues, offsets)
+    highest = np.full(len(history.queues), -1, dtype=np.int64)
+    np.maximum.at(highest, queues, offsets)
+    return lowest, highest
 
 
 def _lowest_requested_offsets(facts: Facts) -> Int:

@@ -26,11 +26,12 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.order.log_rows import keeps_offset, ranks_of
 from checkers.facts.drain import split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.text import seconds_text, value_text
-from checkers.history.columns import FAIL, MODE_ASSIGN, NEVER, OK, POLL, Int, Mask, equals_next
+from checkers.history.columns import FAIL, MODE_ASSIGN, NEVER, OK, POLL, History, Int, Mask, equals_next, mask_of
 from checkers.linearizability.checker import decide
 from checkers.linearizability.decision import Budget, Decision, Witness
 from checkers.linearizability.delivery_contracts import first_deliveries
@@ -188,35 +189,50 @@ def _groups_with_two_masters(facts: Facts) -> dict[str, str]:
 def _readers(facts: Facts) -> Iterator[tuple[int, str, Int]]:
     """Yield every consumer of every queue: the queue's number, the consumer's name, and its rows of `Reads` in
     order."""
-    history = facts.history
-    reads = history.reads
-    polls = (reads.kind == POLL) & (reads.type != FAIL)
-    rows = (
-        np.flatnonzero(polls & ~facts.logs.holds_duplicates_by_queue[reads.queue])
-        if len(reads)
-        else np.zeros(0, np.int64)
-    )
-    if not len(rows):
+    polls = _polls_of_original_queues(facts)
+    if not len(polls):
         return
-    for of_consumer in _split_by_queue_and_consumer(facts, rows):
-        first = of_consumer[0]
-        group = int(reads.group[first])
-        name = f"group {history.groups[group]}" if group >= 0 else f"process {int(reads.process[first])}"
-        yield int(reads.queue[first]), name, of_consumer.astype(np.int64)
+    for rows in _split_by_queue_and_consumer(facts, polls):
+        first = int(rows[0])
+        yield int(facts.history.reads.queue[first]), _consumer_name(facts.history, first), rows.astype(np.int64)
+
+
+def _polls_of_original_queues(facts: Facts) -> Int:
+    """Return the polls that may have taken messages (all but failed ones), except from retry queues and the like."""
+    reads = facts.history.reads
+    if not len(reads):
+        return np.zeros(0, np.int64)
+    holds_duplicates = facts.logs.holds_duplicates_by_queue[reads.queue]
+    return np.flatnonzero((reads.kind == POLL) & (reads.type != FAIL) & ~holds_duplicates)
+
+
+def _consumer_name(history: History, read_row: int) -> str:
+    """Return who made a read: its group, or its process if it has no group."""
+    group = int(history.reads.group[read_row])
+    return f"group {history.groups[group]}" if group >= 0 else f"process {int(history.reads.process[read_row])}"
 
 
 def _split_by_queue_and_consumer(facts: Facts, read_rows: Int) -> list[Int]:
     """Split rows of `Reads` into one array for each queue and consumer, in the order in which the reads began."""
     reads = facts.history.reads
-    # A consumer is a group, or a process without a group. Processes get negative keys to keep them apart from groups.
-    consumers = np.where(reads.group >= 0, reads.group, -2 - reads.process.astype(np.int64))
+    consumers = _consumer_keys(facts.history)
     ordered = read_rows[np.lexsort((reads.begin[read_rows], consumers[read_rows], reads.queue[read_rows]))]
-    is_same_as_next = equals_next(reads.queue[ordered]) & equals_next(consumers[ordered])
-    boundaries = np.flatnonzero(~is_same_as_next) + 1
-    return np.split(ordered, boundaries)
+    return np.split(ordered, _change_indices(reads.queue[ordered], consumers[ordered]))
 
 
-def _entries(facts: Facts, reads: Int) -> tuple[Int, Int]:
+def _consumer_keys(history: History) -> Int:
+    """Return a key for the consumer of each read: its group's number or, without a group, a negative process key."""
+    process_keys = -2 - history.reads.process.astype(np.int64)  # negative even for the process -1
+    return np.where(history.reads.group >= 0, history.reads.group, process_keys)
+
+
+def _change_indices(first: Int, second: Int) -> Int:
+    """Return the indices at which either array changes its value: [1, 1, 2, 2] and [5, 5, 5, 6] give [2, 3]."""
+    is_same_as_next = equals_next(first) & equals_next(second)
+    return np.flatnonzero(~is_same_as_next) + 1
+
+
+def _entries_of_reads(facts: Facts, reads: Int) -> tuple[Int, Int]:
     """Return the rows of `Entries` that some reads returned, and for each the position of its read in `reads`."""
     start = facts.history.reads.start[reads]
     stop = facts.history.reads.stop[reads]
@@ -232,16 +248,25 @@ def _seeks_past_unread(facts: Facts, reads: Int) -> bool:
 
     Only a reader that goes on from one answer to the next must get every message in between.
     """
-    lowest_by_read, highest_by_read = _rank_ranges(facts, reads)
-    with_messages = np.flatnonzero(lowest_by_read < NEVER)
-    if not len(with_messages):
+    lowest_ranks, highest_ranks = _rank_ranges(facts, reads)  # a rank is a message's index in its queue
+    has_messages = highest_ranks >= 0
+    if not has_messages.any():
         return False
-    seeks_so_far = np.cumsum(_begins_at_new_position(facts, reads))[with_messages]
-    follows_seek = np.diff(seeks_so_far, prepend=0) > 0
-    highest_so_far = np.maximum.accumulate(highest_by_read[with_messages])
-    first_unread = np.concatenate([[0], highest_so_far[:-1] + 1])
-    skips_unread = lowest_by_read[with_messages] > first_unread
-    return bool((follows_seek & skips_unread).any())
+    skips_unread = lowest_ranks[has_messages] > _first_unread(highest_ranks[has_messages])
+    return bool((skips_unread & _follows_seek(facts, reads, has_messages)).any())
+
+
+def _first_unread(highest_by_read: Int) -> Int:
+    """Return for each read the index after the highest one of all earlier reads: [4, 2, 7] gives [0, 5, 5]."""
+    highest_so_far = np.maximum.accumulate(highest_by_read)
+    return np.concatenate([[0], highest_so_far[:-1] + 1])
+
+
+def _follows_seek(facts: Facts, read_rows: Int, has_messages: Mask) -> Mask:
+    """Tell for each read with messages whether the consumer has set a new position since the last such read."""
+    seeks_so_far = np.cumsum(_begins_at_new_position(facts, read_rows))
+    new_seeks: Int = np.diff(seeks_so_far[has_messages], prepend=0)
+    return new_seeks > 0
 
 
 def _begins_at_new_position(facts: Facts, read_rows: Int) -> Mask:
@@ -257,15 +282,20 @@ def _begins_at_new_position(facts: Facts, read_rows: Int) -> Mask:
 def _rank_ranges(facts: Facts, reads: Int) -> tuple[Int, Int]:
     """Return the lowest and the highest rank (a message's index in its queue) that each of these reads returned. They
     are NEVER and -1 for a read without a ranked message."""
-    entries, read_index = _entries(facts, reads)
-    log_rows = facts.logs.row_by_entry[entries]
-    ranks = np.full(len(log_rows), -1, dtype=np.int64)
-    ranks[log_rows >= 0] = facts.logs.rank[log_rows[log_rows >= 0]]
+    read_index, ranks = _known_ranks(facts, reads)
     lowest = np.full(len(reads), NEVER, dtype=np.int64)
+    np.minimum.at(lowest, read_index, ranks)
     highest = np.full(len(reads), -1, dtype=np.int64)
-    np.minimum.at(lowest, read_index[ranks >= 0], ranks[ranks >= 0])
     np.maximum.at(highest, read_index, ranks)
     return lowest, highest
+
+
+def _known_ranks(facts: Facts, reads: Int) -> tuple[Int, Int]:
+    """Return (index in `reads`, index in the queue) for the messages of these reads whose place is known."""
+    entries, read_index = _entries_of_reads(facts, reads)
+    ranks = ranks_of(facts, facts.logs.row_by_entry[entries])
+    is_known = ranks >= 0
+    return read_index[is_known], ranks[is_known]
 
 
 def _stream_of(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | None:
@@ -273,36 +303,53 @@ def _stream_of(facts: Facts, queue: int, consumer: str, reads: Int) -> Stream | 
 
     A message that came several times gets the earliest begin and the earliest end of those reads.
     """
-    all_reads = facts.history.reads
     values, read_rows = _delivered_values(facts, reads)
     if not len(values):
         return None
-    begin = all_reads.begin[read_rows]
-    end = np.where(all_reads.type[read_rows] == OK, all_reads.end[read_rows], NEVER)
-    first_begun, first_ended = first_deliveries(values, begin, end)
+    distinct_values, first_begun_reads, first_ended_reads = _first_reads(facts.history, values, read_rows)
+    redelivery_count = len(values) - len(distinct_values)
     return Stream(
         queue=queue,
         queue_name=facts.queue_name(queue),
         consumer=consumer,
-        value=values[first_begun],
-        begin=begin[first_begun],
-        end=end[first_ended],
-        asked=all_reads.invoked[read_rows[first_begun]].astype(np.int64),
-        answered=all_reads.returned[read_rows[first_ended]].astype(np.int64),
-        again=len(values) - len(first_begun),
+        value=distinct_values,
+        # Positions in the history, for the check of the order:
+        begin=facts.history.reads.begin[first_begun_reads],
+        end=_certain_ends(facts.history, first_ended_reads),
+        # Indices of the same events, for the report:
+        asked=facts.history.reads.invoked[first_begun_reads].astype(np.int64),
+        answered=facts.history.reads.returned[first_ended_reads].astype(np.int64),
+        again=redelivery_count,
     )
 
 
+def _first_reads(history: History, values: Int, read_rows: Int) -> tuple[Int, Int, Int]:
+    """Given the value and the read of each delivery, return (distinct values, read begun first, read ended first)."""
+    begun_index, ended_index = first_deliveries(
+        values, history.reads.begin[read_rows], _certain_ends(history, read_rows)
+    )
+    return values[begun_index], read_rows[begun_index], read_rows[ended_index]
+
+
+def _certain_ends(history: History, read_rows: Int) -> Int:
+    """Return where in the history each read ended, or NEVER if it did not succeed."""
+    return np.where(history.reads.type[read_rows] == OK, history.reads.end[read_rows], NEVER)
+
+
 def _delivered_values(facts: Facts, reads: Int) -> tuple[Int, Int]:
-    """Return the values that these reads returned, and for each the row of its read. Unreadable messages are left out,
-    and so are those that a failover has rightly discarded (not `settled`)."""
-    entries, read_index = _entries(facts, reads)
-    values = facts.history.entries.value[entries]
+    """Return the values that these reads returned, and the read of each. Unreadable and discarded ones are left out."""
+    entries, read_index = _entries_of_reads(facts, reads)
+    values = facts.history.entries.value[entries].astype(np.int64)
+    read_rows = reads[read_index]
+    is_kept = (values >= 0) & ~_was_discarded(facts, entries)
+    return values[is_kept], read_rows[is_kept]
+
+
+def _was_discarded(facts: Facts, entries: Int) -> Mask:
+    """Mark the entries (messages that reads returned) that a failover has rightly discarded from their log."""
     log_rows = facts.logs.row_by_entry[entries]
-    is_in_log = log_rows >= 0
-    is_kept = values >= 0
-    is_kept[is_in_log] &= facts.logs.keeps_offset_by_row[log_rows[is_in_log]]
-    return values[is_kept].astype(np.int64), reads[read_index[is_kept]]
+    was_in_log: Mask = log_rows >= 0
+    return was_in_log & ~keeps_offset(facts, log_rows)
 
 
 def _judge_stream(facts: Facts, stream: Stream) -> _JudgedStream:
@@ -326,34 +373,59 @@ def _sends_to_queue(facts: Facts, stream: Stream) -> Int:
 
     One that retention may have removed before the consumer's last read counts only if the consumer got it.
     """
-    sends = facts.history.sends
-    to_this_queue = (sends.type != FAIL) & (facts.send_queue == stream.queue)
+    is_to_queue = (facts.history.sends.type != FAIL) & (facts.send_queue == stream.queue)
+    recorded = np.flatnonzero(is_to_queue & ~_may_have_expired_unread(facts, stream))
+    return np.concatenate([recorded, _delivered_sends_of_uncertain_queue(facts, stream)])
+
+
+def _may_have_expired_unread(facts: Facts, stream: Stream) -> Mask:
+    """Mark the sends that a consumer never got, and that retention may have removed before its last read."""
+    values = facts.history.sends.value
     last_read_ns = facts.history.events.time[stream.answered].max()
-    expired = np.flatnonzero(facts.retention.perhaps_gone[sends.value] <= last_read_ns)
-    to_this_queue[expired] &= np.isin(sends.value[expired], stream.value)  # read-as-written judges each such skip
-    return np.concatenate([np.flatnonzero(to_this_queue), _delivered_sends_of_uncertain_queue(facts, stream)])
+    earliest_removal_ns = facts.retention.perhaps_gone[values]
+    expired = np.flatnonzero(earliest_removal_ns <= last_read_ns)
+    was_delivered = np.isin(values[expired], stream.value)
+    return mask_of(expired[~was_delivered], len(values))
 
 
 def _delivered_sends_of_uncertain_queue(facts: Facts, stream: Stream) -> Int:
-    """Return the rows of the sends whose message a consumer got from its queue, and that may have gone there without
-    a record of it: the client library chose the queue, and then got no answer or retried."""
-    sends = facts.history.sends
-    is_queue_unknown = facts.send_queue < 0
-    may_have_tried_others = (sends.requested_queue < 0) & (sends.attempts > 1)
-    is_uncertain = (is_queue_unknown | may_have_tried_others) & (facts.send_queue != stream.queue)
-    rows = np.flatnonzero((sends.type != FAIL) & is_uncertain)
+    """Return the sends that a consumer got from its queue, and that may have gone there without being recorded so."""
+    is_recorded_here = facts.send_queue == stream.queue
+    rows = np.flatnonzero(_may_be_in_any_queue(facts) & ~is_recorded_here)
     if not len(rows):
         return rows
-    was_delivered = np.isin(sends.value[rows], stream.value)
+    was_delivered = np.isin(facts.history.sends.value[rows], stream.value)
     return rows[was_delivered]
 
 
+def _may_be_in_any_queue(facts: Facts) -> Mask:
+    """Mark the sends that did not fail, and whose queue is unknown or may differ between their attempts."""
+    sends = facts.history.sends
+    is_queue_unknown = facts.send_queue < 0
+    library_chose_queue = sends.requested_queue < 0
+    may_be_stored: Mask = sends.type != FAIL
+    return may_be_stored & (is_queue_unknown | (library_chose_queue & (sends.attempts > 1)))
+
+
 @dataclass(frozen=True, slots=True, eq=False)
-class _OperationTexts:
-    """Renders the rows of a stream as text: their values, and when clients asked and were answered."""
+class _StreamOperations:
+    """Looks up the sends and deliveries of a stream: their values, and when clients asked and were answered."""
 
     facts: Facts
     result: _JudgedStream
+
+    @property
+    def consumer(self) -> str:
+        """The name of the consumer that got the deliveries."""
+        return self.result.stream.consumer
+
+    def distinct_events(self, rows: list[int]) -> tuple[int, ...]:
+        """Return the events of these sends and deliveries, each once."""
+        return tuple(dict.fromkeys(index for row in rows for index in self.events(row)))
+
+    def example_values(self, rows: list[int]) -> tuple[str, ...]:
+        """Return the first few distinct values of these sends and deliveries."""
+        return tuple(dict.fromkeys(map(self.value, rows)))[:KEPT_PER_TYPE]
 
     def is_send(self, row: int) -> bool:
         """Tell whether a row is a send. The other rows are deliveries."""
@@ -404,69 +476,73 @@ class _OperationTexts:
 
 def _anomaly(facts: Facts, result: _JudgedStream, witness: Witness) -> Anomaly:
     """Convert a counter-example of the linearizability checker to a finding, with its values and events."""
-    texts = _OperationTexts(facts, result)
-    witness_rows = [int(row) for row in witness.rows]
-    events = tuple(dict.fromkeys(index for row in witness_rows for index in texts.events(row)))
-    values = tuple(dict.fromkeys(texts.value(row) for row in witness_rows))
-    text = f"in {result.stream.queue_name}, {_anomaly_text(texts, witness, witness_rows)}"
-    kind = CLASSES.get(witness.anomaly, "order")
+    operations = _StreamOperations(facts, result)
+    rows = [int(row) for row in witness.rows]
+    events = operations.distinct_events(rows)
+    queue = result.stream.queue_name
     return Anomaly(
-        kind,
-        Severity.VIOLATION,
-        text,
-        scope=result.stream.queue_name,
-        values=values[:KEPT_PER_TYPE],
-        offsets=(),
+        type=CLASSES.get(witness.anomaly, "order"),
+        severity=Severity.VIOLATION,
+        text=f"in {queue}, {_anomaly_text(operations, witness, rows)}",
+        scope=queue,
+        values=operations.example_values(rows),
         ops=events,
         core=events,
     )
 
 
-def _anomaly_text(texts: _OperationTexts, witness: Witness, rows: list[int]) -> str:
+def _anomaly_text(operations: _StreamOperations, witness: Witness, rows: list[int]) -> str:
     """Return a sentence about a violation of FIFO order. `rows` are the sends and deliveries that prove it."""
-    consumer = texts.result.stream.consumer
+    consumer = operations.consumer
     if witness.anomaly == "order":
-        return _overtaken_text(texts, rows)
+        return _overtaken_text(operations, rows)
     if witness.anomaly == "lost":
-        return _skipped_text(texts, rows)
+        return _skipped_text(operations, rows)
     if witness.anomaly == "premature":
         send, delivery = rows
-        sent_at = texts.begin_time(send)
-        return f"{consumer} had {texts.value(send)} by {texts.end_time(delivery)}, before it was sent at {sent_at}"
+        sent_at = operations.begin_time(send)
+        received_at = operations.end_time(delivery)
+        return f"{consumer} had {operations.value(send)} by {received_at}, before it was sent at {sent_at}"
     if witness.anomaly == "unexpected":
         delivery = rows[0]
-        return f"{consumer} had {texts.value(delivery)} by {texts.end_time(delivery)}, {texts.why_unexpected(delivery)}"
+        reason = operations.why_unexpected(delivery)
+        return f"{consumer} had {operations.value(delivery)} by {operations.end_time(delivery)}, {reason}"
     return witness.text
 
 
-def _overtaken_text(texts: _OperationTexts, rows: list[int]) -> str:
+def _overtaken_text(operations: _StreamOperations, rows: list[int]) -> str:
     """Return a sentence about two messages that were delivered in the opposite order of their sends."""
     older_send, newer_send, newer_delivery, older_delivery = rows
-    older = texts.value(older_send)
-    newer = texts.value(newer_send)
+    older = operations.value(older_send)
+    newer = operations.value(newer_send)
     return (
-        f"{older} was acknowledged at {texts.end_time(older_send)}, "
-        f"before {newer} was sent at {texts.begin_time(newer_send)}, "
-        f"but {texts.result.stream.consumer} had {newer} by {texts.end_time(newer_delivery)} "
-        f"and {older} not before {texts.begin_time(older_delivery)}"
+        f"{older} was acknowledged at {operations.end_time(older_send)}, "
+        f"before {newer} was sent at {operations.begin_time(newer_send)}, "
+        f"but {operations.consumer} had {newer} by {operations.end_time(newer_delivery)} "
+        f"and {older} not before {operations.begin_time(older_delivery)}"
     )
 
 
-def _skipped_text(texts: _OperationTexts, rows: list[int]) -> str:
+def _skipped_text(operations: _StreamOperations, rows: list[int]) -> str:
     """Return a sentence about messages that were never delivered although a newer one was."""
-    sends = [row for row in rows if texts.is_send(row)]
-    delivery = next(row for row in rows if not texts.is_send(row))
-    newer_send = next(row for row in sends if texts.value_number(row) == texts.value_number(delivery))
-    skipped = [row for row in sends if row != newer_send]
-    newer = texts.value(newer_send)
-    older = texts.value(skipped[0])
+    skipped, newer_send, delivery = _parts_of_skip(operations, rows)
+    newer = operations.value(newer_send)
+    older = operations.value(skipped[0])
     if len(skipped) > 1:
         older += f" (and {len(skipped) - 1} more)"
     return (
-        f"{older} was acknowledged at {texts.end_time(skipped[0])}, "
-        f"before {newer} was sent at {texts.begin_time(newer_send)}, "
-        f"but {texts.result.stream.consumer} had {newer} by {texts.end_time(delivery)} and {older} never"
+        f"{older} was acknowledged at {operations.end_time(skipped[0])}, "
+        f"before {newer} was sent at {operations.begin_time(newer_send)}, "
+        f"but {operations.consumer} had {newer} by {operations.end_time(delivery)} and {older} never"
     )
+
+
+def _parts_of_skip(operations: _StreamOperations, rows: list[int]) -> tuple[list[int], int, int]:
+    """Split `rows`, which are several sends and one delivery, into (undelivered sends, delivered send, delivery)."""
+    sends = [row for row in rows if operations.is_send(row)]
+    delivery = next(row for row in rows if not operations.is_send(row))
+    delivered_send = next(row for row in sends if operations.value_number(row) == operations.value_number(delivery))
+    return [row for row in sends if row != delivered_send], delivered_send, delivery
 
 
 CHECKER: Final = Checker(

@@ -15,8 +15,11 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.facts.facts import Facts
 from checkers.facts.group_deliveries import occurrences
-from checkers.history.columns import HANDLE
+from checkers.history.columns import HANDLE, History
 from checkers.verdict import Anomaly, Findings, Record, Severity
+
+_Handling = tuple[int, int, int]
+"""(Rank among a group's handlings, number of the value, event). It is a plain tuple, since each message has one."""
 
 
 def check_handling_order(facts: Facts) -> Record:
@@ -32,25 +35,33 @@ def check_handling_order(facts: Facts) -> Record:
 def _judge_group(facts: Facts, group: str, findings: Findings) -> None:
     """Report each message that a group first handled before its predecessor with the same ordering key. If the group
     handled no such pair, the check is undecided."""
-    history = facts.history
-    handled = occurrences(history, group, HANDLE)
-    numbers, indices = np.unique(handled.value, return_index=True)
-    first_handling = dict(zip(numbers.tolist(), indices.tolist(), strict=True))
+    first_handling = _first_handling_by_value(facts.history, group)
     compared = 0
     for older, newer in _consecutive_values_of_keys(facts, among=first_handling):
         compared += 1
         if first_handling[newer] < first_handling[older]:
-            value = history.values[newer]
-            ops = (int(handled.event[first_handling[newer]]), int(handled.event[first_handling[older]]))
-            text = f"group {group} handled {value} before {history.values[older]}, which was sent first"
-            findings.found(
-                Anomaly(
-                    "overtook", Severity.VIOLATION, text, scope=group, values=(value,), offsets=(), ops=ops, core=ops
-                )
-            )
+            findings.found(_overtaking_anomaly(facts.history, group, first_handling[newer], first_handling[older]))
     findings.counts[f"{group} compared"] = compared
     if not compared:
         findings.doubt(f"group {group} handled no two messages with the same ordering key")
+
+
+def _first_handling_by_value(history: History, group: str) -> dict[int, _Handling]:
+    """Return a group's first handling of each value as (rank among all its handlings, value, event)."""
+    handlings = occurrences(history, group, HANDLE)
+    values, ranks = np.unique(handlings.value, return_index=True)
+    firsts = zip(ranks.tolist(), values.tolist(), handlings.event[ranks].tolist(), strict=True)
+    return dict(zip(values.tolist(), firsts, strict=True))
+
+
+def _overtaking_anomaly(history: History, group: str, newer: _Handling, older: _Handling) -> Anomaly:
+    """Return the violation for a group that handled a newer message before an older one."""
+    _, newer_number, newer_event = newer
+    _, older_number, older_event = older
+    value = history.values[newer_number]
+    text = f"group {group} handled {value} before {history.values[older_number]}, which was sent first"
+    events = (newer_event, older_event)
+    return Anomaly("overtook", Severity.VIOLATION, text, scope=group, values=(value,), ops=events, core=events)
 
 
 def _consecutive_values_of_keys(facts: Facts, among: Container[int]) -> Iterator[tuple[int, int]]:

@@ -40,35 +40,49 @@ def check_set(facts: Facts) -> Record:
     Each read is judged alone, under a key of its own, together with the `add` operations that concern it.
     """
     findings = Findings(SET_KEEPS_ELEMENTS.name, SET_KEEPS_ELEMENTS.title)
+    reads = sorted(_operations(facts, SET_READ), key=lambda read: read.invoked)
+    if not any(read.outcome == "ok" for read in reads):
+        findings.doubt("no read of the set ended ok")
+    return _judge(findings, _histories_of_reads(reads, _adds_by_element(facts), findings), "set")
+
+
+def _adds_by_element(facts: Facts) -> dict[Any, list[Operation]]:
+    """Group the `add` operations by the element that they add."""
     adds: dict[Any, list[Operation]] = {}
     for add in _operations(facts, "add"):
         adds.setdefault(canonical(add.argument), []).append(add)
-    reads = sorted(_operations(facts, SET_READ), key=lambda read: read.invoked)
+    return adds
+
+
+def _histories_of_reads(
+    reads: list[Operation], adds: dict[Any, list[Operation]], findings: Findings
+) -> list[Operation]:
+    """Return each read with the adds of its elements. A node's last read also gets the adds that it wrongly lacks, so
+    that the checker reports them."""
     last_read_by_node = {read.node: read for read in reads if read.outcome == "ok"}
-    if not last_read_by_node:
-        findings.doubt("no read of the set ended ok")
-    judged: list[Operation] = []
+    operations: list[Operation] = []
     for read in reads:
         elements = {canonical(element) for element in read.result}
         if last_read_by_node.get(read.node) is read:
-            absent = {element: of_element for element, of_element in adds.items() if element not in elements}
-            elements |= _acknowledged_before(read, absent, findings)
-        judged += _history_of_one_read(read, elements, adds)
-    return _judge(findings, judged, "set")
+            absent = {element: adds[element] for element in adds if element not in elements}
+            elements |= _judge_absent_elements(read, absent, findings)
+        operations += _history_of_one_read(read, elements, adds)
+    return operations
 
 
 def _history_of_one_read(
     read: Operation, elements: set[Any], adds_by_element: dict[Any, list[Operation]]
 ) -> list[Operation]:
     """Return copies of a read and of the adds of `elements` under a new key, so that they are judged as one set."""
-    key = f"line {read.invoked_line}"
+    key = f"line {read.invoked_line}"  # its line in the history identifies the read
+    # What a read returned was in the set, even if the read did not complete. So it is judged as successful.
     operations = [replace(read, outcome="ok", key=key)]
     for element in elements:
         operations += [replace(add, key=key) for add in adds_by_element.get(element, ())]
     return operations
 
 
-def _acknowledged_before(last_read: Operation, absent: dict[Any, list[Operation]], findings: Findings) -> set[Any]:
+def _judge_absent_elements(last_read: Operation, absent: dict[Any, list[Operation]], findings: Findings) -> set[Any]:
     """Of the elements that the last read lacks (`absent`, with their adds), return those that were acknowledged before
     it began. Any that were acknowledged later make the check undecided."""
     acknowledged_at = {element: _first_acknowledged(adds) for element, adds in absent.items()}
@@ -100,26 +114,35 @@ def _operations(facts: Facts, name: str) -> list[Operation]:
 
 
 def _converted(facts: Facts, recorded: RecordedOperation) -> Operation:
-    """Convert a recorded operation for the linearizability checker, whose line numbers count from 1."""
+    """Convert a recorded operation for the linearizability checker."""
+    operation = _converted_invocation(recorded)
+    completion = recorded.returned
+    if completion is None:
+        return operation
+    return replace(
+        operation,
+        returned=int(facts.history.events.position[completion.index]),  # decides the order; the rest is for reports
+        returned_line=completion.index + 1,
+        returned_time=completion.time,
+    )
+
+
+def _converted_invocation(recorded: RecordedOperation) -> Operation:
+    """Convert a recorded operation for the linearizability checker, leaving open when it returned."""
     outcome, result = _outcome_and_result(recorded)
-    operation = Operation(
+    return Operation(
         f=recorded.f,
         process=recorded.process,
-        invoked=recorded.begin,
+        invoked=recorded.begin,  # its position in the order of all events
         returned=None,
         outcome=outcome,
         argument=None if recorded.f == "read" else recorded.argument,
         result=result,
         key=recorded.field("key"),
         node=recorded.field("node"),
-        invoked_line=recorded.invoked.index + 1,
+        invoked_line=recorded.invoked.index + 1,  # lines count from 1
         invoked_time=recorded.invoked.time,
     )
-    completion = recorded.returned
-    if completion is None:
-        return operation
-    position = int(facts.history.events.position[completion.index])
-    return replace(operation, returned=position, returned_line=completion.index + 1, returned_time=completion.time)
 
 
 def _outcome_and_result(recorded: RecordedOperation) -> tuple[Outcome, Any]:
@@ -161,13 +184,23 @@ def _judge(findings: Findings, operations: Sequence[Operation], model: str) -> R
 
 def _violation(decision: Decision, witness: Witness) -> Anomaly:
     """Convert a counter-example of the linearizability checker to a finding, with the events of its operations."""
-    operations = map(decision.operations.operation, witness.rows)
-    proof = [operation for operation in operations if operation is not None]
-    lines = {operation.invoked_line for operation in proof} | {operation.returned_line for operation in proof}
-    events = tuple(sorted(line - 1 for line in lines if line is not None))
-    scope = str(proof[0].key or "*") if proof else "*"
+    operations = _recorded_operations(decision, witness)
+    events = events_of_operations(operations)
+    key = operations[0].key if operations else None
     kind = witness.anomaly.replace(" ", "-")
-    return Anomaly(kind, Severity.VIOLATION, witness.text, scope=scope, ops=events, core=events)
+    return Anomaly(kind, Severity.VIOLATION, witness.text, scope=str(key or "*"), ops=events, core=events)
+
+
+def _recorded_operations(decision: Decision, witness: Witness) -> list[Operation]:
+    """Return the operations of a counter-example, skipping rows for which the checker has none."""
+    operations = map(decision.operations.operation, witness.rows)
+    return [operation for operation in operations if operation is not None]
+
+
+def events_of_operations(operations: Sequence[Operation]) -> tuple[int, ...]:
+    """Return the sorted indices of the events at which these operations began and ended."""
+    lines = {operation.invoked_line for operation in operations} | {operation.returned_line for operation in operations}
+    return tuple(sorted(line - 1 for line in lines if line is not None))  # lines count from 1, and events from 0
 
 
 SET_KEEPS_ELEMENTS: Final = Checker(

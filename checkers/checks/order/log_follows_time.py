@@ -18,12 +18,14 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.capped_findings import report_capped
 from checkers.checks.declaration import AfterRestart, Checker
-from checkers.checks.order.contradicting_offsets import Clashes, find_clashes, find_copies
+from checkers.checks.order.contradicting_offsets import find_clashes, find_copies
+from checkers.checks.order.log_rows import keeps_offset
 from checkers.facts.facts import Facts
 from checkers.facts.text import seconds_text, value_text
 from checkers.history.columns import HANDLE, NEVER, OK, Int, Mask
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.LOG_FOLLOWS_TIME
 TITLE: Final = "order of the log agrees with real time"
@@ -50,31 +52,34 @@ class Ranged:
 
 
 def inversions(ops: Ranged) -> tuple[Int, Int]:
-    """Return the rows of the operations that contradict an earlier one, and for each the row of the worst earlier one.
+    """Find the appends that are lower in the log than an operation that had ended before they began.
 
-    Each operation allows the states `lo` to `hi` of its queue's log. It contradicts one that ended before it began and
-    needs a later state. Takes O(n log n) time.
+    Returns their rows in `ops`, and for each the row of the highest such operation. Takes O(n log n) time.
     """
     all_later: list[Int] = [np.zeros(0, np.int64)]
     all_earlier: list[Int] = [np.zeros(0, np.int64)]
-    for ended, bounded in _ended_and_bounded_by_queue(ops):
-        later, earlier = _inversions_in_queue(ops, ended, bounded)
+    for completed, appends in _completed_and_appends_per_queue(ops):
+        later, earlier = _inversions_in_queue(ops, completed, appends)
         all_later.append(later)
         all_earlier.append(earlier)
     return np.concatenate(all_later), np.concatenate(all_earlier)
 
 
-def _ended_and_bounded_by_queue(ops: Ranged) -> Iterator[tuple[Int, Int]]:
-    """Yield two arrays of rows for each queue that has both: the operations that ended, in the order of their ends,
-    and those that set an upper bound (`hi`) on the state of the log."""
-    ended = np.flatnonzero(ops.end < NEVER)
-    ended = ended[np.lexsort((ops.end[ended], ops.queue[ended]))]
-    bounded = np.flatnonzero(ops.hi < _UNBOUNDED)
-    bounded = bounded[np.argsort(ops.queue[bounded], kind="stable")]
-    ended_queues = ops.queue[ended]
-    bounded_queues = ops.queue[bounded]
-    for queue in np.intersect1d(ended_queues, bounded_queues).tolist():
-        yield ended[_slice_of(ended_queues, queue)], bounded[_slice_of(bounded_queues, queue)]
+def _completed_and_appends_per_queue(ops: Ranged) -> Iterator[tuple[Int, Int]]:
+    """Yield the rows of (completed operations sorted by their ends, appends) for each queue that has both."""
+    completed_by_queue = _rows_by_queue(ops, np.flatnonzero(ops.end < NEVER))
+    is_append = ops.hi < _UNBOUNDED  # a read may lag, so it sets no upper bound on the log's length
+    for queue, appends in _rows_by_queue(ops, np.flatnonzero(is_append)).items():
+        completed = completed_by_queue.get(queue)
+        if completed is not None:
+            yield completed[np.argsort(ops.end[completed], kind="stable")], appends
+
+
+def _rows_by_queue(ops: Ranged, rows: Int) -> dict[int, Int]:
+    """Group rows of operations by their queue, keeping their order within each."""
+    sorted_rows = rows[np.argsort(ops.queue[rows], kind="stable")]
+    queues = ops.queue[sorted_rows]
+    return {queue: sorted_rows[_slice_of(queues, queue)] for queue in np.unique(queues).tolist()}
 
 
 def _slice_of(sorted_queues: Int, queue: int) -> slice:
@@ -83,15 +88,41 @@ def _slice_of(sorted_queues: Int, queue: int) -> slice:
     return slice(start, stop)
 
 
-def _inversions_in_queue(ops: Ranged, by_end: Int, tested: Int) -> tuple[Int, Int]:
-    """Return the `tested` rows whose latest possible log state (`hi`) had been passed before they began, and for each
-    the row that proves it. `by_end` has the queue's completed operations in the order of their ends."""
-    state_reached = np.maximum.accumulate(ops.lo[by_end])
-    last_ended = np.searchsorted(ops.end[by_end], ops.begin[tested], side="left") - 1
-    state_at_begin = np.where(last_ended >= 0, state_reached[last_ended], -1)
-    is_inverted = state_at_begin > ops.hi[tested]
-    first_to_reach_it = np.searchsorted(state_reached, state_at_begin[is_inverted], side="left")
-    return tested[is_inverted], by_end[first_to_reach_it]
+def _inversions_in_queue(ops: Ranged, completed: Int, appends: Int) -> tuple[Int, Int]:
+    """Return the appends whose place the log had passed before they began, and for each an operation that proves it.
+
+    `lo` and `hi` bound how far the log had grown at an operation. `completed` is sorted by the operations' ends.
+    """
+    proven_size = np.maximum.accumulate(ops.lo[completed])
+    size_at_begin = _last_value_before(ops.begin[appends], times=ops.end[completed], values=proven_size)
+    is_inverted = size_at_begin > ops.hi[appends]
+    first_proof = np.searchsorted(proven_size, size_at_begin[is_inverted])
+    return appends[is_inverted], completed[first_proof]
+
+
+def _last_value_before(instants: Int, *, times: Int, values: Int) -> Int:
+    """Return for each instant the last earlier value of a time series with sorted `times`, or -1 if there is none."""
+    last = np.searchsorted(times, instants, side="left") - 1
+    return np.where(last >= 0, values[last], -1)
+
+
+def _state_while_appending(offsets: Int) -> Int:
+    """Number the state of a log during the append at each offset. Even numbers are the states between two appends."""
+    return 2 * offsets + 1
+
+
+def _state_after_appending(offsets: Int) -> Int:
+    """Number the state of a log after the append at each offset, and before the next one."""
+    return _state_while_appending(offsets) + 1
+
+
+def _kept_rows_with_sends(facts: Facts) -> tuple[Int, Int]:
+    """Return the readable log rows that no failover has discarded and whose send is known, and the row of each send."""
+    logs = facts.logs
+    log_rows = np.flatnonzero(logs.keeps_offset_by_row & (logs.value >= 0))
+    send_rows = logs.send_by_value[logs.value[log_rows]]
+    is_send_known = send_rows >= 0
+    return log_rows[is_send_known], send_rows[is_send_known]
 
 
 def _appends(facts: Facts) -> Ranged:
@@ -99,21 +130,19 @@ def _appends(facts: Facts) -> Ranged:
 
     A copy at an offset that the client was not told may have been written at any later time, so its append never ends.
     """
-    logs = facts.logs
     sends = facts.history.sends
-    rows = np.flatnonzero(logs.keeps_offset_by_row & (logs.value >= 0))
-    rows = rows[logs.send_by_value[logs.value[rows]] >= 0]
-    send_rows = logs.send_by_value[logs.value[rows]]
-    is_acknowledged = _is_acknowledged_copy(facts, rows, send_rows)
-    state = 2 * logs.offset[rows] + 1  # the log is in state 2k with k messages, and in 2k + 1 during the next append
+    log_rows, send_rows = _kept_rows_with_sends(facts)
+    is_acknowledged = _is_acknowledged_copy(facts, log_rows, send_rows)
+    offsets = facts.logs.offset[log_rows]
+    log_state = _state_while_appending(offsets)  # known exactly, so it is both the lower and the upper bound
     return Ranged(
-        queue=logs.queue[rows].astype(np.int64),
+        queue=facts.logs.queue[log_rows].astype(np.int64),
         begin=sends.begin[send_rows],
         end=np.where(is_acknowledged, sends.end[send_rows], NEVER),
-        lo=state,
-        hi=state,
+        lo=log_state,
+        hi=log_state,
         event=sends.invoked[send_rows].astype(np.int64),
-        offset=logs.offset[rows],
+        offset=offsets,
     )
 
 
@@ -129,41 +158,42 @@ def _is_acknowledged_copy(facts: Facts, log_rows: Int, send_rows: Int) -> Mask:
     return is_acknowledged
 
 
-def _highest_settled(facts: Facts) -> Int:
-    """Return for each read the highest offset that it returned, or -1. Only `settled` messages count: those that no
-    failover has rightly discarded."""
-    reads = facts.history.reads
+def _highest_kept_offsets(facts: Facts) -> Int:
+    """Return for each read the highest offset that it returned and that no failover can have discarded, or -1."""
     entries = facts.history.entries
-    logs = facts.logs
-    highest = np.full(len(reads), -1, dtype=np.int64)
-    in_log = np.flatnonzero(logs.row_by_entry >= 0)  # an entry is one message that a read returned
-    settled = in_log[logs.keeps_offset_by_row[logs.row_by_entry[in_log]]]
-    is_doubtful = _may_be_discarded_copies(facts, logs.row_by_entry[settled], entries.read[settled])
-    usable = settled[~is_doubtful]
-    np.maximum.at(highest, entries.read[usable], entries.offset[usable])
+    kept = _certainly_kept_entries(facts)
+    highest = np.full(len(facts.history.reads), -1, dtype=np.int64)
+    np.maximum.at(highest, entries.read[kept], entries.offset[kept])
     return highest
 
 
-def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
-    """Mark the pairs of a log row and a read of it in which the read may have seen an earlier copy: a failover
-    discarded that one, and a retry stored the value at the same offset again.
+def _certainly_kept_entries(facts: Facts) -> Int:
+    """Return the entries (messages that reads returned) that a failover neither discarded nor replaced by a copy."""
+    log_rows = facts.logs.row_by_entry
+    kept: Int = np.flatnonzero(keeps_offset(facts, log_rows))
+    may_be_replaced = _may_be_discarded_copies(facts, log_rows[kept], read_rows=facts.history.entries.read[kept])
+    return kept[~may_be_replaced]
 
-    That needs a discarded message at a lower offset, and a send with several attempts that outlasted the read.
-    """
+
+def _may_be_discarded_copies(facts: Facts, rows: Int, read_rows: Int) -> Mask:
+    """Mark the log rows that may have been truncated after their read, and stored at the same offset by a retry."""
     logs = facts.logs
-    sends = facts.history.sends
-    marked = np.zeros(len(rows), dtype=bool)
     if facts.history.meta.claims.abilities.reads_committed or logs.keeps_offset_by_row.all():
-        return marked
-    lowest_discarded = _lowest_discarded_offsets(facts)
-    values = logs.value[rows]
-    is_above_discarded = logs.offset[rows] > lowest_discarded[logs.queue[rows]]
-    candidates = np.flatnonzero(is_above_discarded & (values >= 0))
-    candidates = candidates[logs.send_by_value[values[candidates]] >= 0]
-    send_rows = logs.send_by_value[values[candidates]]
-    outlasts_read = facts.history.reads.end[read_rows[candidates]] < sends.end[send_rows]
-    marked[candidates] = (sends.attempts[send_rows] > 1) & outlasts_read
-    return marked
+        return np.zeros(len(rows), dtype=bool)
+    truncated_at = _lowest_discarded_offsets(facts)[logs.queue[rows]]
+    is_in_truncated_tail: Mask = logs.offset[rows] > truncated_at
+    return is_in_truncated_tail & _may_be_resent_after(facts, logs.value[rows], read_rows)
+
+
+def _may_be_resent_after(facts: Facts, values: Int, read_rows: Int) -> Mask:
+    """Mark the pairs of a value and a read in which the value's send was retried, and ended after the read."""
+    sends = facts.history.sends
+    if not len(sends):
+        return np.zeros(len(values), dtype=bool)
+    send_rows = facts.logs.send_by_value[values]
+    is_send_known = (values >= 0) & (send_rows >= 0)
+    outlasts_read = facts.history.reads.end[read_rows] < sends.end[send_rows]
+    return is_send_known & (sends.attempts[send_rows] > 1) & outlasts_read
 
 
 def _lowest_discarded_offsets(facts: Facts) -> Int:
@@ -177,18 +207,18 @@ def _lowest_discarded_offsets(facts: Facts) -> Int:
 
 
 def _reads(facts: Facts) -> Ranged:
-    """Return the reads that got messages, each with the states of the log that it allows (state 2k: k messages).
+    """Return the reads that got messages, each with bounds (`lo`, `hi`) on how far the log had grown.
 
     A read of offset n proves at least n + 1 messages. It sets no upper limit, since reads may lag behind.
     """
     reads = facts.history.reads
-    highest = _highest_settled(facts)
-    rows = np.flatnonzero((highest >= 0) & (reads.kind != HANDLE))
+    highest = _highest_kept_offsets(facts)
+    rows = np.flatnonzero((highest >= 0) & (reads.kind != HANDLE))  # the call of a handler does not read the log
     return Ranged(
         queue=reads.queue[rows].astype(np.int64),
         begin=reads.begin[rows],
         end=reads.end[rows],
-        lo=2 * (highest[rows] + 1),
+        lo=_state_after_appending(highest[rows]),
         hi=np.full(len(rows), _UNBOUNDED, dtype=np.int64),
         event=reads.invoked[rows].astype(np.int64),
         offset=highest[rows],
@@ -205,45 +235,58 @@ def _join(parts: list[Ranged], is_queue_skipped: Mask) -> Ranged:
     return Ranged(**{name: column[kept] for name, column in columns.items()})
 
 
-def _unreliable_queues(facts: Facts, clashes: Clashes, findings: Findings) -> Mask:
-    """Return a mask of the queues whose order cannot be judged: those of topics that hold duplicates (`alias`), and
-    those whose offsets contradict each other. The latter are also reported as undecided."""
-    unusable = facts.logs.holds_duplicates_by_queue.copy()
-    copied = find_copies(facts)
-    queues = np.unique(np.concatenate([facts.logs.queue[clashes.violations], facts.logs.queue[copied.violations]]))
-    for queue in queues.tolist():
-        unusable[queue] = True
-        name = facts.queue_name(queue)
+def _contradictory_queues(facts: Facts) -> Int:
+    """Return the queues that wrongly have two values at one offset, or one value at two offsets."""
+    log_rows = np.concatenate([find_clashes(facts).violations, find_copies(facts).violations])
+    queues: Int = np.unique(facts.logs.queue[log_rows])
+    return queues
+
+
+def _report_contradictory_queues(facts: Facts, findings: Findings, queues: Int) -> None:
+    """Report the order of these queues as undecided."""
+    for name in map(facts.queue_name, queues.tolist()):
         text = f"{name}: {facts.history.meta.words.position}s or copies contradict each other (see read-as-written), "
         text += "so its order cannot be judged"
         findings.found(Anomaly("unreliable-offsets", Severity.UNDECIDED, text, scope=name))
-    return unusable
+
+
+def _appends_and_reads(facts: Facts, skipped_queues: Int) -> Ranged:
+    """Return the operations on all queues but the skipped ones and those that hold duplicates, such as retry queues."""
+    is_queue_skipped = facts.logs.holds_duplicates_by_queue.copy()
+    is_queue_skipped[skipped_queues] = True
+    return _join([_appends(facts), _reads(facts)], is_queue_skipped)
 
 
 def check_log_follows_time(facts: Facts) -> Record:
     """Check that the order of each queue's log agrees with the real-time order of the operations on it."""
     findings = Findings(NAME, TITLE)
-    findings.mode = MODE
-    unusable = _unreliable_queues(facts, find_clashes(facts), findings)
-    ops = _join([_appends(facts), _reads(facts)], unusable)
-    _report_inversions(facts, findings, ops)
-    findings.counts["operations"] = len(ops)
-    if not len(ops):
-        findings.judged_nothing = "no message has a known place in a log"
-    findings.counts["disowned"] = int(np.count_nonzero(~facts.logs.keeps_offset_by_row))
-    _record_coverage(facts, findings)
+    contradictory = _contradictory_queues(facts)
+    _report_contradictory_queues(facts, findings, contradictory)
+    operations = _appends_and_reads(facts, skipped_queues=contradictory)
+    _report_inversions(facts, findings, operations)
+    _record_statistics(facts, findings, operation_count=len(operations))
     _report_unknown_offsets(facts, findings)
     return findings.record()
 
 
+def _record_statistics(facts: Facts, findings: Findings, operation_count: int) -> None:
+    """Record how much was judged, and how many messages were left out because a failover had discarded them."""
+    findings.mode = MODE
+    findings.counts["operations"] = operation_count
+    if not operation_count:
+        findings.judged_nothing = "no message has a known place in a log"
+    is_discarded = ~facts.logs.keeps_offset_by_row
+    findings.counts["disowned"] = int(np.count_nonzero(is_discarded))
+    _record_coverage(facts, findings)
+
+
 def _report_inversions(facts: Facts, findings: Findings, ops: Ranged) -> None:
     """Report the pairs of operations whose order in the log is the opposite of that in time, farthest apart first."""
-    later, earlier = inversions(ops)
-    distance_in_log = ops.lo[earlier] - ops.hi[later]
-    worst_first = np.argsort(-distance_in_log, kind="stable")
-    for pair in worst_first[:KEPT_PER_TYPE].tolist():
-        findings.found(_inversion_anomaly(facts, ops, int(later[pair]), int(earlier[pair])))
-    findings.count_beyond_kept("order", Severity.VIOLATION, total=len(worst_first))
+    later, earlier = inversions(ops)  # in time
+    least_distance_in_log = ops.lo[earlier] - ops.hi[later]  # `lo` and `hi` bound an operation's place in the log
+    farthest_first = np.argsort(-least_distance_in_log, kind="stable")
+    anomalies = (_inversion_anomaly(facts, ops, int(later[pair]), int(earlier[pair])) for pair in farthest_first)
+    report_capped(findings, anomalies, total=len(later))
 
 
 def _record_coverage(facts: Facts, findings: Findings) -> None:
@@ -257,14 +300,13 @@ def _record_coverage(facts: Facts, findings: Findings) -> None:
 
 def _report_unknown_offsets(facts: Facts, findings: Findings) -> None:
     """Make the check undecided if neither its acknowledgement nor a read tells the offset of some message."""
-    history = facts.history
-    answered_without_offset = history.sends.value[facts.is_acknowledged_by_send & (facts.logs.row_by_send < 0)]
-    if not len(answered_without_offset):
+    answer_lacks_offset = facts.is_acknowledged_by_send & (facts.logs.row_by_send < 0)
+    values = facts.history.sends.value[answer_lacks_offset]
+    if not len(values):
         return
-    has_offset = np.zeros(len(history.values), dtype=bool)
-    has_offset[facts.logs.value[facts.logs.value >= 0]] = True
-    if count := np.count_nonzero(~has_offset[answered_without_offset]):
-        findings.doubt(f"{count} acknowledged messages have no known {history.meta.words.position}")
+    is_in_some_log = np.isin(values, facts.logs.value)
+    if count := np.count_nonzero(~is_in_some_log):
+        findings.doubt(f"{count} acknowledged messages have no known {facts.history.meta.words.position}")
 
 
 def _operation_text(facts: Facts, ops: Ranged, row: int) -> str:

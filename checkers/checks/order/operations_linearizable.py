@@ -18,6 +18,7 @@ from checkers import api
 from checkers.call_results import CallResult, ExampleOperation
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.order.linearizable_sets_and_registers import events_of_operations
 from checkers.drain_rules import DrainRule
 from checkers.facts.facts import Facts
 from checkers.linearizability.decision import Decision
@@ -28,7 +29,7 @@ from checkers.linearizability.formats.semantics import STORING
 from checkers.linearizability.garbage_collection import garbage_collection_paused
 from checkers.reasons import ReasonKind
 from checkers.report.history_page.checked import CheckedHistory, identity
-from checkers.report.history_page.counter_example import counter_example
+from checkers.report.history_page.counter_example import CounterExample, counter_example
 from checkers.report.history_page.example_picture import example_picture
 from checkers.report.history_page.labels import label
 from checkers.text.crashes import crash_text
@@ -50,6 +51,8 @@ KEY_MS: Final = 5_000
 """Built-in models search key by key. Each key gets its share of the budget's time, and at least this much."""
 
 OPERATIONS_SHOWN: Final = 6
+_KEYS_IN_TEXT: Final = 3
+_KEYS_IN_RECORD: Final = 32
 
 
 def check_operations(facts: Facts) -> Record:
@@ -58,24 +61,35 @@ def check_operations(facts: Facts) -> Record:
     traits = facts.history.meta.traits.model
     if traits is None:
         findings.doubt("the workload of this run has no model")
-        return findings.record()
+    else:
+        _judge_calls(facts, traits, findings)
+        _doubt_drain(facts, findings)
+    return findings.record()
+
+
+def _judge_calls(facts: Facts, traits: ModelTraits, findings: Findings) -> None:
+    """Check the run's calls against their model, and store a summary of them in the findings."""
     with garbage_collection_paused():
         calls = recorded_calls(facts.history)
-    model = model_of_run(facts.history, facts.model)
-    result = _count_outcomes(calls, traits.name if model is None else _model_name(model))
-    if model is None:
-        text = f"the model {traits.name} is not a part of the run; name its file with --model"
-        findings.found(Anomaly(MODEL_MISSING, Severity.UNDECIDED, text))
-    else:
-        checked = _check_linearizability(calls, model, findings)
-        if checked and checked.decision.validity is Validity.INVALID:
-            result = _with_counter_example(result, checked, facts, findings)
+    summary = _check_against_model(facts, calls, traits.name, findings)
     _doubt_unread_keys(facts, calls, traits, findings)
-    _doubt_drain(facts, findings)
-    findings.mode = result.model
-    findings.counts.update(operations=len(calls), succeeded=result.succeeded, keys=result.keys)
-    findings.details["result"] = msgspec.to_builtins(result)
-    return findings.record()
+    findings.mode = summary.model  # the report shows the model's name as the check's mode
+    findings.counts.update(operations=len(calls), succeeded=summary.succeeded, keys=summary.keys)
+    findings.details["result"] = msgspec.to_builtins(summary)
+
+
+def _check_against_model(facts: Facts, calls: Sequence[Call], model_name: str, findings: Findings) -> CallResult:
+    """Report if the model is missing or the calls violate it. Return their counts, with a counter-example if any."""
+    model = model_of_run(facts.history, facts.model)
+    if model is None:
+        text = f"the model {model_name} is not a part of the run; name its file with --model"
+        findings.found(Anomaly(MODEL_MISSING, Severity.UNDECIDED, text))
+        return _count_outcomes(calls, model_name)
+    summary = _count_outcomes(calls, _model_name(model))
+    checked = _check_linearizability(calls, model, findings)
+    if checked and checked.decision.validity is Validity.INVALID:
+        return _with_counter_example(summary, checked, facts, findings)
+    return summary
 
 
 def _model_name(model: Any) -> str:
@@ -136,23 +150,29 @@ def _with_counter_example(result: CallResult, checked: CheckedHistory, facts: Fa
     if example is None or not example.operations:
         findings.found(Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, "No order of the operations fits the model."))
         return replace(result, anomaly="no legal order")
-    culprit = example.finding.culprit or example.operations[-1]
-    excerpt = example.most_telling(OPERATIONS_SHOWN)
-    events = _events_of(excerpt)
-    sentence = re.sub(r" \(line \d+\)", "", example.finding.sentence)  # the example has times instead
-    findings.found(
-        Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, sentence, scope=example.key or "*", ops=events, core=events)
-    )
+    findings.found(_violation(example))
     findings.details["picture"] = msgspec.to_builtins(example_picture(example, checked.model_name, OPERATIONS_SHOWN))
-    operations = tuple(_example_operation(facts, operation, checked.model_name, culprit) for operation in excerpt)
-    size = len(example.operations)
-    return replace(result, anomaly=example.finding.name, key=example.key, example=operations, example_size=size)
+    return replace(
+        result,
+        anomaly=example.finding.name,
+        key=example.key,
+        example=_described_operations(facts, example, checked.model_name),
+        example_size=len(example.operations),
+    )
 
 
-def _events_of(operations: Sequence[api.Operation]) -> tuple[int, ...]:
-    """Return the sorted indices of the events at which these operations began and ended."""
-    lines = {operation.invoked_line for operation in operations} | {operation.returned_line for operation in operations}
-    return tuple(sorted(line - 1 for line in lines if line is not None))  # lines count from 1, and events from 0
+def _violation(example: CounterExample) -> Anomaly:
+    """Convert a counter-example to a finding about its key, or about the whole run ("*") if it has none."""
+    events = events_of_operations(example.most_telling(OPERATIONS_SHOWN))
+    text = re.sub(r" \(line \d+\)", "", example.finding.sentence)  # the report shows times instead of line numbers
+    return Anomaly(NOT_LINEARIZABLE, Severity.VIOLATION, text, scope=example.key or "*", ops=events, core=events)
+
+
+def _described_operations(facts: Facts, example: CounterExample, model: str | None) -> tuple[ExampleOperation, ...]:
+    """Describe the most relevant operations of a counter-example for the report."""
+    culprit = example.finding.culprit or example.operations[-1]
+    operations = example.most_telling(OPERATIONS_SHOWN)
+    return tuple(_example_operation(facts, operation, model, culprit) for operation in operations)
 
 
 def _example_operation(
@@ -183,25 +203,31 @@ def _faults_during(facts: Facts, begin_ns: int, end_ns: int) -> tuple[str, ...]:
 
 
 def _doubt_unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits, findings: Findings) -> None:
-    """Report as undecided the written keys that were not read after the load and all faults.
+    """Report as undecided the written keys whose final state no answer shows."""
+    names = sorted("(no key)" if key is None else str(key) for key in _unread_keys(facts, calls, traits))
+    if names:
+        text = f"no read shows the final state of {many(len(names), 'key')}: {joined(names, _KEYS_IN_TEXT)}"
+        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(names[:_KEYS_IN_RECORD])))
 
-    If the workload has no reads, each key needs an answer that depends on its state, at any time.
+
+def _unread_keys(facts: Facts, calls: Sequence[Call], traits: ModelTraits) -> set[Any]:
+    """Return the keys that were written, and not read after all writes and faults.
+
+    `traits.reads` names the model's read operations. If it has none, any answer that reveals the state counts.
     """
-    succeeded = [call for call in calls if call.kind == OK]
-    writes = [call for call in succeeded if call.f not in traits.reads]
+    writes = [call for call in calls if call.kind == OK and call.f not in traits.reads]
+    written_keys = {call.key for call in writes}
     if traits.reads:
-        last_change = _last_change_ns(facts, writes)
-        reads = [call for call in succeeded if call.f in traits.reads]
-        read_keys = {call.key for call in reads if (call.time or 0) >= last_change}
-    elif traits.is_own:  # of a user's own model it is not known which answers depend on the state
-        return
-    else:
-        read_keys = _keys_with_observed_state(calls, traits.name)
-    unread_keys = {call.key for call in writes} - read_keys
-    if unread_keys:
-        names = sorted("(no key)" if key is None else str(key) for key in unread_keys)
-        text = f"no read shows the final state of {many(len(names), 'key')}: {joined(names, 3)}"
-        findings.found(Anomaly(UNREAD_KEY, Severity.UNDECIDED, text, values=tuple(names[:32])))
+        return written_keys - _keys_read_since(calls, traits, _last_change_ns(facts, writes))
+    if traits.is_own:  # of a user's own model it is not known which answers reveal the state
+        return set()
+    return written_keys - _keys_with_observed_state(calls, traits.name)
+
+
+def _keys_read_since(calls: Sequence[Call], traits: ModelTraits, since_ns: int) -> set[Any]:
+    """Return the keys of the successful reads that began at or after a time. An unknown time counts as 0."""
+    reads = [call for call in calls if call.kind == OK and call.f in traits.reads]
+    return {read.key for read in reads if (read.time or 0) >= since_ns}
 
 
 def _last_change_ns(facts: Facts, writes: Sequence[Call]) -> int:
@@ -213,16 +239,18 @@ def _last_change_ns(facts: Facts, writes: Sequence[Call]) -> int:
 
 def _keys_with_observed_state(calls: Sequence[Call], model: str) -> set[Any]:
     """Return the keys for which some call got an answer that depends on the stored state, as that of a `cas` does."""
-    recorded_names = {call.f for call in calls}
-    names = {name: name_in_model(name, model) for name in recorded_names}
-    keys = set()
-    for call in calls:
-        name = names[call.f]
-        has_observed = call.kind == OK and name not in STORING
-        has_compared = name == "cas" and call.kind != INFO and not call.error
-        if has_observed or has_compared:
-            keys.add(call.key)
-    return keys
+    functions = {call.f for call in calls}
+    operation_by_function = {function: name_in_model(function, model) for function in functions}
+    return {call.key for call in calls if _reveals_state(call, operation_by_function[call.f])}
+
+
+def _reveals_state(call: Call, operation: str) -> bool:
+    """Tell whether a call's answer depends on the stored state. `operation` is the call's name in the model."""
+    outcome = call.kind
+    if operation == "cas" and outcome != INFO and not call.error:
+        return True  # the comparison was made, whether it matched or not
+    only_writes = operation in STORING
+    return outcome == OK and not only_writes
 
 
 def _doubt_drain(facts: Facts, findings: Findings) -> None:

@@ -11,73 +11,98 @@ from typing import Final
 
 import numpy as np
 
+from checkers.checks.capped_findings import report_capped
+from checkers.checks.order.log_rows import ranks_of
+from checkers.checks.order.reader_lag import largest_lags, read_times_ns
 from checkers.facts.facts import Facts
 from checkers.facts.subscriptions import unsubscribed_values
 from checkers.facts.text import value_text
-from checkers.history.columns import FAIL, HANDLE, MODE_SUBSCRIBE, NEVER, OK, POLL, READ, Int, Mask, Reads, equals_next
+from checkers.history.columns import (
+    FAIL,
+    HANDLE,
+    MODE_SUBSCRIBE,
+    OK,
+    POLL,
+    READ,
+    Int,
+    Mask,
+    Reads,
+    equals_next,
+    mask_of,
+)
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 LAG_QUEUES: Final = 64
 """The largest number of queues whose lag is listed one by one."""
 
 
-def _entry_ranks(facts: Facts) -> Int:
-    """Return the rank of each entry (a message that a read returned) among the messages of its queue. It is -1 if the
-    offset is unknown, or was rightly given to another message later."""
-    log_row = facts.logs.row_by_entry
-    rank = np.full(len(log_row), -1, dtype=np.int64)
-    rank[log_row >= 0] = facts.logs.rank[log_row[log_row >= 0]]
-    return rank
+def _has_messages(reads: Reads) -> Mask:
+    """Mark the reads that returned a message. `start` and `stop` delimit their rows in the table of entries."""
+    return reads.stop > reads.start
 
 
 def _follows_removal(facts: Facts, entries: Int) -> Mask:
     """Mark the entries (messages that reads returned) whose predecessor in the queue may have been removed by then, by
     a retention limit or an operator's command."""
-    history = facts.history
-    logs = facts.logs
-    may_remove = history.meta.claims.limits or (facts.retention.by_commands.command >= 0).any()
-    if not may_remove or not len(logs.value):
+    if not _may_remove_messages(facts) or not len(facts.logs.value):
         return np.zeros(len(entries), dtype=bool)
-    log_row = logs.row_by_entry[entries]
-    previous_value = logs.value[np.maximum(log_row - 1, 0)]
-    has_predecessor = (log_row > 0) & (previous_value >= 0)
-    earliest_removal_ns = facts.retention.perhaps_gone[previous_value]
-    read_rows = history.entries.read[entries]
-    read_ns = history.events.time[history.reads.returned[read_rows]]
-    result: Mask = has_predecessor & (earliest_removal_ns <= read_ns)
-    return result
+    previous_values = _values_of_previous_rows(facts, facts.logs.row_by_entry[entries])
+    earliest_removal_ns = facts.retention.perhaps_gone[previous_values]
+    has_predecessor: Mask = previous_values >= 0
+    return has_predecessor & (earliest_removal_ns <= read_times_ns(facts.history, entries))
+
+
+def _may_remove_messages(facts: Facts) -> bool:
+    """Tell whether the run has a retention limit, or an operator's command that may have removed a message."""
+    removing_command_by_value = facts.retention.by_commands.command  # -1: none
+    return bool(facts.history.meta.claims.limits or (removing_command_by_value >= 0).any())
+
+
+def _values_of_previous_rows(facts: Facts, log_rows: Int) -> Int:
+    """Return the value in the row before each of these log rows, whatever its queue; -1 if there is none."""
+    return np.where(log_rows > 0, facts.logs.value[np.maximum(log_rows - 1, 0)], -1)
 
 
 def _follows_consumed(facts: Facts, entries: Int) -> Mask:
     """For entries (messages that reads returned) that follow a gap in their batch, mark those where consumers have
     received all messages of the gap. Nothing is marked unless consuming removes a message in this system."""
     history = facts.history
-    logs = facts.logs
     if not history.meta.claims.consuming_removes:
         return np.zeros(len(entries), dtype=bool)
-    is_read_by_consumer = history.reads.group[history.entries.read] >= 0
-    received = history.entries.value[is_read_by_consumer]
-    unconsumed_so_far = np.cumsum(logs.keeps_offset_by_row & ~np.isin(logs.value, received))
-    previous_row = logs.row_by_entry[entries - 1]
-    last_skipped_row = logs.row_by_entry[entries] - 1
-    result: Mask = unconsumed_so_far[last_skipped_row] == unconsumed_so_far[previous_row]
-    return result
+    is_read_by_group = history.reads.group[history.entries.read] >= 0
+    is_consumed_by_row = np.isin(facts.logs.value, history.entries.value[is_read_by_group])
+    return _are_all_marked_between(facts, is_consumed_by_row, earlier=entries - 1, later=entries)
+
+
+def _are_all_marked_between(facts: Facts, is_marked_by_row: Mask, *, earlier: Int, later: Int) -> Mask:
+    """Tell for each pair of entries (messages that reads returned) whether all log rows between them are marked.
+
+    Rows that a failover has discarded do not count. The logs are sorted by queue and offset.
+    """
+    unmarked_so_far = np.cumsum(facts.logs.keeps_offset_by_row & ~is_marked_by_row)
+    row_before_gap = facts.logs.row_by_entry[earlier]
+    last_row_of_gap = facts.logs.row_by_entry[later] - 1
+    has_no_unmarked: Mask = unmarked_so_far[last_row_of_gap] == unmarked_so_far[row_before_gap]
+    return has_no_unmarked
 
 
 def _has_only_filtered_between(facts: Facts, earlier: Int, later: Int) -> Mask:
     """Mark the pairs of entries between which the queue has only messages that the reading group's filter rejects."""
     history = facts.history
-    logs = facts.logs
     marked = np.zeros(len(later), dtype=bool)
-    groups = history.reads.group[history.entries.read[later]]
     if not history.meta.traits.routes:  # no group has a filter
         return marked
-    for number, group in enumerate(history.groups):
-        is_rejected = (logs.value >= 0) & unsubscribed_values(history, group)[logs.value]
-        wanted_so_far = np.cumsum(logs.keeps_offset_by_row & ~is_rejected)
-        wanted_between: Int = wanted_so_far[logs.row_by_entry[later] - 1] - wanted_so_far[logs.row_by_entry[earlier]]
-        marked |= (groups == number) & (wanted_between == 0)
+    group_by_pair = history.reads.group[history.entries.read[later]]
+    for number, name in enumerate(history.groups):
+        all_rejected = _are_all_marked_between(facts, _is_rejected_by_filter(facts, name), earlier=earlier, later=later)
+        marked |= all_rejected & (group_by_pair == number)
     return marked
+
+
+def _is_rejected_by_filter(facts: Facts, group: str) -> Mask:
+    """Mark the readable log rows whose message a group does not subscribe to."""
+    is_readable: Mask = facts.logs.value >= 0
+    return is_readable & unsubscribed_values(facts.history, group)[facts.logs.value]
 
 
 def _entry_value(facts: Facts, entry: int) -> str:
@@ -100,11 +125,11 @@ def _largest_first(marked: Mask, distances: Int) -> Int:
     return indices[np.argsort(-np.abs(distances[indices]), kind="stable")]
 
 
-def _by_severity(facts: Facts, reads: Int, wrong: Int) -> list[tuple[Severity, Int]]:
-    """Divide `wrong`, which are indices into `reads`, into violations and notes. A jump of a subscribing consumer is
-    only a note, since a rebalance may have moved its position."""
-    is_subscribed = facts.history.reads.mode[reads[wrong]] == MODE_SUBSCRIBE
-    return [(Severity.VIOLATION, wrong[~is_subscribed]), (Severity.NOTE, wrong[is_subscribed])]
+def _indices_by_severity(facts: Facts, wrong_reads: Int) -> list[tuple[Severity, Int]]:
+    """Divide the indices of `wrong_reads` into violations and notes. A jump of a subscribing consumer is only a note,
+    since a rebalance may have moved its position."""
+    is_subscribed = facts.history.reads.mode[wrong_reads] == MODE_SUBSCRIBE
+    return [(Severity.VIOLATION, np.flatnonzero(~is_subscribed)), (Severity.NOTE, np.flatnonzero(is_subscribed))]
 
 
 def report_inside_polls(facts: Facts, findings: Findings) -> None:
@@ -126,34 +151,46 @@ def report_inside_polls(facts: Facts, findings: Findings) -> None:
 
 
 def _wrong_steps_in_batches(facts: Facts, offset_step: Int) -> tuple[Mask, Mask, Mask]:
-    """Return which steps from one message of a batch to the next skip messages, go back, and leave offsets unused.
-
-    Element i describes the step from row i of `history.entries` to row i + 1. A rank is a message's index in its queue.
-    """
-    rank = _entry_ranks(facts)
-    has_rank = rank >= 0
-    is_judged = _must_precede_next(facts) & has_rank[:-1] & has_rank[1:]
-    rank_step = np.diff(rank)
-    skips = is_judged & (rank_step > 1)
-    after_skips = np.flatnonzero(skips) + 1
-    is_excused = _follows_removal(facts, after_skips) | _follows_consumed(facts, after_skips)
-    skips[skips] = ~is_excused
-    goes_back = is_judged & (rank_step < 1)
-    has_hole = is_judged & (rank_step == 1) & (offset_step > 1) & facts.history.meta.abilities.dense_positions
+    """Return which steps from one message of a batch to the next skip messages, go back, and leave offsets unused."""
+    messages_apart, is_judged = _steps_in_batches(facts)
+    skips = _without_excused_skips(facts, is_judged & (messages_apart > 1))
+    goes_back = is_judged & (messages_apart < 1)
+    must_use_every_offset = facts.history.meta.abilities.dense_positions
+    has_hole = is_judged & (messages_apart == 1) & (offset_step > 1) & must_use_every_offset
     return skips, goes_back, has_hole
 
 
-def _must_precede_next(facts: Facts) -> Mask:
-    """Mark the entries that share a batch with the next entry, if that batch must be in order and without gaps.
+def _steps_in_batches(facts: Facts) -> tuple[Int, Mask]:
+    """Return for each message read how many messages further the next one is in the queue, and where that must be 1."""
+    index_in_queue = ranks_of(facts, facts.logs.row_by_entry)
+    is_known = index_in_queue >= 0
+    are_both_known = is_known[:-1] & is_known[1:]
+    return np.diff(index_in_queue), _must_precede_next(facts) & are_both_known
 
-    Consumers that may share a queue are exempt, since they may get old messages among new ones.
-    """
+
+def _without_excused_skips(facts: Facts, is_before_gap: Mask) -> Mask:
+    """Of the entries that a gap follows in their batch, unmark those whose gap retention or consumers explain."""
+    before_gap = np.flatnonzero(is_before_gap)
+    after_gap = before_gap + 1
+    is_excused = _follows_removal(facts, after_gap) | _follows_consumed(facts, after_gap)
+    return mask_of(before_gap[~is_excused], len(is_before_gap))
+
+
+def _must_precede_next(facts: Facts) -> Mask:
+    """Tell for each entry (a message that a read returned) but the last whether the next is in its gapless batch."""
+    read_by_entry = facts.history.entries.read
+    is_in_same_batch = equals_next(read_by_entry)
+    return is_in_same_batch & _must_be_gapless(facts)[read_by_entry[:-1]]
+
+
+def _must_be_gapless(facts: Facts) -> Mask:
+    """Mark the reads whose batch must be in order and without gaps. Calls of handlers are exempt."""
     reads = facts.history.reads
-    read_of_entry = facts.history.entries.read
-    is_ordered: Mask = (reads.gaps_allowed == 0) & (reads.kind != HANDLE)
-    if not facts.history.meta.abilities.consumers_read_in_order:
-        is_ordered &= reads.group < 0
-    return equals_next(read_of_entry) & is_ordered[read_of_entry[1:]]
+    is_strict: Mask = (reads.gaps_allowed == 0) & (reads.kind != HANDLE)
+    if facts.history.meta.abilities.consumers_read_in_order:
+        return is_strict
+    has_no_group = reads.group < 0  # members of a group may get old messages among new ones
+    return is_strict & has_no_group
 
 
 def _batch_anomaly(facts: Facts, kind: str, description: str, entry: int) -> Anomaly:
@@ -179,12 +216,17 @@ def report_between_polls(facts: Facts, findings: Findings) -> None:
     if not len(polls):
         return
     previous, current = _consecutive_polls(facts, polls)
-    rank_step, skips, goes_back = _steps_between_polls(facts, previous, current)
+    distances, skips, goes_back = _steps_between_polls(facts, previous, current)
     for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
-        for severity, pairs in _by_severity(facts, current, _largest_first(is_wrong, rank_step)):
-            for pair in pairs[:KEPT_PER_TYPE].tolist():
-                findings.found(_jump_anomaly(facts, kind, severity, int(previous[pair]), int(current[pair])))
-            findings.count_beyond_kept(kind, severity, total=len(pairs))
+        wrong = _largest_first(is_wrong, distances)
+        _report_jumps(facts, findings, kind, previous[wrong], current[wrong])
+
+
+def _report_jumps(facts: Facts, findings: Findings, kind: str, previous: Int, current: Int) -> None:
+    """Report that each `current` poll did not go on where its `previous` one had ended."""
+    for severity, pairs in _indices_by_severity(facts, current):
+        anomalies = (_jump_anomaly(facts, kind, severity, int(previous[pair]), int(current[pair])) for pair in pairs)
+        report_capped(findings, anomalies, total=len(pairs))
 
 
 def _steps_between_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int, Mask, Mask]:
@@ -193,7 +235,7 @@ def _steps_between_polls(facts: Facts, previous: Int, current: Int) -> tuple[Int
     reads = facts.history.reads
     last_entry = reads.stop[previous] - 1
     first_entry = reads.start[current]
-    rank = _entry_ranks(facts)
+    rank = ranks_of(facts, facts.logs.row_by_entry)
     have_ranks = (rank[last_entry] >= 0) & (rank[first_entry] >= 0)
     rank_step = rank[first_entry] - rank[last_entry]
     may_skip = _follows_removal(facts, first_entry) | _has_only_filtered_between(facts, last_entry, first_entry)
@@ -210,15 +252,24 @@ def _consecutive_polls(facts: Facts, polls: Int) -> tuple[Int, Int]:
     """
     reads = facts.history.reads
     polls = polls[np.lexsort((reads.returned[polls], reads.queue[polls], reads.process[polls]))]
-    has_messages = reads.stop[polls] > reads.start[polls]
-    is_same_reader = equals_next(reads.process[polls]) & equals_next(reads.queue[polls])
-    is_reset = reads.clear[polls] == 1
-    is_reset[0] = True
-    is_reset[1:] |= ~is_same_reader
-    last_success = _last_marked_index(has_messages & (reads.type[polls] == OK))
-    previous_success = np.concatenate([[-1], last_success[:-1]])
-    is_paired = has_messages & (previous_success >= _last_marked_index(is_reset))
+    has_messages = _has_messages(reads)[polls]
+    previous_success = _previous_marked_index(has_messages & (reads.type[polls] == OK))
+    last_reset = _last_marked_index(_resets_position(reads, polls))
+    is_paired = has_messages & (previous_success >= last_reset)
     return polls[previous_success[is_paired]], polls[is_paired]
+
+
+def _resets_position(reads: Reads, polls: Int) -> Mask:
+    """Given polls sorted by process and queue, mark the first of each process and queue, and those after a seek."""
+    is_same_reader = equals_next(reads.process[polls]) & equals_next(reads.queue[polls])
+    is_first_of_reader: Mask = np.concatenate([[True], ~is_same_reader])
+    follows_seek: Mask = reads.clear[polls] == 1
+    return is_first_of_reader | follows_seek
+
+
+def _previous_marked_index(marked: Mask) -> Int:
+    """Return for each element the index of the last True before it, or -1: [False, True, True] gives [-1, -1, 1]."""
+    return np.concatenate([[-1], _last_marked_index(marked)[:-1]])
 
 
 def _last_marked_index(marked: Mask) -> Int:
@@ -259,55 +310,74 @@ def _values_between(facts: Facts, queue: int, after: int, before: int) -> Int:
 
 def report_requested_offsets(facts: Facts, findings: Findings) -> None:
     """Report reads that asked for an offset and did not begin with the first message at or after it."""
-    reads = facts.history.reads
-    rows = _reads_from_offset(facts)
-    if not len(rows):
+    read_rows = _reads_from_offset(facts)
+    if not len(read_rows):
         return
-    first_entry = reads.start[rows]
-    first_offset = facts.history.entries.offset[first_entry]
-    skipped_row = _first_row_between(facts, reads.queue[rows], reads.requested_offset[rows], first_offset)
-    skips = (skipped_row >= 0) & ~_may_follow_gap(facts, first_entry)
-    goes_back = first_offset < reads.requested_offset[rows]
-    for kind, is_wrong in (("poll-skip", skips), ("nonmonotonic-poll", goes_back)):
-        for severity, wrong in _by_severity(facts, rows, np.flatnonzero(is_wrong)):
-            for index in wrong[:KEPT_PER_TYPE].tolist():
-                findings.found(_wrong_start_anomaly(facts, kind, severity, int(rows[index]), int(skipped_row[index])))
-            findings.count_beyond_kept(kind, severity, total=len(wrong))
+    skipped_log_rows, skips, goes_back = _compare_with_requested_offsets(facts, read_rows)
+    _report_wrong_starts(facts, findings, "poll-skip", read_rows[skips], skipped_log_rows[skips])
+    _report_wrong_starts(facts, findings, "nonmonotonic-poll", read_rows[goes_back], skipped_log_rows[goes_back])
+
+
+def _compare_with_requested_offsets(facts: Facts, read_rows: Int) -> tuple[Int, Mask, Mask]:
+    """Return for each read: the first log row that it skipped or -1, whether that is wrong, whether it began early."""
+    reads = facts.history.reads
+    requested = reads.requested_offset[read_rows]
+    first_entries = reads.start[read_rows]
+    received = facts.history.entries.offset[first_entries]
+    skipped_log_rows = _first_row_between(facts, reads.queue[read_rows], begins=requested, ends=received)
+    skips = (skipped_log_rows >= 0) & ~_may_follow_gap(facts, first_entries)
+    return skipped_log_rows, skips, received < requested
+
+
+def _report_wrong_starts(facts: Facts, findings: Findings, kind: str, read_rows: Int, skipped_log_rows: Int) -> None:
+    """Report reads that did not begin at their requested offset, each with the first log row that it skipped."""
+    for severity, indices in _indices_by_severity(facts, read_rows):
+        pairs = zip(read_rows[indices].tolist(), skipped_log_rows[indices].tolist(), strict=True)
+        anomalies = (_wrong_start_anomaly(facts, kind, severity, read, skipped) for read, skipped in pairs)
+        report_capped(findings, anomalies, total=len(indices))
 
 
 def _may_follow_gap(facts: Facts, first_entries: Int) -> Mask:
-    """Given the first message of several reads, mark those before which the read may rightly have skipped others."""
-    may_follow_gap = _follows_removal(facts, first_entries)
-    if not facts.history.meta.abilities.dense_positions:
-        # A deposed leader may have given the next message a higher position than its successor gave to others.
-        was_discarded = _entry_ranks(facts)[first_entries] < 0
-        may_follow_gap |= was_discarded
-    return may_follow_gap
+    """Given the first message of several reads, mark those before which the read may rightly have skipped others.
+
+    Retention may have removed them. Or, where offsets may have gaps, the message came from a deposed leader and was
+    discarded, and the next leader filled the gap before it.
+    """
+    follows_removal = _follows_removal(facts, first_entries)
+    uses_every_offset = facts.history.meta.abilities.dense_positions
+    if uses_every_offset:
+        return follows_removal
+    was_discarded = ranks_of(facts, facts.logs.row_by_entry[first_entries]) < 0  # it has no place in the log
+    return follows_removal | was_discarded
 
 
 def _reads_from_offset(facts: Facts) -> Int:
     """Return the successful reads and polls that asked for an offset, returned messages, and must not skip any."""
     reads = facts.history.reads
     is_read_or_poll = (reads.kind == POLL) | (reads.kind == READ)
-    has_messages = (reads.type == OK) & (reads.stop > reads.start)
+    has_messages = (reads.type == OK) & _has_messages(reads)
     must_not_skip = (reads.gaps_allowed == 0) & ~facts.logs.holds_duplicates_by_queue[reads.queue]
     return np.flatnonzero(is_read_or_poll & (reads.requested_offset >= 0) & has_messages & must_not_skip)
 
 
 def _first_row_between(facts: Facts, queues: Int, begins: Int, ends: Int) -> Int:
-    """Return for each queue the first row of the logs with `begin <= offset < end`, or -1 if it has none. Only
-    `settled` rows count: those that no failover has rightly discarded."""
-    logs = facts.logs
-    settled = np.flatnonzero(logs.keeps_offset_by_row)
-    # Queue and offset are packed into one sorted key, so that one binary search serves all queues.
-    stride = max(int(logs.offset.max(initial=0)), int(begins.max())) + 1
-    keys = logs.queue[settled].astype(np.int64) * stride + logs.offset[settled]
-    queue_keys = queues.astype(np.int64) * stride
-    first = np.searchsorted(keys, queue_keys + begins)
-    exists = first < np.searchsorted(keys, queue_keys + ends)
+    """Return for each (queue, begin, end) the first kept log row with `begin <= offset < end`, or -1 if none has."""
+    kept_rows = np.flatnonzero(facts.logs.keeps_offset_by_row)
+    first, stop = _search_offsets(facts, kept_rows, queues, np.stack([begins, ends]))
+    has_rows = first < stop
     rows = np.full(len(queues), -1, dtype=np.int64)
-    rows[exists] = settled[first[exists]]
+    rows[has_rows] = kept_rows[first[has_rows]]
     return rows
+
+
+def _search_offsets(facts: Facts, sorted_log_rows: Int, queues: Int, offsets: Int) -> Int:
+    """Like `np.searchsorted`: return where each (queue, offset) would be inserted among these log rows."""
+    logs = facts.logs
+    # Queue and offset are packed into one key, so that one binary search serves all queues.
+    stride = max(int(logs.offset.max(initial=0)), int(offsets.max())) + 1
+    sorted_keys = logs.queue[sorted_log_rows].astype(np.int64) * stride + logs.offset[sorted_log_rows]
+    indices: Int = np.searchsorted(sorted_keys, queues.astype(np.int64) * stride + offsets)
+    return indices
 
 
 def _wrong_start_anomaly(facts: Facts, kind: str, severity: Severity, read: int, skipped_row: int) -> Anomaly:
@@ -330,23 +400,25 @@ def _wrong_start_anomaly(facts: Facts, kind: str, severity: Severity, read: int,
 
 
 def report_send_order(facts: Facts, findings: Findings) -> None:
-    """Report messages that one process sent to one queue, and that are stored in another order.
-
-    Messages of transactions and timers are exempt, since they get their offset only when they are committed or due.
-    """
-    sends = facts.history.sends
-    traits = facts.history.meta.traits
-    is_placed_later = traits.is_delayed or (traits.in_transactions and not traits.processes_inputs)
-    if not len(sends) or is_placed_later:
+    """Report messages that one process sent to one queue, and that are stored in another order."""
+    if not len(facts.history.sends) or _gets_offsets_later(facts):
         return
-    queue, rank = _stored_places(facts)
-    earlier, later = _consecutive_sends(facts, queue, rank)
-    for kind, severity, is_wrong in _misordered_pairs(facts, earlier, later, rank):
-        pairs = np.flatnonzero(is_wrong)
-        for pair in pairs[:KEPT_PER_TYPE].tolist():
-            first = int(earlier[pair])
-            findings.found(_send_order_anomaly(facts, kind, severity, int(queue[first]), first, int(later[pair])))
-        findings.count_beyond_kept(kind, severity, total=len(pairs))
+    queue_by_send, rank_by_send = _stored_places(facts)
+    earlier_sends, later_sends = _consecutive_sends(facts, queue_by_send, is_stored=rank_by_send >= 0)
+    for kind, severity, is_wrong in _misordered_pairs(facts, earlier_sends, later_sends, rank_by_send):
+        pairs = zip(earlier_sends[is_wrong].tolist(), later_sends[is_wrong].tolist(), strict=True)
+        anomalies = (
+            _send_order_anomaly(facts, kind, severity, queue=int(queue_by_send[first]), first=first, second=second)
+            for first, second in pairs
+        )
+        report_capped(findings, anomalies, total=int(is_wrong.sum()))
+
+
+def _gets_offsets_later(facts: Facts) -> bool:
+    """Tell whether messages get their offsets only when they are due or committed, and so in any order."""
+    traits = facts.history.meta.traits
+    is_pipeline = traits.processes_inputs  # its outputs must keep their order, although it uses transactions
+    return traits.is_delayed or (traits.in_transactions and not is_pipeline)
 
 
 def _misordered_pairs(facts: Facts, earlier: Int, later: Int, rank: Int) -> Iterator[tuple[str, Severity, Mask]]:
@@ -365,26 +437,31 @@ def _misordered_pairs(facts: Facts, earlier: Int, later: Int, rank: Int) -> Iter
 
 
 def _stored_places(facts: Facts) -> tuple[Int, Int]:
-    """Return for each send the queue that holds its message, and the message's rank there; -1 if they are unknown."""
-    history = facts.history
+    """Return for each send the queue that holds its message, and the message's index there; -1 if they are unknown."""
+    log_rows = _first_kept_row_by_value(facts)[facts.history.sends.value]
+    is_stored = log_rows >= 0
+    queues = np.full(len(log_rows), -1, dtype=np.int64)
+    queues[is_stored] = facts.logs.queue[log_rows[is_stored]]
+    return queues, ranks_of(facts, log_rows)
+
+
+def _first_kept_row_by_value(facts: Facts) -> Int:
+    """Return for each value its first log row that no failover has discarded, or -1."""
     logs = facts.logs
-    queue_of = np.full(len(history.values), -1, dtype=np.int64)
-    rank_of = np.full(len(history.values), -1, dtype=np.int64)
-    rows = np.flatnonzero(logs.keeps_offset_by_row & (logs.value >= 0))[
-        ::-1
-    ]  # reversed, so that the first copy of a value counts
-    queue_of[logs.value[rows]] = logs.queue[rows]
-    rank_of[logs.value[rows]] = logs.rank[rows]
-    return queue_of[history.sends.value], rank_of[history.sends.value]
+    last_to_first = np.flatnonzero(logs.keeps_offset_by_row & (logs.value >= 0))[::-1]
+    row_by_value = np.full(len(facts.history.values), -1, dtype=np.int64)
+    row_by_value[logs.value[last_to_first]] = last_to_first  # the first row is written last, and stays
+    return row_by_value
 
 
-def _consecutive_sends(facts: Facts, queue: Int, rank: Int) -> tuple[Int, Int]:
+def _consecutive_sends(facts: Facts, queue_by_send: Int, is_stored: Mask) -> tuple[Int, Int]:
     """Pair each stored send with the next one of the same process and queue. Returns the earlier and the later rows."""
-    sends = facts.history.sends
-    stored = np.flatnonzero((rank >= 0) & (sends.type != FAIL))
-    ordered = stored[np.lexsort((stored, queue[stored], sends.process[stored]))]
-    is_pair = equals_next(sends.process[ordered]) & equals_next(queue[ordered])
-    return ordered[:-1][is_pair], ordered[1:][is_pair]
+    process_by_send = facts.history.sends.process
+    rows = np.flatnonzero(is_stored & (facts.history.sends.type != FAIL))
+    rows = rows[np.lexsort((rows, queue_by_send[rows], process_by_send[rows]))]  # by process, queue, order of sending
+    earlier, later = rows[:-1], rows[1:]
+    is_pair = equals_next(process_by_send[rows]) & equals_next(queue_by_send[rows])
+    return earlier[is_pair], later[is_pair]
 
 
 def _send_order_anomaly(facts: Facts, kind: str, severity: Severity, queue: int, first: int, second: int) -> Anomaly:
@@ -408,7 +485,7 @@ def measure_lag(facts: Facts, findings: Findings) -> None:
     worst_ns = 0
     worst_at_ns = 0
     by_queue: dict[str, float] = {}
-    for queue, lag_ns, at_ns in _largest_lags(facts):
+    for queue, lag_ns, at_ns in largest_lags(facts):
         if len(by_queue) < LAG_QUEUES:
             by_queue[facts.queue_name(queue)] = round(lag_ns / 1e9, 6)
         if lag_ns > worst_ns:
@@ -418,84 +495,3 @@ def measure_lag(facts: Facts, findings: Findings) -> None:
     if worst_ns:
         findings.metrics["largest lag at s"] = round(worst_at_ns / 1e9, 3)
         findings.details["lag by queue s"] = by_queue
-
-
-def _largest_lags(facts: Facts) -> Iterator[tuple[int, int, int]]:
-    """Yield each queue that was read, with the largest lag of a read and the time of that read, in nanoseconds."""
-    reads = facts.history.reads
-    known_since = _known_since(facts)
-    highest_offset_by_read = _highest_offsets(facts)
-    for queue, read_rows in _successful_reads_by_queue(reads):
-        log_start, log_stop = facts.logs.span(queue)
-        if log_start == log_stop:
-            continue
-        read_ns = facts.history.events.time[reads.invoked[read_rows]]
-        positions = _reader_positions(reads, read_rows, highest_offset_by_read)
-        lags = _lags(facts.logs.offset[log_start:log_stop], known_since[log_start:log_stop], positions, read_ns)
-        worst = int(lags.argmax())
-        yield queue, int(lags[worst]), int(read_ns[worst])
-
-
-def _successful_reads_by_queue(reads: Reads) -> Iterator[tuple[int, Int]]:
-    """Yield each queue with the rows of its successful reads and polls, in the order in which they returned."""
-    is_read_or_poll = (reads.kind == POLL) | (reads.kind == READ)
-    rows = np.flatnonzero(is_read_or_poll & (reads.type == OK))
-    rows = rows[np.lexsort((reads.returned[rows], reads.queue[rows]))]
-    sorted_queues = reads.queue[rows]
-    for queue in np.unique(sorted_queues).tolist():
-        start, stop = np.searchsorted(sorted_queues, [queue, queue + 1])
-        yield queue, rows[start:stop]
-
-
-def _lags(offsets: Int, known_since: Int, positions: Int, read_ns: Int) -> Int:
-    """Return for each read how long a message beyond the reader's position had been known to exist.
-
-    `offsets` and `known_since` describe the messages of one queue, and `positions` and `read_ns` its reads.
-    """
-    this_or_later_known_since = np.minimum.accumulate(known_since[::-1])[::-1]
-    first_unread = np.searchsorted(offsets, positions + 1)
-    is_behind = (positions >= 0) & (first_unread < len(offsets))
-    lags = np.zeros(len(positions), dtype=np.int64)
-    lags[is_behind] = read_ns[is_behind] - this_or_later_known_since[first_unread[is_behind]]
-    lags[lags < 0] = 0
-    return lags
-
-
-def _known_since(facts: Facts) -> Int:
-    """Return for each row of the logs when an answer to a send or a read first showed it. It is NEVER for a message
-    that a failover has rightly discarded."""
-    history = facts.history
-    logs = facts.logs
-    known_since = np.full(len(logs.queue), NEVER, dtype=np.int64)
-    sends = np.flatnonzero(logs.row_by_send >= 0)
-    answered_ns = history.events.time[history.sends.returned[sends]]
-    np.minimum.at(known_since, logs.row_by_send[sends], answered_ns)
-
-    entries = np.flatnonzero(logs.row_by_entry >= 0)  # the messages that reads returned
-    reads = history.entries.read[entries]
-    read_ns = history.events.time[history.reads.returned[reads]]
-    np.minimum.at(known_since, logs.row_by_entry[entries], read_ns)
-    known_since[~logs.keeps_offset_by_row] = NEVER
-    return known_since
-
-
-def _highest_offsets(facts: Facts) -> Int:
-    """Return for each read the highest offset that it returned, or -1."""
-    entries = facts.history.entries
-    is_in_logs = facts.logs.row_by_entry >= 0
-    highest = np.full(len(facts.history.reads), -1, dtype=np.int64)
-    np.maximum.at(highest, entries.read[is_in_logs], entries.offset[is_in_logs])
-    return highest
-
-
-def _reader_positions(reads: Reads, rows: Int, highest: Int) -> Int:
-    """Return for each of these reads the highest offset that its process had got since its last seek, or -1. `highest`
-    has the highest offset of every single read."""
-    positions = []
-    by_process: dict[int, int] = {}
-    columns = zip(reads.process[rows].tolist(), highest[rows].tolist(), reads.clear[rows].tolist(), strict=True)
-    for process, offset, follows_seek in columns:
-        previous = -1 if follows_seek else by_process.get(process, -1)
-        by_process[process] = max(offset, previous)
-        positions.append(by_process[process])
-    return np.array(positions, dtype=np.int64)

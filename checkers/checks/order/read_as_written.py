@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 
 from checkers.check_names import CheckCode
+from checkers.checks.capped_findings import report_capped
 from checkers.checks.declaration import AfterRestart, Checker
 from checkers.checks.order.contradicting_offsets import (
     report_clashes,
@@ -57,17 +58,21 @@ def check_read_as_written(facts: Facts) -> Record:
 def _report_unseen(facts: Facts, findings: Findings) -> None:
     """Count the acknowledged messages that nobody ever read, and report those as undecided whose loss the final read
     cannot prove. The check acknowledged-survive reports the proven losses."""
-    missing = facts.lost.undecided
-    was_read = facts.logs.was_read_by_value[facts.history.sends.value[missing]]
-    undecided = missing[~was_read]
-    findings.counts["unseen"] = len(undecided) + len(facts.lost.never_read_sends)
-    for row in undecided[:KEPT_PER_TYPE].tolist():
-        value = value_text(facts.history, int(facts.history.sends.value[row]))
-        name = facts.queue_name(int(facts.send_queue[row]))
-        ops = (int(facts.history.sends.invoked[row]), int(facts.history.sends.returned[row]))
-        text = f"{value} was acknowledged and never read from {name}"
-        findings.found(Anomaly("unseen", Severity.UNDECIDED, text, scope=name, values=(value,), ops=ops, core=ops))
-    findings.count_beyond_kept("unseen", Severity.UNDECIDED, total=len(undecided))
+    possibly_lost = facts.lost.undecided
+    was_read = facts.logs.was_read_by_value[facts.history.sends.value[possibly_lost]]
+    unread = possibly_lost[~was_read].tolist()
+    findings.counts["unseen"] = len(unread) + len(facts.lost.never_read_sends)
+    report_capped(findings, (_unseen_anomaly(facts, send_row) for send_row in unread), total=len(unread))
+
+
+def _unseen_anomaly(facts: Facts, send_row: int) -> Anomaly:
+    """Return the undecided finding for an acknowledged send that nobody read."""
+    sends = facts.history.sends
+    value = value_text(facts.history, int(sends.value[send_row]))
+    queue = facts.queue_name(int(facts.send_queue[send_row]))
+    events = (int(sends.invoked[send_row]), int(sends.returned[send_row]))
+    text = f"{value} was acknowledged and never read from {queue}"
+    return Anomaly("unseen", Severity.UNDECIDED, text, scope=queue, values=(value,), ops=events, core=events)
 
 
 def _report_reads(facts: Facts, findings: Findings, kind: str, matching: Int, explanation: str) -> None:

@@ -36,26 +36,36 @@ class CpuTimes:
         self._operation_ends = done
 
     def explains_growth(self, times: ResponseTimes, asked: Int, grown_ms: float) -> bool:
-        """Tell whether a shortage of CPUs explains that response times grew: the node and its clients waited longer
-        for a CPU in the second half than in the first, and the node did not have more to do for each answer."""
-        first_half, second_half = _halves(request_times=asked)
-        added_wait_ms = _added_wait_ms(self._samples_by_node.get(times.node, []), first_half, second_half)
-        added_wait_ms += _added_wait_ms(self._samples_of_requesters(times), first_half, second_half)
-        explained_ms = TURNS * added_wait_ms  # one answer may have to wait for a CPU several times
-        has_more_work = self._has_more_work(times.node, asked, grown_ms)
-        return grown_ms <= explained_ms and not has_more_work
+        """Tell whether waiting for a CPU, and not more work, explains that a node's answers got `grown_ms` slower.
+
+        `asked` has the start times of the requests over which its response `times` grew.
+        """
+        added_wait_ms = self._added_cpu_wait_ms(times, request_times=asked)
+        waits_per_answer = TURNS
+        has_more_work = self._has_more_work(times.node, request_times=asked, grown_ms=grown_ms)
+        return grown_ms <= waits_per_answer * added_wait_ms and not has_more_work
+
+    def _added_cpu_wait_ms(self, times: ResponseTimes, request_times: Int) -> float:
+        """Return how much longer a node and its clients waited for a CPU in the second half of the requests."""
+        first_half, second_half = _halves(request_times)
+        node_ms = _added_wait_ms(self._samples_by_node.get(times.node, []), first_half, second_half)
+        clients_ms = _added_wait_ms(self._samples_of_requesters(times), first_half, second_half)
+        return node_ms + clients_ms
 
     def _has_more_work(self, node: str, request_times: Int, grown_ms: float) -> bool:
         """Tell whether a node's answers became slower by `grown_ms` because it computes more: the second half of the
         requests cost clearly more CPU time each, and that accounts for a fair share of the added delay."""
         first_half, second_half = _halves(request_times)
-        middle, end = second_half
-        costs_more_cpu = self.cost(node, *second_half) >= DEARER * self.cost(node, *first_half)
-        added_cpu_rate = _added_cpu_rate(self._samples_by_node.get(node, []), first_half, second_half)
-        added_cpu_ms = added_cpu_rate * (end - middle) * 1e3
-        # On average, each answer of the second half is later by half of the growth.
-        least_added_cpu_ms = COMPUTED * grown_ms / 2 * (len(request_times) / 2)
-        return costs_more_cpu and added_cpu_ms >= least_added_cpu_ms
+        clearly_higher_cost = DEARER * self.cost(node, *first_half)
+        costs_more_cpu = self.cost(node, *second_half) >= clearly_higher_cost
+        added_cpu_ms = self._added_cpu_ms(node, before=first_half, after=second_half)
+        return costs_more_cpu and added_cpu_ms >= _least_added_cpu_ms(grown_ms, len(request_times))
+
+    def _added_cpu_ms(self, node: str, before: Span, after: Span) -> float:
+        """Return the CPU time that a node used in the span `after`, beyond its rate in the span `before`."""
+        added_cpu_s_per_ns = _added_cpu_rate(self._samples_by_node.get(node, []), before, after)
+        begin_ns, end_ns = after
+        return added_cpu_s_per_ns * (end_ns - begin_ns) * 1e3
 
     def _samples_of_requesters(self, times: ResponseTimes) -> list[NodeSamples]:
         """Return the samples of the processes that made these requests."""
@@ -80,12 +90,17 @@ class CpuTimes:
 
         If the clients' CPU time has grown too, the machine became slower, and the result is corrected by that factor.
         """
-        block_edges = done[np.linspace(0, len(done) - 1, BLOCKS + 1).astype(np.int64)]
+        edges = _block_edges(done)
+        ms_per_block = _cpu_ms_between(edges, [samples]) / self._machine_slowdown(edges)
+        ms_per_operation = ms_per_block * BLOCKS / len(done)
+        return edges[1:], ms_per_operation
+
+    def _machine_slowdown(self, block_edges: Int) -> Float:
+        """Return for each block the clients' CPU time relative to the first quarter of the blocks, and at least 1."""
         clients_ms = _cpu_ms_between(block_edges, self._samples_of(self._clients))
         first_quarter_ms = float(np.median(clients_ms[: BLOCKS // 4]))
-        slowdown = np.maximum(clients_ms / first_quarter_ms, 1.0) if first_quarter_ms > 0 else np.ones(BLOCKS)
-        node_ms = _cpu_ms_between(block_edges, [samples])
-        return block_edges[1:], node_ms / slowdown * BLOCKS / len(done)
+        slowdown: Float = np.maximum(clients_ms / first_quarter_ms, 1.0) if first_quarter_ms > 0 else np.ones(BLOCKS)
+        return slowdown
 
     def cost(self, node: str, begin: int, end: int) -> float:
         """Return a node's CPU milliseconds between two times, divided by the number of operations that ended then."""
@@ -96,19 +111,32 @@ class CpuTimes:
         return cpu_s_per_ns * (end - begin) * 1e3 / max(count, 1)
 
 
+def _least_added_cpu_ms(grown_ms: float, request_count: int) -> float:
+    """Return the added CPU time that would make up the share `COMPUTED` of the delay of the later half of requests."""
+    mean_delay_ms = grown_ms / 2  # with linear growth, the means of the two halves differ by half of it
+    later_requests = request_count / 2
+    return COMPUTED * mean_delay_ms * later_requests
+
+
+def _block_edges(sorted_times: Int) -> Int:
+    """Return the first time, the last, and those between that divide them into `BLOCKS` blocks of equal count."""
+    evenly_spaced_indices = np.linspace(0, len(sorted_times) - 1, BLOCKS + 1).astype(np.int64)
+    return sorted_times[evenly_spaced_indices]
+
+
 def _halves(request_times: Int) -> tuple[Span, Span]:
     """Return (begin, end) of the first and of the second half of the requests, given their sorted times."""
     middle = int(request_times[len(request_times) // 2])
     return (int(request_times[0]), middle), (middle, int(request_times[-1]))
 
 
-def _cpu_ms_between(edges: Int, processes: Sequence[NodeSamples]) -> Float:
+def _cpu_ms_between(times_ns: Int, processes: Sequence[NodeSamples]) -> Float:
     """Return the CPU milliseconds that the processes used together between each two consecutive times."""
-    rates = np.zeros(len(edges) - 1)
-    for block, (begin, end) in enumerate(pairwise(edges.tolist())):
-        rates[block] = sum(samples.rate("cpu_s", begin, end) for samples in processes)
-    used_ms: Float = rates * (np.diff(edges) * 1e3)
-    return used_ms
+    used_ms = []
+    for begin_ns, end_ns in pairwise(times_ns.tolist()):
+        cpu_s_per_ns = sum(samples.rate("cpu_s", begin_ns, end_ns) for samples in processes)
+        used_ms.append(cpu_s_per_ns * ((end_ns - begin_ns) * 1e3))
+    return np.array(used_ms, dtype=np.float64)
 
 
 def _added_wait_ms(processes: Sequence[NodeSamples], before: Span, after: Span) -> float:

@@ -5,7 +5,7 @@ Push consumers do not record how long a pull took, since a pull lasts until ther
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
@@ -41,29 +41,35 @@ class _Waits(NamedTuple):
     sent: Int
 
 
-def _wait_begin_events(history: History, polls: Int, available: Int) -> Int:
-    """Return for each poll the event since which its reader waited for a message that was `available` from an event on.
+def _wait_begin_events(history: History, polls: Int, ready_events: Int) -> Int:
+    """Return the events at which readers began to wait. Each poll got a message that was ready at its ready event.
 
-    A reader with assigned queues polls when it likes, so it waits only from its next poll on. Others always wait.
+    Most readers always wait. One with assigned queues polls when it likes, so it waits only from its next poll on.
     """
-    reads = history.reads
-    assigned_polls = np.flatnonzero((reads.kind == POLL) & (reads.mode == MODE_ASSIGN))
-    if not len(assigned_polls):
-        return available
-    next_poll_event = _next_poll_events(history, assigned_polls, polls, available)
-    polled_later = (reads.mode[polls] == MODE_ASSIGN) & (reads.invoked[polls] > available)
-    since: Int = np.where(polled_later, next_poll_event, available)
-    return since
+    is_assigned = history.reads.mode[polls] == MODE_ASSIGN
+    polled_later = is_assigned & (history.reads.invoked[polls] > ready_events)
+    if not polled_later.any():
+        return ready_events
+    return np.where(polled_later, _next_poll_events(history, polls, ready_events), ready_events)
 
 
-def _next_poll_events(history: History, candidates: Int, polls: Int, from_events: Int) -> Int:
-    """Return for each poll the first event, at or after its element of `from_events`, at which its process began one
-    of the `candidates` (also polls) on the same queue. The result has no meaning where there is none."""
-    sorted_keys = np.sort(_sort_keys(history, candidates, history.reads.invoked[candidates]))
+def _next_poll_events(history: History, polls: Int, from_events: Int) -> Int:
+    """For each poll and event, return the next event at which the same process polled the same assigned queue.
+
+    The result has no meaning where there is none.
+    """
+    sorted_keys = _sorted_keys_of_assigned_polls(history)  # a key packs (process, queue, event)
     next_index = np.searchsorted(sorted_keys, _sort_keys(history, polls, from_events))
-    next_keys = sorted_keys[np.minimum(next_index, len(sorted_keys) - 1)]
-    events: Int = next_keys % len(history)  # the event is the last part of a key
-    return events
+    next_keys: Int = sorted_keys.take(next_index, mode="clip")
+    event_count = len(history)
+    return next_keys % event_count  # unpacks the event
+
+
+def _sorted_keys_of_assigned_polls(history: History) -> Int:
+    """Return the sorted keys (process, queue, invocation) of all polls by readers with assigned queues."""
+    reads = history.reads
+    polls = np.flatnonzero((reads.kind == POLL) & (reads.mode == MODE_ASSIGN))
+    return np.sort(_sort_keys(history, polls, reads.invoked[polls]))
 
 
 def _sort_keys(history: History, polls: Int, events: Int) -> Int:
@@ -77,15 +83,26 @@ def _sort_keys(history: History, polls: Int, events: Int) -> Int:
 def deliveries(facts: Facts, calm: Mask) -> list[Delivered]:
     """Return for each node how long its messages took to reach a reader that already had the previous message. `calm`
     marks the events outside of faults, and only sends that began at those count."""
-    history = facts.history
-    reads = history.reads
-    is_group_poll = (reads.kind == POLL) & (reads.type == OK) & (reads.group >= 0)
-    groups = np.unique(reads.group[is_group_poll]).tolist()
-    if not groups:
+    waits_by_group = [_waits_of_group(facts, calm, is_poll) for is_poll in _polls_of_each_group(facts.history)]
+    if not waits_by_group:
         return []
-    by_group = [_waits_of_group(facts, calm, is_group_poll & (reads.group == group)) for group in groups]
-    waits = _Waits(*np.concatenate(by_group, axis=1, dtype=np.int64))
-    return [_deliveries_of_node(history, waits, node) for node in np.unique(waits.node).tolist()]
+    waits = _concatenate(waits_by_group)
+    return [_deliveries_of_node(facts.history, waits, node) for node in np.unique(waits.node).tolist()]
+
+
+def _polls_of_each_group(history: History) -> Iterator[Mask]:
+    """Yield for each consumer group a mask of its successful polls among all reads."""
+    reads = history.reads
+    is_successful_poll = (reads.kind == POLL) & (reads.type == OK)
+    has_group = reads.group >= 0
+    for group in np.unique(reads.group[is_successful_poll & has_group]).tolist():
+        yield is_successful_poll & (reads.group == group)
+
+
+def _concatenate(tables: list[_Waits]) -> _Waits:
+    """Join tables of waits, column by column."""
+    columns = [np.concatenate(parts, dtype=np.int64) for parts in zip(*tables, strict=True)]
+    return _Waits(*columns)
 
 
 def _deliveries_of_node(history: History, waits: _Waits, node: int) -> Delivered:
@@ -98,23 +115,29 @@ def _deliveries_of_node(history: History, waits: _Waits, node: int) -> Delivered
 
 
 def _waits_of_group(facts: Facts, is_undisturbed: Mask, is_poll_of_group: Mask) -> _Waits:
-    """Return how long a group's readers waited for messages under load. A wait begins when the message is acknowledged,
-    and the same reader has the previous message and asks for more."""
-    history = facts.history
-    sends = history.sends
-    reads = history.reads
-    send_rows, polls, previous_polls = _sends_with_polls(history, is_poll_of_group)
-    available = np.maximum(sends.returned[send_rows], reads.returned[previous_polls])
-    waiting_since = history.events.time[_wait_begin_events(history, polls, available)]
-    received_at = history.events.time[reads.returned[polls]]
-    has_waited = (reads.process[polls] == reads.process[previous_polls]) & (received_at > waiting_since)
-    is_measured = has_waited & is_undisturbed[sends.invoked[send_rows]] & (received_at <= facts.span.load_end)
+    """Return a group's waits for messages under load, where the same reader had got the previous message too."""
+    process_by_read = facts.history.reads.process
+    send_rows, polls, previous_polls = _sends_with_polls(facts.history, is_poll_of_group)
+    waits = _waits_for_sends(facts.history, send_rows, polls, previous_polls)
+    is_same_reader = process_by_read[polls] == process_by_read[previous_polls]
+    has_waited_under_load = (waits.since < waits.received_at) & (waits.received_at <= facts.span.load_end)
+    is_measured = is_same_reader & has_waited_under_load & is_undisturbed[waits.sent]
+    return _Waits(*(column[is_measured] for column in waits))
+
+
+def _waits_for_sends(history: History, send_rows: Int, polls: Int, previous_polls: Int) -> _Waits:
+    """Return a reader's wait for each send. `polls` returned its message, and `previous_polls` the message before.
+
+    A message is ready for the reader once it is acknowledged and the one before has been received.
+    """
+    time_by_event = history.events.time
+    ready_events = np.maximum(history.sends.returned[send_rows], history.reads.returned[previous_polls])
     return _Waits(
-        node=sends.node[send_rows][is_measured],
-        since=waiting_since[is_measured],
-        received_at=received_at[is_measured],
-        host=client_hosts(history, reads.process[polls])[is_measured],
-        sent=sends.invoked[send_rows][is_measured],
+        node=history.sends.node[send_rows],
+        since=time_by_event[_wait_begin_events(history, polls, ready_events)],
+        received_at=time_by_event[history.reads.returned[polls]],
+        host=client_hosts(history, history.reads.process[polls]),
+        sent=history.sends.invoked[send_rows],
     )
 
 
@@ -145,30 +168,40 @@ def _sends_at_adjacent_offsets(history: History) -> tuple[Int, Int]:
 
 def _first_polls(history: History, is_poll_of_group: Mask) -> Int:
     """Return for each value the row of the group's first poll that returned it, or -1."""
-    entries = history.entries
-    received = np.flatnonzero(is_poll_of_group[entries.read] & (entries.value >= 0))
-    received_at = history.events.time[history.reads.returned[entries.read[received]]]
-    latest_first = received[np.argsort(received_at, kind="stable")[::-1]]
+    values, polls = _received_in_order(history, is_poll_of_group)
     first_poll = np.full(len(history.values), -1, dtype=np.int64)
-    first_poll[entries.value[latest_first]] = entries.read[latest_first]  # the earliest is assigned last, and stays
+    first_poll[values[::-1]] = polls[::-1]  # of several writes to one value the last stays, so write backwards
     return first_poll
+
+
+def _received_in_order(history: History, is_selected_read: Mask) -> tuple[Int, Int]:
+    """Return the readable values that the selected reads returned, and the row of each one's read, in order of time."""
+    values, read_rows = history.entries.value, history.entries.read
+    is_readable = values >= 0
+    entries = np.flatnonzero(is_selected_read[read_rows] & is_readable)
+    answer_events = history.reads.returned[read_rows[entries]]
+    in_order = entries[np.argsort(history.events.time[answer_events], kind="stable")]
+    return values[in_order], read_rows[in_order]
 
 
 def held_back_messages(delivered: Iterable[Delivered], all_times: Iterable[ResponseTimes]) -> list[UnansweredRequest]:
     """Return the messages that their reader got long after they had been acknowledged, while the node that stored
     them answered others."""
     sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
-    held_back = []
+    held_back: list[UnansweredRequest] = []
     for messages in delivered:
-        if messages.node not in sends_by_node:
-            continue
-        is_late = messages.answered_at - messages.asked_at >= HELD_NS
-        for row in np.flatnonzero(is_late).tolist():
-            waiting_since = int(messages.asked_at[row])
-            received_at = int(messages.answered_at[row])
-            if served_meanwhile(sends_by_node[messages.node], int(messages.host[row]), waiting_since, received_at):
-                send_event = int(messages.sent[row])
-                held_back.append(
-                    UnansweredRequest(messages.node, "a message for its reader", send_event, waiting_since, received_at)
-                )
-    return sorted(held_back, key=lambda request: (request.asked_at, request.index))
+        if messages.node in sends_by_node:
+            held_back += _held_back_by_node(messages, sends_by_node[messages.node])
+    return sorted(held_back, key=lambda wait: (wait.asked_at, wait.index))
+
+
+def _held_back_by_node(messages: Delivered, sends: ResponseTimes) -> Iterator[UnansweredRequest]:
+    """Yield each long wait of a reader for one of a node's `messages`, if the node answered `sends` meanwhile."""
+    waited_ns = messages.answered_at - messages.asked_at
+    for row in np.flatnonzero(waited_ns >= HELD_NS).tolist():
+        begin_ns, end_ns = int(messages.asked_at[row]), int(messages.answered_at[row])
+        if served_meanwhile(sends, int(messages.host[row]), begin_ns, end_ns):
+            send_event = int(messages.sent[row])
+            yield UnansweredRequest(
+                node=messages.node, kind="a message for its reader", index=send_event, asked_at=begin_ns, ended=end_ns
+            )

@@ -51,17 +51,25 @@ class Trend:
     """The median of the values before the first point; infinite if there are none."""
 
     @property
+    def baseline(self) -> float:
+        """The value that growth is measured from: the fitted line's first value (`begin`), or the median of the
+        values `before` the line if that is lower, since the growth may have started earlier."""
+        return min(self.begin, self.before)
+
+    @property
+    def rise(self) -> float:
+        """The fitted line's last value minus its first."""
+        return self.end - self.begin
+
+    @property
     def ratio(self) -> float:
-        """Return the end divided by the beginning, or by the earlier median if that is lower; 0 if it is not
-        positive."""
-        least = min(self.begin, self.before)
-        return self.end / least if least > 0 else 0.0
+        """Return the fitted line's last value as a multiple of the baseline; 0 if the baseline is not positive."""
+        return self.end / self.baseline if self.baseline > 0 else 0.0
 
     def beyond(self, limit: Limit) -> bool:
         """Tell whether the rise lasts, and reaches all three thresholds of a limit: total, ratio and slope."""
-        grown = self.end - self.begin
-        enough = grown >= limit.total and self.end >= limit.ratio * min(self.begin, self.before)
-        return self.lasting and enough and self.slope >= limit.slope
+        reaches_ratio = self.end >= limit.ratio * self.baseline
+        return self.lasting and self.rise >= limit.total and reaches_ratio and self.slope >= limit.slope
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,17 +104,20 @@ connection than before, since a client that waits long for a name server turns t
 def trend(done: Float, value: Float) -> Trend | None:
     """Fit a line to `value` over `done` (thousands of operations, ascending), and tell whether its rise lasts. Returns
     None for too few points."""
-    known = np.isfinite(value)
-    done = done[known]
-    value = value[known]
-    if len(value) < POINTS or done[-1] <= done[0]:
-        return None
-    distances, rises = _pairwise_differences(done, value)
-    slope = float(np.median(rises / distances))
-    grown = slope * float(done[-1] - done[0])
-    lasting = grown > 0 and _rises_in_each_quarter(value) and _mostly_rises(rises)
-    begin = float(np.median(value - slope * (done - done[0])))
-    return Trend(slope, begin, begin + grown, lasting, float(done[0]))
+    is_known = np.isfinite(value)
+    x, y = done[is_known], value[is_known]
+    has_too_few_points = len(x) < POINTS or x[-1] <= x[0]
+    return None if has_too_few_points else _theil_sen_line(x, y)
+
+
+def _theil_sen_line(x: Float, y: Float) -> Trend:
+    """Fit a line whose slope is the median slope of all pairs of points, so that outliers do not move it."""
+    dx, dy = _pairwise_differences(x, y)
+    slope = float(np.median(dy / dx))
+    first_y = float(np.median(y - slope * (x - x[0])))
+    rise = slope * float(x[-1] - x[0])
+    is_lasting = rise > 0 and _rises_in_each_quarter(y) and _mostly_rises(dy)
+    return Trend(slope=slope, begin=first_y, end=first_y + rise, lasting=is_lasting, since=float(x[0]))
 
 
 def _pairwise_differences(done: Float, value: Float) -> tuple[Float, Float]:

@@ -12,7 +12,7 @@ A message belongs to the phase in which it was sent, whenever it was delivered. 
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -23,8 +23,9 @@ from checkers.checks.declaration import Checker
 from checkers.checks.service.recovery_time import send_scope
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
-from checkers.facts.outages import STABLE_SERVICE_NS, fault_periods, outages, outages_of
+from checkers.facts.outages import STABLE_SERVICE_NS, Outage, fault_periods, outages, outages_of
 from checkers.facts.send_answers import PROMISED, UNANSWERED, WEAKER, send_answers
 from checkers.history.columns import DRAIN, NEVER, OK, Int, Mask
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -47,32 +48,41 @@ class _TimedSends:
 
     due: Int
     took: Int
-    of_load: Mask
+    is_part_of_load: Mask
     has_returned: Mask
     acknowledged: Mask
-    weaker: Mask
-    unanswered: Mask
+    weakly_acknowledged: Mask
+    outcome_unknown: Mask
 
 
 def check_latency(facts: Facts) -> Record:
     """Measure the quantiles of the times of sends and deliveries, and compare them with the plan's bounds."""
     findings = Findings(NAME, TITLE)
     sends = _timed_sends(facts)
-    is_closed_loop = (facts.history.sends.intended[sends.acknowledged] < 0).any()
-    findings.mode = "closed loop: stalls hide the sends that were not issued" if is_closed_loop else "open loop"
+    findings.mode = _load_mode(facts, sends)
+    delivery_quantiles = _record_measurements(facts, findings, sends)
+    bounds = facts.history.meta.bounds
+    _check_bounds(facts, findings, "send", bounds.send_ms, _acknowledgement_quantiles(sends))
+    _check_bounds(facts, findings, "delivery", bounds.delivery_ms, delivery_quantiles)
+    return findings.record()
+
+
+def _load_mode(facts: Facts, sends: _TimedSends) -> str:
+    """Return "open loop" if every measured send has a scheduled time, and else a warning about a closed loop."""
+    is_unscheduled = facts.history.sends.intended[sends.acknowledged] < 0
+    return "closed loop: stalls hide the sends that were not issued" if is_unscheduled.any() else "open loop"
+
+
+def _record_measurements(facts: Facts, findings: Findings, sends: _TimedSends) -> dict[str, Any] | None:
+    """Store the tables and counts of the report. Return the quantiles of all deliveries, if any were expected."""
     phases = _sends_by_phase(facts)
     delivery_rows = _delivery_rows(facts, sends, phases)
-    all_deliveries = delivery_rows[0] if delivery_rows else None
     _record_quantiles(findings, _send_rows(sends, phases) + delivery_rows)
     findings.details["queues ms"] = _by_queue(facts, sends.acknowledged, sends.took)
     findings.details["histogram ms"] = _histogram(sends.took[sends.acknowledged])
-    _record_counts(facts, findings, sends, never_delivered=all_deliveries["censored"] if all_deliveries else 0)
-    unacknowledged = (sends.weaker | sends.unanswered) & sends.has_returned
-    all_sends = _row_with_unacknowledged(sends.took[sends.acknowledged], sends.took[unacknowledged])
-    bounds = facts.history.meta.bounds
-    _check_bounds(facts, findings, "send", bounds.send_ms, all_sends)
-    _check_bounds(facts, findings, "delivery", bounds.delivery_ms, all_deliveries)
-    return findings.record()
+    overall = next((row for row in delivery_rows if row["phase"] == "all"), None)
+    _record_counts(facts, findings, sends, never_delivered=overall["censored"] if overall else 0)
+    return overall
 
 
 def _timed_sends(facts: Facts) -> _TimedSends:
@@ -84,56 +94,77 @@ def _timed_sends(facts: Facts) -> _TimedSends:
     is_end_marker = sends.is_end_marker
     began_under_load = history.events.time[sends.invoked] <= facts.span.load_end
     is_client_faulty = disturbed(history, facts.windows, sends.process, due, returned_at)
-    of_load = began_under_load & ~is_end_marker & ~is_client_faulty
+    is_part_of_load = began_under_load & ~is_end_marker & ~is_client_faulty
     has_returned = sends.returned >= 0
     answer = send_answers(facts)
     return _TimedSends(
         due=due,
         took=returned_at - due,
-        of_load=of_load,
+        is_part_of_load=is_part_of_load,
         has_returned=has_returned,
-        acknowledged=of_load & (answer == PROMISED) & has_returned,
-        weaker=of_load & (answer == WEAKER),
-        unanswered=of_load & (answer == UNANSWERED),
+        acknowledged=is_part_of_load & (answer == PROMISED) & has_returned,
+        weakly_acknowledged=is_part_of_load & (answer == WEAKER),
+        outcome_unknown=is_part_of_load & (answer == UNANSWERED),
     )
 
 
 def _sends_by_phase(facts: Facts) -> list[tuple[str, Int]]:
     """Return the name of each phase of the run, with the rows of the sends that began in it."""
-    phase, names = phases_of(facts, facts.history.events.time[facts.history.sends.invoked])
-    sizes = np.bincount(phase, minlength=len(names))
-    rows = np.split(np.argsort(phase, kind="stable"), np.cumsum(sizes)[:-1])
-    return list(zip(names, rows, strict=True))
+    sent_ns = facts.history.events.time[facts.history.sends.invoked]
+    phase_by_send, names = phases_of(facts, sent_ns)
+    return list(zip(names, _indices_by_number(phase_by_send, count=len(names)), strict=True))
+
+
+def _indices_by_number(numbers: Int, count: int) -> list[Int]:
+    """Return for each number below `count` the indices at which it occurs: [1, 0, 1] gives [[1], [0, 2]]."""
+    group_ends = np.cumsum(np.bincount(numbers, minlength=count))
+    return np.split(np.argsort(numbers, kind="stable"), group_ends[:-1])
 
 
 def _send_rows(sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
     """Return the quantiles of the acknowledged sends, overall and by phase, and then those of the other sends."""
     table = [_quantile_row("send", "all", sends.took[sends.acknowledged])]
-    for name, of_phase in phases:
-        acknowledged = of_phase[sends.acknowledged[of_phase]]
-        table.append(_quantile_row("send", name, sends.took[acknowledged]))
-    table.append(_quantile_row(_WEAKER_ANSWER, "all", sends.took[sends.weaker & sends.has_returned]))
-    table.append(_quantile_row(_NO_ANSWER, "all", sends.took[sends.unanswered & sends.has_returned]))
+    for phase, rows in phases:
+        durations, is_acknowledged = sends.took[rows], sends.acknowledged[rows]
+        table.append(_quantile_row("send", phase, durations[is_acknowledged]))
+    for label, has_outcome in ((_WEAKER_ANSWER, sends.weakly_acknowledged), (_NO_ANSWER, sends.outcome_unknown)):
+        table.append(_quantile_row(label, "all", sends.took[has_outcome & sends.has_returned]))
     return table
 
 
 def _delivery_rows(facts: Facts, sends: _TimedSends, phases: list[tuple[str, Int]]) -> list[dict[str, Any]]:
     """Return the quantiles of the time until the first delivery: overall, by phase, and counted from the
     acknowledgement. There are none if no delivery was expected."""
-    is_expected = sends.of_load & facts.is_acknowledged_by_send & _is_sent_to_read_queue(facts)
+    is_expected = sends.is_part_of_load & facts.is_acknowledged_by_send & _is_sent_to_read_queue(facts)
     if not is_expected.any():
         return []
-    delivered_at = _first_delivery_by_value(facts)[facts.history.sends.value]
-    is_delivered = is_expected & (delivered_at < NEVER)
-    is_missing = is_expected & ~is_delivered
-    took = delivered_at - sends.due
-    table = [_quantile_row("delivery", "all", took[is_delivered], int(is_missing.sum()))]
-    for name, of_phase in phases:
-        delivered = of_phase[is_delivered[of_phase]]
-        table.append(_quantile_row("delivery", name, took[delivered], int(is_missing[of_phase].sum())))
-    after_answer = np.maximum(took - sends.took, 0)
-    table.append(_quantile_row("from answer to delivery", "all", after_answer[is_delivered], int(is_missing.sum())))
-    return table
+    deliveries = _TimedDeliveries(facts, sends, is_expected)
+    by_phase = [deliveries.quantiles(phase, rows) for phase, rows in phases]
+    return [deliveries.quantiles("all", slice(None)), *by_phase, deliveries.quantiles_after_answer()]
+
+
+class _TimedDeliveries:
+    """How long each send's message took to its first delivery."""
+
+    def __init__(self, facts: Facts, sends: _TimedSends, is_expected: Mask) -> None:
+        """`is_expected` marks the sends whose message should have been delivered."""
+        delivered_ns = _first_delivery_by_value(facts)[facts.history.sends.value]
+        self._is_delivered = is_expected & (delivered_ns < NEVER)
+        self._is_missing = is_expected & ~self._is_delivered
+        self._until_delivery_ns = delivered_ns - sends.due
+        self._until_answer_ns = sends.took
+
+    def quantiles(self, phase: str, send_rows: Int | slice) -> dict[str, Any]:
+        """Return the table row for the time from when these sends were due until their delivery."""
+        durations, is_delivered = self._until_delivery_ns[send_rows], self._is_delivered[send_rows]
+        missing_count = int(self._is_missing[send_rows].sum())
+        return _quantile_row("delivery", phase, durations[is_delivered], censored=missing_count)
+
+    def quantiles_after_answer(self) -> dict[str, Any]:
+        """Return the table row for the time from the acknowledgement until the delivery, over all sends."""
+        durations = np.maximum(self._until_delivery_ns - self._until_answer_ns, 0)
+        missing_count = int(self._is_missing.sum())
+        return _quantile_row("from answer to delivery", "all", durations[self._is_delivered], censored=missing_count)
 
 
 def _record_quantiles(findings: Findings, table: list[dict[str, Any]]) -> None:
@@ -151,8 +182,8 @@ def _record_counts(facts: Facts, findings: Findings, sends: _TimedSends, never_d
     has_messages = facts.history.meta.traits.sends_messages
     findings.counts[f"{facts.history.meta.send_word}s measured"] = int(sends.acknowledged.sum())
     if has_messages:
-        findings.counts["weaker answer, left out"] = int(sends.weaker.sum())
-    findings.counts["unknown outcome, left out"] = int(sends.unanswered.sum())
+        findings.counts["weaker answer, left out"] = int(sends.weakly_acknowledged.sum())
+    findings.counts["unknown outcome, left out"] = int(sends.outcome_unknown.sum())
     if has_messages:
         findings.counts["never delivered"] = never_delivered
 
@@ -161,36 +192,48 @@ def phases_of(facts: Facts, when: Int) -> tuple[Int, list[str]]:
     """Return for each instant the number of its phase, and the phases' names: *before* all faults, *during* each,
     *recovery* from the end of its healing until the service is back, and *steady*."""
     names = ["before", "steady"]
-    first_fault = min((fault.disturbs_from for fault in facts.windows), default=int(NEVER))
-    phase = np.where(when < first_fault, names.index("before"), names.index("steady")).astype(np.int64)
-    fault_phases = []
-    for fault, recovered in zip(facts.windows, _recovery_ends(facts), strict=True):
-        during_number = len(names)
-        recovery_number = during_number + 1
+    for fault in facts.windows:
         names += [f"during {fault.id}", f"recovery {fault.id}"]
-        is_never_healed = fault.permanent and not fault.heal_seen
-        fault_end = fault.inject_end if is_never_healed else fault.heal_end
-        fault_phases.append((during_number, fault.disturbs_from, fault_end))
-        phase[(when > fault_end) & (when <= recovered)] = recovery_number
-    for number, begin, end in fault_phases:  # assigned last, so that a fault overrides the recovery from another one
-        phase[(when >= begin) & (when <= end)] = number
-    return phase, names
+    phase_numbers = np.full(len(when), names.index("steady"), dtype=np.int64)
+    for name, is_in_phase in _phase_masks(facts, when):  # a later one overrides an earlier one
+        phase_numbers[is_in_phase] = names.index(name)
+    return phase_numbers, names
+
+
+def _phase_masks(facts: Facts, times_ns: Int) -> Iterator[tuple[str, Mask]]:
+    """Yield the name of each phase with a mask of the times in it: before all faults, each recovery, each fault."""
+    first_fault_ns = min((fault.disturbs_from for fault in facts.windows), default=int(NEVER))
+    yield "before", times_ns < first_fault_ns
+    for fault, recovered_ns in zip(facts.windows, _recovery_ends(facts), strict=True):
+        yield f"recovery {fault.id}", (times_ns > _recovery_begin_ns(fault)) & (times_ns <= recovered_ns)
+    for fault in facts.windows:
+        yield f"during {fault.id}", (times_ns >= fault.disturbs_from) & (times_ns <= _recovery_begin_ns(fault))
+
+
+def _recovery_begin_ns(fault: Window) -> int:
+    """Return when the recovery from a fault begins: after its healing or, if it is never healed, its injection."""
+    is_never_healed = fault.permanent and not fault.heal_seen
+    return fault.inject_end if is_never_healed else fault.heal_end
 
 
 def _recovery_ends(facts: Facts) -> list[int]:
-    """Return for each fault when it had ended and sends worked again. An outage counts until the end of the load at
-    most, and only if it was noticed before `STABLE_SERVICE_NS` after the end of the fault."""
+    """Return for each fault when it had ended and sends worked again."""
     load_end = facts.span.load_end
-    all_outages = outages(send_scope(facts, send_answers(facts)), facts.windows, (facts.span.load_begin, load_end))
-    ends: list[int] = []
-    for fault, period in zip(facts.windows, fault_periods(facts.windows, load_end), strict=True):
-        fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
-        caused = [
-            outage for outage in outages_of(period, all_outages) if outage.noticed < fault_end + STABLE_SERVICE_NS
-        ]
-        outage_end = max((outage.possible_end for outage in caused), default=fault_end)
-        ends.append(max(fault_end, min(outage_end, load_end)))
-    return ends
+    all_sends = send_scope(facts, send_answers(facts))
+    send_outages = outages(all_sends, facts.windows, (facts.span.load_begin, load_end))
+    outages_by_fault = [outages_of(period, send_outages) for period in fault_periods(facts.windows, load_end)]
+    return [
+        _recovery_end_ns(fault, its_outages, load_end)
+        for fault, its_outages in zip(facts.windows, outages_by_fault, strict=True)
+    ]
+
+
+def _recovery_end_ns(fault: Window, its_outages: list[Outage], load_end: int) -> int:
+    """Return when a fault and the outages that were noticed during it, or soon after it, had all ended."""
+    fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
+    caused = [outage for outage in its_outages if outage.noticed < fault_end + STABLE_SERVICE_NS]
+    outage_ends = [min(outage.possible_end, load_end) for outage in caused]  # nothing is measured after the load
+    return max([fault_end, *outage_ends])
 
 
 def _first_delivery_by_value(facts: Facts) -> Int:
@@ -236,20 +279,23 @@ def _quantile_row(quantity: str, phase: str, took: Int, censored: int = 0) -> di
     return row
 
 
-def _row_with_unacknowledged(acknowledged: Int, unacknowledged: Int) -> dict[str, Any] | None:
-    """Return the quantiles of the time until an acknowledgement, from the durations of sends; None without sends.
+def _acknowledgement_quantiles(sends: _TimedSends) -> dict[str, Any] | None:
+    """Return the quantiles of the time until an acknowledgement; None without sends.
 
-    An `unacknowledged` send gives only a lower bound. So a quantile that falls among those is "above x", where x is at
-    least that quantile of all the durations together.
+    A send that ended without one would have needed longer, so its duration is a lower bound.
     """
-    if not len(acknowledged) + len(unacknowledged):
+    exact = sends.took[sends.acknowledged]
+    lower_bounds = sends.took[(sends.weakly_acknowledged | sends.outcome_unknown) & sends.has_returned]
+    if not len(exact) + len(lower_bounds):
         return None
-    row = _quantile_row("send", "all", acknowledged, len(unacknowledged))
-    of_all_waits = _quantile_row("send", "all", np.concatenate([acknowledged, unacknowledged]))
-    for name in QUANTILES:
-        if isinstance(row[name], list):  # [x, None] means above x
-            row[name] = [max(row[name][0], of_all_waits[name]), None]
-    return row
+    row = _quantile_row("send", phase="all", took=exact, censored=len(lower_bounds))
+    at_least = _quantile_row("send", phase="all", took=np.concatenate([exact, lower_bounds]))
+    return row | {name: _raise_lower_bound(row[name], at_least[name]) for name in QUANTILES}
+
+
+def _raise_lower_bound(quantile: Any, at_least: float) -> Any:
+    """If a quantile is `[x, None]`, which means above x, raise x to `at_least`. An exact number stays as it is."""
+    return [max(quantile[0], at_least), None] if isinstance(quantile, list) else quantile
 
 
 def _metric(value: Any) -> Any:
@@ -287,20 +333,28 @@ def _check_bounds(
             findings.doubt(f"there is no quantile {name}; there are {', '.join(QUANTILES)}")
         elif row is None:
             findings.doubt(f"no {quantity} was measured, so whether {name} is within {bound:g} ms is not known")
-        elif isinstance(row[name], list):  # [x, None] means above x
-            _report_exceeded(facts, findings, f"{name} of {quantity} is above", row[name][0], bound)
-        elif row[name] > bound:
-            _report_exceeded(facts, findings, f"{name} of {quantity} is", row[name], bound)
+        else:
+            _check_quantile(facts, findings, label=f"{name} of {quantity}", quantile=row[name], bound_ms=bound)
 
 
-def _report_exceeded(facts: Facts, findings: Findings, quantity: str, value: float, bound: float) -> None:
-    """Report a quantile as a violation if it is proven to exceed its bound and no pause of the machine explains that,
-    and else as undecided."""
-    load = facts.span.load_begin, facts.span.load_end
-    excuse = pause_excuse(machine_pauses(facts), *load, (value - bound) / 1e3) if value > bound else ""
-    text = f"{quantity} {value:g} ms, allowed are {bound:g} ms{f' ({excuse})' if excuse else ''}"
-    severity = Severity.VIOLATION if value > bound and not excuse else Severity.UNDECIDED
-    findings.found(Anomaly("latency-exceeded", severity, text))
+def _check_quantile(facts: Facts, findings: Findings, label: str, quantile: Any, bound_ms: float) -> None:
+    """Report a quantile that exceeds its bound, or may do so. It is a number, or `[x, None]` for "above x"."""
+    is_open_ended = isinstance(quantile, list)
+    least_ms = quantile[0] if is_open_ended else quantile
+    relation = "is above" if is_open_ended else "is"
+    text = f"{label} {relation} {least_ms:g} ms, allowed are {bound_ms:g} ms"
+    if least_ms > bound_ms:
+        findings.found(_exceeded_anomaly(facts, text, excess_ms=least_ms - bound_ms))
+    elif is_open_ended:
+        findings.found(Anomaly("latency-exceeded", Severity.UNDECIDED, text))
+
+
+def _exceeded_anomaly(facts: Facts, text: str, excess_ms: float) -> Anomaly:
+    """Return the violation of a bound. It is undecided if the machine was paused for long enough to explain it."""
+    excuse = pause_excuse(machine_pauses(facts), facts.span.load_begin, facts.span.load_end, excess_s=excess_ms / 1e3)
+    if excuse:
+        return Anomaly("latency-exceeded", Severity.UNDECIDED, f"{text} ({excuse})")
+    return Anomaly("latency-exceeded", Severity.VIOLATION, text)
 
 
 CHECKER: Final = Checker(

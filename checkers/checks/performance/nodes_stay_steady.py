@@ -10,9 +10,9 @@ grow until they are full.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import replace
-from typing import Any, Final
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
@@ -78,53 +78,100 @@ WORK: Final = Figure("cost-growth", "CPU time for an operation", Limit(1e-4, 0.0
 """The CPU time that a node needs for each operation, as far as it does not grow with what clients need."""
 
 
+@dataclass(frozen=True, slots=True, eq=False)
+class _Run:
+    """What was measured in a run."""
+
+    facts: Facts
+    nodes: Sequence[NodeSamples]
+    operation_ends: Int
+    cpu_times: CpuTimes
+
+    @property
+    def ends_after_warm_up(self) -> Int:
+        """The end times of the operations, without the share `WARM` at the beginning."""
+        return self.operation_ends[int(WARM * len(self.operation_ends)) :]
+
+    def progress_at(self, times_ns: Int) -> Float:
+        """Convert times to the thousands of operations that had ended by then. Trends are fitted over these."""
+        return np.searchsorted(self.operation_ends, times_ns).astype(np.float64) / 1e3
+
+    def is_after_warm_up(self, progress: Float) -> Mask:
+        """Mark the values of `progress`, in thousands of operations, by which the share `WARM` of all had ended."""
+        return progress >= WARM * len(self.operation_ends) / 1e3
+
+
+@dataclass(frozen=True, slots=True)
+class _Reporter:
+    """Adds findings about nodes, with the severity that they have in this run."""
+
+    findings: Findings
+    severity: Severity
+
+    def report(self, kind: str, node: str, text: str, *, lacked_cpu: bool = False, event: int | None = None) -> None:
+        """Add a finding with an `event` as evidence. It is only a note if a shortage of CPUs explains it."""
+        severity = Severity.NOTE if lacked_cpu else self.severity
+        excuse = "; a shortage of CPUs explains it" if lacked_cpu else ""
+        events = () if event is None else (event,)
+        self.findings.found(Anomaly(kind, severity, text + excuse, scope=node, ops=events, core=events))
+
+
+class _JudgedTrend(NamedTuple):
+    """The line fitted to one quantity of a node, and whether it grows beyond its limit."""
+
+    node: str
+    figure: Figure
+    fitted: Trend
+    is_growing: bool
+
+
 def check_nodes_steady(facts: Facts) -> Record:
     """Check that nodes neither grow nor slow down during a run, keep up with their peers, and answer every request."""
     findings = Findings(NAME, TITLE)
-    meta = facts.history.meta
-    sampled, unreadable = all_samples(facts.history)
-    nodes = [samples for samples in sampled if samples.node not in meta.clients]
-    _doubt_missing_samples(facts, findings, nodes, unreadable)
-    findings.judged_nothing = _why_only_notes(facts)
-    severity = Severity.NOTE if findings.judged_nothing else Severity.VIOLATION
-
-    operation_ends = operations(facts)
-    findings.counts["operations"] = len(operation_ends)
-    without_faults = outside_faults(facts)
-    is_undisturbed = without_faults & ~facts.idle.is_idle_at(facts.history.events.time)  # an idle node answers sooner
-    delivered = deliveries(facts, is_undisturbed)
-    all_times = [*response_times(facts, is_undisturbed), *replication_lags(facts, is_undisturbed), *delivered]
-    cpu_times = CpuTimes(sampled, operation_ends, meta.clients)
-
-    if len(operation_ends) >= OPERATIONS:
-        findings.details["growth"] = _report_trends(
-            findings, severity, facts, nodes, all_times, is_undisturbed, operation_ends, cpu_times
-        )
-    _compare_with_peers(facts, findings, severity, all_times, cpu_times)
-    _report_unanswered(findings, severity, "unanswered", unanswered_requests(facts, without_faults, all_times))
-    _report_unanswered(findings, severity, "held-back", held_back_messages(delivered, all_times))
+    run = _measure_run(facts, findings)
+    findings.counts["operations"] = len(run.operation_ends)
+    reason_for_notes = _why_only_notes(facts)
+    findings.judged_nothing = reason_for_notes  # a check that cannot fail does not count as passed
+    _judge_nodes(run, _Reporter(findings, Severity.NOTE if reason_for_notes else Severity.VIOLATION))
     return findings.record()
 
 
-def _report_trends(
-    findings: Findings,
-    severity: Severity,
-    facts: Facts,
-    nodes: Sequence[NodeSamples],
-    all_times: Sequence[ResponseTimes],
-    is_undisturbed: Mask,
-    operation_ends: Int,
-    cpu_times: CpuTimes,
-) -> list[dict[str, Any]]:
-    """Report resources, CPU times and response times that grow with the number of operations after the warm-up.
-    Returns the table of trends."""
-    warm_up_end = int(operation_ends[int(WARM * len(operation_ends))])
-    rows = _report_resources(findings, severity, facts, nodes, operation_ends)
-    rows += _report_cpu_time(findings, severity, nodes, operation_ends, cpu_times)
-    rows += _report_slowing(findings, severity, all_times, operation_ends, cpu_times)
-    subsets_of_sends = courses(facts, is_undisturbed, warm_up_end)
-    rows += _report_partly_slowing(findings, severity, subsets_of_sends, all_times, operation_ends, cpu_times)
-    return rows
+def _measure_run(facts: Facts, findings: Findings) -> _Run:
+    """Collect the nodes' resource samples and the operations' end times. Missing samples make the check undecided."""
+    clients = facts.history.meta.clients
+    sampled, unreadable = all_samples(facts.history)
+    nodes = [samples for samples in sampled if samples.node not in clients]
+    _doubt_missing_samples(facts, findings, nodes, unreadable)
+    operation_ends = operations(facts)
+    return _Run(facts, nodes, operation_ends, CpuTimes(sampled, operation_ends, clients))
+
+
+def _judge_nodes(run: _Run, reporter: _Reporter) -> None:
+    """Report nodes that grow, are slower than their peers, leave requests unanswered, or hold messages back."""
+    facts = run.facts
+    is_undisturbed = _under_undisturbed_load(facts)
+    delivered = deliveries(facts, is_undisturbed)
+    all_times = [*response_times(facts, is_undisturbed), *replication_lags(facts, is_undisturbed), *delivered]
+    _report_trends(run, reporter, all_times, is_undisturbed)
+    _compare_with_peers(run, reporter, all_times)
+    _report_unanswered(reporter, "unanswered", unanswered_requests(facts, outside_faults(facts), all_times))
+    _report_unanswered(reporter, "held-back", held_back_messages(delivered, all_times))
+
+
+def _under_undisturbed_load(facts: Facts) -> Mask:
+    """Mark the events outside of faults and of idle times, in which a node answers sooner than usual."""
+    return outside_faults(facts) & ~facts.idle.is_idle_at(facts.history.events.time)
+
+
+def _report_trends(run: _Run, reporter: _Reporter, all_times: Sequence[ResponseTimes], is_undisturbed: Mask) -> None:
+    """Report resources, CPU times and response times that grow during the run, and store a table of the trends."""
+    is_too_short = len(run.operation_ends) < OPERATIONS
+    if is_too_short:
+        return
+    trends = _report_resource_growth(run, reporter)
+    trends += _report_slowing(run, reporter, all_times)
+    trends += _report_partly_slowing(run, reporter, all_times, is_undisturbed)
+    reporter.findings.details["growth"] = [_trend_row(*judged) for judged in trends]
 
 
 def _why_only_notes(facts: Facts) -> str:
@@ -146,17 +193,21 @@ def _doubt_missing_samples(facts: Facts, findings: Findings, nodes: Sequence[Nod
         findings.doubt(f"it was not recorded what {names_text(sorted(unsampled))} used of the machine")
 
 
-def _compare_with_peers(
-    facts: Facts, findings: Findings, severity: Severity, all_times: Sequence[ResponseTimes], machine: CpuTimes
-) -> None:
+def _compare_with_peers(run: _Run, reporter: _Reporter, all_times: Sequence[ResponseTimes]) -> None:
     """Report nodes that are much slower than their peers, in the whole run or in its second half alone."""
-    if facts.history.meta.apart:  # then the network delays differ between the nodes
+    have_different_network_delays = run.facts.history.meta.apart
+    if have_different_network_delays:
         all_times = [times for times in all_times if not crosses_network(times.kind)]
-    reported: set[tuple[str, str]] = set()
-    findings.details["answers ms"] = _report_slower(findings, severity, all_times, machine, reported)
-    middle = facts.idle.after_load(0, facts.idle.non_idle_ns(0, facts.span.load_end) // 2)
-    second_half = [times.later(middle) for times in all_times]
-    _report_slower(findings, severity, second_half, machine, reported)
+    reporter.findings.details["answers ms"] = [_median_row(times) for times in _comparable(all_times)]
+    middle_ns = _middle_of_load_ns(run.facts)
+    second_half = [times.later(middle_ns) for times in all_times]
+    _report_slower(run, reporter, [*_slow_nodes(all_times), *_slow_nodes(second_half)])
+
+
+def _middle_of_load_ns(facts: Facts) -> int:
+    """Return the time by which half of the load had run, not counting idle time."""
+    load_duration_ns = facts.idle.non_idle_ns(0, facts.span.load_end)
+    return facts.idle.after_load(instant=0, loaded_ns=load_duration_ns // 2)
 
 
 def outside_faults(facts: Facts) -> Mask:
@@ -182,161 +233,167 @@ def operations(facts: Facts) -> Int:
     return end_times
 
 
-def _thousands_done(operation_ends: Int, time: Int) -> Float:
-    """Convert times to the thousands of operations that had ended by then. `operation_ends` must be sorted."""
-    return np.searchsorted(operation_ends, time).astype(np.float64) / 1e3
+def _report_resource_growth(run: _Run, reporter: _Reporter) -> list[_JudgedTrend]:
+    """Report nodes whose memory, files, threads or CPU time per operation grow. Return all trends, growing or not."""
+    trends = [(samples, judged) for samples in run.nodes for judged in _resource_trends(run, samples)]
+    trends += [(samples, judged) for samples in run.nodes for judged in _cpu_cost_trend(run, samples)]
+    for samples, judged in trends:
+        if judged.is_growing:
+            reporter.report(judged.figure.finding, judged.node, _growth_text(judged), event=samples.index)
+    return [judged for _, judged in trends]
 
 
-def _report_resources(
-    findings: Findings, severity: Severity, facts: Facts, nodes: Iterable[NodeSamples], operation_ends: Int
-) -> list[dict[str, Any]]:
-    """Report nodes whose memory, files, threads or the like grow with the number of operations after the warm-up.
-    Returns a row of the table of trends for each node and resource."""
-    rows = []
-    for samples in nodes:
-        is_measured = ~facts.idle.is_idle_at(samples.time) & (samples.time <= facts.span.load_end)
-        thousands = _thousands_done(operation_ends, samples.time)
-        is_measured &= thousands >= WARM * len(operation_ends) / 1e3
-        for name, figure in FIGURES.items():
-            values = samples.figures.get(name)
-            limit = figure.limit
-            if name == "sockets":  # each client thread may open one more connection
-                limit = replace(limit, total=limit.total + facts.history.meta.threads)
-            judged = None if values is None else growth(thousands[is_measured], values[is_measured], limit)
-            if judged is None:
-                continue
-            rows.append(_report_growth(findings, severity, samples, figure, *judged))
-    return rows
+def _resource_trends(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
+    """Yield the trend of each sampled resource of a node, such as its memory, under load after the warm-up."""
+    progress = run.progress_at(samples.time)
+    is_under_load = ~run.facts.idle.is_idle_at(samples.time) & (samples.time <= run.facts.span.load_end)
+    is_measured = is_under_load & run.is_after_warm_up(progress)
+    for name, resource in _resources_with_limits(run.facts).items():
+        values = samples.figures.get(name)
+        if values is not None:
+            yield from _fit_and_judge(samples.node, resource, progress[is_measured], values[is_measured])
 
 
-def _report_cpu_time(
-    findings: Findings, severity: Severity, nodes: Iterable[NodeSamples], operation_ends: Int, machine: CpuTimes
-) -> list[dict[str, Any]]:
-    """Report nodes that need ever more CPU time for each operation after the warm-up. Returns a row of the table of
-    trends for each node that ran all that time."""
-    rows = []
-    after_warm_up = operation_ends[int(WARM * len(operation_ends)) :]
-    for samples in nodes:
-        last_block_begin = after_warm_up[-(len(after_warm_up) // BLOCKS)]
-        if samples.time[0] > after_warm_up[0] or samples.time[-1] < last_block_begin:
-            continue
-        when, cost = machine.costs(samples, after_warm_up)
-        judged = growth(_thousands_done(operation_ends, when), cost, WORK.limit)
-        if judged is None:
-            continue
-        rows.append(_report_growth(findings, severity, samples, WORK, *judged))
-    return rows
+def _resources_with_limits(facts: Facts) -> dict[str, Figure]:
+    """Return the resources that must not grow. The limit on sockets allows one more for each client thread."""
+    sockets = FIGURES["sockets"]
+    limit = replace(sockets.limit, total=sockets.limit.total + facts.history.meta.threads)
+    return {**FIGURES, "sockets": replace(sockets, limit=limit)}
 
 
-def _report_growth(
-    findings: Findings, severity: Severity, samples: NodeSamples, figure: Figure, fitted: Trend, growing: bool
-) -> dict[str, Any]:
-    """Add a finding if a node's figure is `growing`, and return the figure's row for the table of trends."""
-    if growing:
-        text = _growth_text(samples.node, figure, fitted)
-        _report(findings, severity, figure.finding, samples.node, text, excused=False, index=samples.index)
-    return _trend_row(samples.node, figure, fitted, growing)
+def _cpu_cost_trend(run: _Run, samples: NodeSamples) -> Iterator[_JudgedTrend]:
+    """Yield the trend of a node's CPU time per operation after the warm-up, if it was sampled all that time."""
+    if _was_sampled_throughout(samples, run.ends_after_warm_up):
+        times_ns, ms_per_operation = run.cpu_times.costs(samples, run.ends_after_warm_up)
+        yield from _fit_and_judge(
+            samples.node, figure=WORK, progress=run.progress_at(times_ns), values=ms_per_operation
+        )
 
 
-def _report_slowing(
-    findings: Findings, severity: Severity, all_times: Iterable[ResponseTimes], operation_ends: Int, machine: CpuTimes
-) -> list[dict[str, Any]]:
-    """Report nodes whose answers take longer and longer, in the whole run or in its later half. Returns a row of the
-    table of trends for each node and kind of request."""
-    rows: dict[tuple[str, str], dict[str, Any]] = {}
-    for trends in _response_time_trends(all_times, operation_ends):
-        for times, fitted in trends:
-            limits = _slowdown_limits(times, trends)
-            figure = Figure("latency-growth", f"time for {times.kind}", limits[0], "ms")
-            growing = any(fitted.beyond(limit) for limit in limits)
-            key = (times.node, times.kind)
-            # The later half replaces the row of the whole run only if it alone shows growth.
-            if key in rows and (rows[key]["growing"] or not growing):
-                continue
-            rows[key] = _trend_row(times.node, figure, fitted, growing)
-            if growing:
-                _report_latency_growth(findings, severity, times, figure, fitted, operation_ends, machine)
-    return list(rows.values())
+def _was_sampled_throughout(samples: NodeSamples, operation_ends: Int) -> bool:
+    """Tell whether a node's samples reach from the first operation into the last of `BLOCKS` equal blocks of them."""
+    block_size = len(operation_ends) // BLOCKS
+    last_block = operation_ends[-block_size:]
+    return bool(samples.time[0] <= operation_ends[0] and samples.time[-1] >= last_block[0])
+
+
+def _fit_and_judge(node: str, figure: Figure, progress: Float, values: Float) -> Iterator[_JudgedTrend]:
+    """Yield the line through a node's `values`, compared with the figure's limit; nothing for too few values."""
+    result = growth(progress, values, figure.limit)
+    if result is not None:
+        fitted, is_growing = result
+        yield _JudgedTrend(node, figure, fitted, is_growing)
+
+
+def _report_slowing(run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes]) -> list[_JudgedTrend]:
+    """Report nodes whose answers take ever longer. Return a trend for each node and kind of request: the first that
+    grows, or else the first."""
+    chosen: dict[tuple[str, str], _JudgedTrend] = {}
+    for times, judged in _response_time_trends(run, all_times):
+        key = (times.node, times.kind)
+        is_reported = key in chosen and chosen[key].is_growing
+        if judged.is_growing and not is_reported:
+            _report_latency_growth(run, reporter, times, judged)
+            chosen[key] = judged
+        chosen.setdefault(key, judged)
+    return list(chosen.values())
 
 
 def _response_time_trends(
-    all_times: Iterable[ResponseTimes], operation_ends: Int
-) -> Iterator[list[tuple[ResponseTimes, Trend]]]:
-    """Yield two lists of response times with their fitted trends: over the whole run, and over its later half. Those
-    with too few answers are left out."""
-    series = [(times, _quick_times_by_block(times, operation_ends)) for times in all_times]
+    run: _Run, all_times: Iterable[ResponseTimes]
+) -> Iterator[tuple[ResponseTimes, _JudgedTrend]]:
+    """Yield each series of response times with its trend over the whole run, and then each over the later half."""
+    curves = [curve for times in all_times if (curve := _latency_curve(run, times))]
     for fit in (trend, later_trend):
-        trends = [(times, fit(*points)) for times, points in series if points is not None]
-        yield [(times, fitted) for times, fitted in trends if fitted is not None]
+        lines = _fit_lines(curves, fit)
+        for times, line in lines:
+            yield times, _judge_latency_line(times, line, _slowdown_limits(times, lines))
+
+
+def _fit_lines(
+    curves: list[_LatencyCurve], fit: Callable[[Float, Float], Trend | None]
+) -> list[tuple[ResponseTimes, Trend]]:
+    """Fit a line to each curve that has enough points, and return it with the curve's response times."""
+    lines = [(curve.times, fit(curve.progress, curve.ms)) for curve in curves]
+    return [(times, line) for times, line in lines if line is not None]
+
+
+def _judge_latency_line(times: ResponseTimes, line: Trend, limits: list[Limit]) -> _JudgedTrend:
+    """Label the line through some response times, and judge it as growing if it is beyond any of the limits."""
+    figure = Figure(finding="latency-growth", label=f"time for {times.kind}", limit=limits[0], unit="ms")
+    return _JudgedTrend(times.node, figure, line, is_growing=any(line.beyond(limit) for limit in limits))
 
 
 def _slowdown_limits(times: ResponseTimes, trends: Sequence[tuple[ResponseTimes, Trend]]) -> list[Limit]:
-    """Return the limits beyond any of which response times count as growing. They allow for the slowdown of the
-    nodes that do other work, which the machine has probably caused."""
-    peers = {other.node for other, _ in trends if other.kind == times.kind}
-    other_ratios = [fitted.ratio for other, fitted in trends if other.node not in peers and fitted.ratio > 0]
-    if not other_ratios:
-        return [Limit(slope=LONGER_MS, total=times.min_difference_ms, ratio=LONGER)]
-    machine_slowdown = max(float(np.median(other_ratios)), 1.0)
-    ratio = LONGER * machine_slowdown
-    return [
-        Limit(slope=LONGER_MS, total=times.min_difference_ms, ratio=ratio),
-        Limit(slope=CLEAR_MS, total=times.min_clear_difference_ms, ratio=ratio),
-    ]
+    """Return the limits beyond any of which response times count as growing.
+
+    If other nodes show how much the machine slowed down, that is allowed for, and a second, finer limit is safe.
+    """
+    machine_slowdown = _slowdown_of_other_nodes(times.kind, trends)
+    ratio = LONGER * (machine_slowdown or 1.0)
+    coarse = Limit(slope=LONGER_MS, total=times.min_difference_ms, ratio=ratio)
+    fine = Limit(slope=CLEAR_MS, total=times.min_clear_difference_ms, ratio=ratio)
+    return [coarse] if machine_slowdown is None else [coarse, fine]
 
 
-def _quick_times_by_block(times: ResponseTimes, operation_ends: Int) -> tuple[Float, Float] | None:
-    """Divide the answers after the warm-up into blocks. Return the middle of each block in thousands of operations, and
-    the quantile `QUICK_QUANTILE` of its response times; None if there are too few blocks."""
-    thousands = _thousands_done(operation_ends, times.asked_at)
-    is_after_warm_up = thousands >= WARM * len(operation_ends) / 1e3
-    took_ms = times.took_ms[is_after_warm_up]
-    block_count = min(BLOCKS, len(took_ms) // BLOCK)
-    if block_count < POINTS:
-        return None
-    middles = [np.median(block) for block in np.array_split(thousands[is_after_warm_up], block_count)]
-    quick_ms = [np.quantile(block, QUICK_QUANTILE) for block in np.array_split(took_ms, block_count)]
-    return np.array(middles), np.array(quick_ms)
+def _slowdown_of_other_nodes(kind: str, trends: Sequence[tuple[ResponseTimes, Trend]]) -> float | None:
+    """Return the median slowdown, at least 1, of the nodes that serve no request of this kind; None without any."""
+    serving = {times.node for times, _ in trends if times.kind == kind}
+    ratios = [line.ratio for times, line in trends if times.node not in serving and line.ratio > 0]
+    return max(float(np.median(ratios)), 1.0) if ratios else None
+
+
+class _LatencyCurve(NamedTuple):
+    """Response times, reduced to a few points: thousands of operations, and milliseconds."""
+
+    times: ResponseTimes
+    progress: Float
+    ms: Float
+
+
+def _latency_curve(run: _Run, times: ResponseTimes) -> _LatencyCurve | None:
+    """Reduce the answers after the warm-up to a point per block: (median progress, low quantile of the latency)."""
+    progress = run.progress_at(times.asked_at)
+    blocks = _split_into_blocks(np.flatnonzero(run.is_after_warm_up(progress)))
+    took_ms = times.took_ms
+    middles = [np.median(progress[block]) for block in blocks]
+    quick_ms = [np.quantile(took_ms[block], QUICK_QUANTILE) for block in blocks]
+    return _LatencyCurve(times, np.array(middles), np.array(quick_ms)) if blocks else None
+
+
+def _split_into_blocks(rows: Int) -> list[Int]:
+    """Split rows into up to `BLOCKS` blocks of at least `BLOCK` rows. Return none if they are too few for a fit."""
+    block_count = min(BLOCKS, len(rows) // BLOCK)
+    return np.array_split(rows, block_count) if block_count >= POINTS else []
 
 
 def _report_partly_slowing(
-    findings: Findings,
-    severity: Severity,
-    slowdowns: Iterable[Course],
-    all_times: Iterable[ResponseTimes],
-    operation_ends: Int,
-    machine: CpuTimes,
-) -> list[dict[str, Any]]:
-    """Report subsets of sends, such as those to one queue, that take longer and longer although most sends do not.
-    `slowdowns` has a time series for each subset. Returns a row of the table of trends for each one that grows."""
-    rows = []
-    sends = {times.node: times for times in all_times if times.kind == SENT}
-    for series in slowdowns:
-        limit = Limit(LONGER_MS, series.min_difference_ms, LONGER * series.longer)
-        judged = growth(_thousands_done(operation_ends, series.time), series.ms, limit)
-        if judged is None:
-            continue
-        fitted, growing = judged
-        if growing:
-            figure = Figure("latency-growth", f"time for {series.label}", limit, "ms")
-            rows.append(_trend_row(series.node, figure, fitted, growing))
-            _report_latency_growth(findings, severity, sends[series.node], figure, fitted, operation_ends, machine)
-    return rows
+    run: _Run, reporter: _Reporter, all_times: Iterable[ResponseTimes], is_undisturbed: Mask
+) -> list[_JudgedTrend]:
+    """Report and return the growing trends of subsets of sends, such as those to one queue."""
+    sends_by_node = {times.node: times for times in all_times if times.kind == SENT}
+    warm_up_end_ns = int(run.ends_after_warm_up[0])
+    subsets = courses(run.facts, is_undisturbed, warm_up_end_ns)
+    growing = [judged for subset in subsets for judged in _subset_trend(run, subset) if judged.is_growing]
+    for judged in growing:
+        _report_latency_growth(run, reporter, sends_by_node[judged.node], judged)
+    return growing
 
 
-def _report_latency_growth(
-    findings: Findings,
-    severity: Severity,
-    times: ResponseTimes,
-    figure: Figure,
-    fitted: Trend,
-    operation_ends: Int,
-    machine: CpuTimes,
-) -> None:
+def _subset_trend(run: _Run, subset: Course) -> Iterator[_JudgedTrend]:
+    """Yield the latency trend of a subset of a node's sends. Its limit allows for the slowdown of all its sends."""
+    slowdown_of_all_sends = subset.longer
+    limit = Limit(slope=LONGER_MS, total=subset.min_difference_ms, ratio=LONGER * slowdown_of_all_sends)
+    figure = Figure(finding="latency-growth", label=f"time for {subset.label}", limit=limit, unit="ms")
+    yield from _fit_and_judge(subset.node, figure, run.progress_at(subset.time), subset.ms)
+
+
+def _report_latency_growth(run: _Run, reporter: _Reporter, times: ResponseTimes, judged: _JudgedTrend) -> None:
     """Report that a node's response times grew. It is only a note if a shortage of CPUs explains the growth."""
-    asked = times.asked_at[_thousands_done(operation_ends, times.asked_at) >= fitted.since]
-    excused = machine.explains_growth(times, asked, fitted.end - fitted.begin)
-    _report(findings, severity, figure.finding, times.node, _growth_text(times.node, figure, fitted), excused)
+    is_in_fitted_range = run.progress_at(times.asked_at) >= judged.fitted.since  # both in thousands of operations
+    request_times = times.asked_at[is_in_fitted_range]
+    lacked_cpu = run.cpu_times.explains_growth(times, request_times, grown_ms=judged.fitted.rise)
+    reporter.report(judged.figure.finding, judged.node, _growth_text(judged), lacked_cpu=lacked_cpu)
 
 
 def _trend_row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[str, Any]:
@@ -351,135 +408,153 @@ def _trend_row(node: str, figure: Figure, fitted: Trend, growing: bool) -> dict[
     }
 
 
-def _growth_text(node: str, figure: Figure, fitted: Trend) -> str:
+def _growth_text(judged: _JudgedTrend) -> str:
     """Return a sentence such as "n1: memory grew from 20 to 35 MB, by 0.5 for 1,000 operations"."""
+    node, figure, fitted, _ = judged
     begin, end, slope = (f"{value / figure.size:,.3g}" for value in (max(fitted.begin, 0), fitted.end, fitted.slope))
     grew = f"{node}: {figure.label} grew from {begin} to {end} {figure.unit}".rstrip()
     return f"{grew}, by {slope} for 1,000 operations"
 
 
-def _report_slower(
-    findings: Findings,
-    severity: Severity,
-    all_times: Sequence[ResponseTimes],
-    machine: CpuTimes,
-    found_slow: set[tuple[str, str]],
-) -> list[dict[str, Any]]:
-    """Report nodes that are much slower than their peers, and return a table of all median response times. `found_slow`
-    has the pairs (node, kind of request) that were reported before, and gets the new ones."""
-    rows = []
-    by_kind: dict[str, list[ResponseTimes]] = {}
-    for times in all_times:
-        if len(times.asked_at) >= COMPARED:
-            by_kind.setdefault(times.kind, []).append(times)
-    for kind, same_kind in sorted(by_kind.items()):
-        for times in sorted(same_kind, key=lambda times: times.node):
-            median = float(np.median(times.took_ms))
-            rows.append({"node": times.node, "what": kind, "median": round(median, 3), "answers": len(times.asked_at)})
-            _report_if_slower(findings, severity, times, by_kind, machine, found_slow)
-    return rows
+class _Peers(NamedTuple):
+    """The response times that a node's are compared with."""
+
+    times: Sequence[ResponseTimes]
+    have_same_role: bool
+
+    @property
+    def tolerance(self) -> float:
+        """The factor by which thresholds are widened, since leaders and followers do different work."""
+        return 1.0 if self.have_same_role else BETWEEN_ROLES
 
 
-def _report_if_slower(
-    findings: Findings,
-    severity: Severity,
-    times: ResponseTimes,
-    by_kind: dict[str, list[ResponseTimes]],
-    cpu_times: CpuTimes,
-    reported: set[tuple[str, str]],
-) -> None:
-    """Report a node whose response `times` are much longer than its peers', once for each node and kind of request."""
-    peers, margin = _peers_and_margin(times, by_kind)
-    comparison = _much_slower_quantile(times, peers, margin)
-    if comparison is None or (times.node, times.kind) in reported:
-        return
-    reported.add((times.node, times.kind))
-    node_ms, peers_ms, quantile_name = comparison
-    text = f"{times.node}: {times.kind} took {node_ms:,.3g} ms, those of its peers {peers_ms:,.3g} ms"
-    text += f" ({node_ms / max(peers_ms, 1e-3):,.0f} times as long; {quantile_name})"
-    excused = _lacked_cpu(cpu_times, times, peers, margin, node_ms - peers_ms)
-    _report(findings, severity, "slower", times.node, text, excused)
+class _Comparison(NamedTuple):
+    """One quantile of the response times of a node and of its peers."""
+
+    times: ResponseTimes
+    peers: _Peers
+    quantile_name: str
+    node_ms: float
+    peers_ms: float
+
+    def exceeds(self, *, factor: float, difference_ms: float) -> bool:
+        """Tell whether the node is slower than its peers by both a factor and an absolute difference."""
+        return self.node_ms >= factor * self.peers_ms and self.node_ms - self.peers_ms >= difference_ms
+
+    def is_much_slower(self) -> bool:
+        """Tell whether the node is too slow. Within one role, a larger factor makes up for a smaller difference."""
+        if self.peers.have_same_role and self.exceeds(factor=CLEARLY, difference_ms=self.times.min_clear_difference_ms):
+            return True
+        tolerance = self.peers.tolerance
+        return self.exceeds(factor=SLOWER * tolerance, difference_ms=self.times.min_difference_ms * tolerance**2)
+
+    def text(self) -> str:
+        """Return a sentence with both times and their ratio."""
+        ratio = self.node_ms / max(self.peers_ms, 1e-3)
+        return (
+            f"{self.times.node}: {self.times.kind} took {self.node_ms:,.3g} ms, "
+            f"those of its peers {self.peers_ms:,.3g} ms ({ratio:,.0f} times as long; {self.quantile_name})"
+        )
 
 
-def _peers_and_margin(
-    times: ResponseTimes, by_kind: dict[str, list[ResponseTimes]]
-) -> tuple[list[ResponseTimes], float]:
-    """Return the response times to compare a node's with, and a factor for the allowed difference.
+def _comparable(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
+    """Return the series of response times with enough requests for a comparison, sorted by kind and node."""
+    long_enough = [times for times in all_times if len(times.asked_at) >= COMPARED]
+    return sorted(long_enough, key=lambda times: (times.kind, times.node))
 
-    These are the nodes that do the same work. If there are none, or if all followers are slow, leaders and followers
-    are compared with each other.
+
+def _median_row(times: ResponseTimes) -> dict[str, Any]:
+    """Return the table row with a node's median response time for one kind of request."""
+    median_ms = round(float(np.median(times.took_ms)), 3)
+    return {"node": times.node, "what": times.kind, "median": median_ms, "answers": len(times.asked_at)}
+
+
+def _slow_nodes(all_times: Iterable[ResponseTimes]) -> Iterator[_Comparison]:
+    """Yield a comparison for each node and kind of request in which the node is much slower than its peers."""
+    comparable = _comparable(all_times)
+    for times in comparable:
+        comparison = _much_slower_quantile(times, _peers_of(times, comparable))
+        if comparison is not None:
+            yield comparison
+
+
+def _report_slower(run: _Run, reporter: _Reporter, comparisons: Iterable[_Comparison]) -> None:
+    """Report nodes that are slower than their peers, only once for each node and kind of request."""
+    first: dict[tuple[str, str], _Comparison] = {}
+    for comparison in comparisons:
+        first.setdefault((comparison.times.node, comparison.times.kind), comparison)
+    for (node, _kind), comparison in first.items():
+        reporter.report("slower", node, comparison.text(), lacked_cpu=_lacked_cpu(run.cpu_times, comparison))
+
+
+def _peers_of(times: ResponseTimes, all_times: Sequence[ResponseTimes]) -> _Peers:
+    """Return the response times of the same kind on other nodes. Two kinds stand for the roles leader and follower.
+
+    The other role is used instead if the node is alone in its role, or if all followers are slow.
     """
-    same_kind = by_kind[times.kind]
-    leaders = by_kind.get(LEADING, [])
-    if times.kind == FOLLOWING and all(
-        _much_slower_quantile(follower, leaders, BETWEEN_ROLES) for follower in same_kind
-    ):
-        return leaders, BETWEEN_ROLES
-    peers = [other for other in same_kind if other.node != times.node]
-    if not peers and times.kind in OTHER_ROLE:
-        return by_kind.get(OTHER_ROLE[times.kind], []), BETWEEN_ROLES
-    return peers, 1.0
+    same_kind = [other for other in all_times if other.kind == times.kind and other.node != times.node]
+    is_alone_in_role = times.kind in (LEADING, FOLLOWING) and not same_kind
+    if is_alone_in_role or (times.kind == FOLLOWING and _are_all_followers_slow(all_times)):
+        return _peers_in_other_role(times.kind, all_times)
+    return _Peers(same_kind, have_same_role=True)
 
 
-def _lacked_cpu(
-    cpu_times: CpuTimes, times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float, excess_ms: float
-) -> bool:
-    """Tell whether waiting for a CPU explains that a node took `excess_ms` longer than its peers. It does not if the
-    node also used much more CPU time for the same work."""
+def _peers_in_other_role(role: str, all_times: Sequence[ResponseTimes]) -> _Peers:
+    """Return the leaders' response times for a follower, and the followers' for a leader."""
+    return _Peers([times for times in all_times if times.kind == OTHER_ROLE[role]], have_same_role=False)
+
+
+def _are_all_followers_slow(all_times: Sequence[ResponseTimes]) -> bool:
+    """Tell whether every follower answers much more slowly than the leaders."""
+    leaders = _peers_in_other_role(FOLLOWING, all_times)
+    followers = [times for times in all_times if times.kind == FOLLOWING]
+    return all(_much_slower_quantile(follower, leaders) is not None for follower in followers)
+
+
+def _lacked_cpu(cpu_times: CpuTimes, comparison: _Comparison) -> bool:
+    """Tell whether waiting for a CPU, and not more computing, explains that a node was slower than its peers."""
+    times, peers = comparison.times, comparison.peers
     span = (int(times.asked_at[0]), int(times.answered_at[-1]))
-    peers_cpu_cost = float(np.median([cpu_times.cost(peer.node, *span) for peer in peers]))
-    has_same_role = margin == 1
-    costs_more_cpu = has_same_role and cpu_times.cost(times.node, *span) >= DEARER * peers_cpu_cost
-    explained_by_cpu_wait_ms = cpu_times.explains(times.node, *span) * margin
-    return excess_ms <= explained_by_cpu_wait_ms and not costs_more_cpu
+    if peers.have_same_role and _uses_more_cpu(cpu_times, times.node, peers, span):
+        return False
+    cpu_wait_ms = cpu_times.explains(times.node, *span)
+    return comparison.node_ms - comparison.peers_ms <= cpu_wait_ms * peers.tolerance
 
 
-def _much_slower_quantile(
-    times: ResponseTimes, peers: Sequence[ResponseTimes], margin: float
-) -> tuple[float, float, str] | None:
-    """Return (the node's ms, its peers' ms, name of the quantile) for the first quantile of the response times at which
-    a node is much slower than its peers; None if there is none.
+def _uses_more_cpu(cpu_times: CpuTimes, node: str, peers: _Peers, span: tuple[int, int]) -> bool:
+    """Tell whether a node's CPU time per operation in a span is at least `DEARER` times its peers' median."""
+    peers_cost = float(np.median([cpu_times.cost(peer.node, *span) for peer in peers.times]))
+    return cpu_times.cost(node, *span) >= DEARER * peers_cost
 
-    `margin` widens the thresholds if the peers have another role. It is 1 if they do the same work.
-    """
-    if not peers:
+
+def _much_slower_quantile(times: ResponseTimes, peers: _Peers) -> _Comparison | None:
+    """Return the comparison at the first quantile at which a node is much slower than its peers, if there is one."""
+    if not peers.times:
         return None
-    for quantile, label in times.shares:
+    for quantile, quantile_name in times.shares:
         node_ms = float(np.quantile(times.took_ms, quantile))
-        peers_ms = float(np.median([np.quantile(other.took_ms, quantile) for other in peers]))
-        excess_ms = node_ms - peers_ms
-        is_clearly_slower = margin == 1 and node_ms >= CLEARLY * peers_ms and excess_ms >= times.min_clear_difference_ms
-        is_slower = node_ms >= SLOWER * margin * peers_ms and excess_ms >= times.min_difference_ms * margin**2
-        if is_clearly_slower or is_slower:
-            return node_ms, peers_ms, label
+        peers_ms = float(np.median([np.quantile(peer.took_ms, quantile) for peer in peers.times]))
+        comparison = _Comparison(times, peers, quantile_name, node_ms, peers_ms)
+        if comparison.is_much_slower():
+            return comparison
     return None
 
 
-def _report_unanswered(
-    findings: Findings, severity: Severity, kind: str, requests: Sequence[UnansweredRequest]
-) -> None:
-    """Report requests that waited in vain while their node served others. Fewer than `FORGETFUL` are only notes."""
-    if len(requests) < FORGETFUL:
-        severity = Severity.NOTE
+def _report_unanswered(reporter: _Reporter, finding_type: str, requests: Sequence[UnansweredRequest]) -> None:
+    """Report requests that waited in vain while their node served others. A few may be accidents, and are notes."""
+    are_few = len(requests) < FORGETFUL
+    if are_few:
+        reporter = replace(reporter, severity=Severity.NOTE)
     for request in requests:
-        text = (
-            f"{request.node}: {request.kind} waited for {(request.ended - request.asked_at) / 1e9:.2f} s from "
-            f"{seconds_text(request.asked_at)} on"
-        )
-        text += f", while others were served{', ' + request.text if request.text else ''}"
-        _report(findings, severity, kind, request.node, text, excused=False, index=request.index)
+        reporter.report(finding_type, request.node, _unanswered_text(request), event=request.index)
 
 
-def _report(
-    findings: Findings, severity: Severity, kind: str, node: str, text: str, excused: bool, index: int | None = None
-) -> None:
-    """Add a finding about a node, with the event `index` as evidence. If a shortage of CPUs has `excused` it, it is a
-    note."""
-    if excused:
-        severity = Severity.NOTE
-        text = f"{text}; a shortage of CPUs explains it"
-    ops = () if index is None else (index,)
-    findings.found(Anomaly(kind, severity, text, scope=node, ops=ops, core=ops))
+def _unanswered_text(request: UnansweredRequest) -> str:
+    """Return a sentence on how long a request waited, followed by its own remark if it has one."""
+    waited_s = (request.ended - request.asked_at) / 1e9
+    since = seconds_text(request.asked_at)
+    sentence = f"{request.node}: {request.kind} waited for {waited_s:.2f} s from {since} on, while others were served"
+    return f"{sentence}, {request.text}" if request.text else sentence
 
 
 CHECKER: Final = Checker(

@@ -1,0 +1,15 @@
+"""Reports many anomalies of one type without building the text of each."""
+
+from collections.abc import Iterator
+from itertools import islice
+
+from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings
+
+
+def report_capped(findings: Findings, anomalies: Iterator[Anomaly], *, total: int) -> None:
+    """Add the first few of `total` anomalies, and only count the rest. All must have the same type and severity."""
+    examples = list(islice(anomalies, KEPT_PER_TYPE))
+    for example in examples:
+        findings.found(example)
+    if examples:
+        findings.count_beyond_kept(examples[0].type, examples[0].severity, total=total)

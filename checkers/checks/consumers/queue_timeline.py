@@ -1,0 +1,101 @@
+"""Where a queue began and ended during a run, and which broker was its master. A part of C11."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import accumulate
+
+import numpy as np
+
+from checkers.facts.drain import split_queue
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.history.columns import OK, Int, Mask
+
+
+def reported_begins(facts: Facts, queue: str) -> tuple[list[int], list[tuple[int, int]]]:
+    """Return the sorted times at which serving nodes reported the start offset of a queue, and for each time the
+    highest (start offset, event) until then."""
+    reports = []
+    for status in facts.observed.statuses:
+        if status.serving and queue in status.queues:
+            start_offset, _ = status.queues[queue]
+            reports.append((status.time, start_offset, status.index))
+    reports.sort()
+    times = [time for time, _, _ in reports]
+    begins = [(start_offset, event) for _, start_offset, event in reports]
+    return times, list(accumulate(begins, max))
+
+
+def queue_lengths(facts: Facts, queue: str) -> tuple[Sequence[int], Sequence[int]] | None:
+    """Return two parallel lists: where in the history each send to a queue began, and the queue's greatest possible
+    length from then on. Offsets 0, 2, 1 in the order of their sends give the lengths 1, 3, 3.
+
+    Returns None if the queue was not read to its end, or holds a message whose send is unknown.
+    """
+    log_rows = _complete_log_rows(facts, queue)
+    if log_rows is None:
+        return None
+    send_rows = _sends_of_values(facts, facts.logs.value[log_rows])
+    if (send_rows < 0).any():
+        return None
+    return _running_lengths(sent_at=facts.history.sends.begin[send_rows], offsets=facts.logs.offset[log_rows])
+
+
+def _complete_log_rows(facts: Facts, queue: str) -> Int | None:
+    """Return a queue's rows in `facts.logs`, without a rightly truncated tail; None if it was not read to its end."""
+    number = facts.history.queue_numbers.get(queue, -1)
+    if number < 0 or not facts.drain.is_conclusive_by_queue[number]:
+        return None
+    rows: Int = np.arange(*facts.logs.span(number))
+    if facts.logs.may_be_truncated_by_queue[number]:
+        return rows[facts.logs.keeps_offset_by_row[rows]]
+    return rows
+
+
+def _sends_of_values(facts: Facts, values: Int) -> Int:
+    """Return the row of each value's send, or -1 if the value is unreadable (negative) or was never sent."""
+    return np.where(values >= 0, facts.logs.send_by_value[np.maximum(values, 0)], -1)
+
+
+def _running_lengths(sent_at: Int, offsets: Int) -> tuple[Sequence[int], Sequence[int]]:
+    """Return `sent_at` sorted, and the queue's length after each of these sends: the highest offset so far plus 1."""
+    send_order = np.argsort(sent_at, kind="stable")
+    lengths = np.maximum.accumulate(offsets[send_order] + 1)
+    return sent_at[send_order].tolist(), lengths.tolist()
+
+
+def was_undisturbed_master(facts: Facts, queue: str, address: str, begin_ns: int, end_ns: int) -> bool:
+    """Tell whether the broker at `address` was the only master of a queue between two times, without any fault.
+
+    Only an answered send shows who is master. So the span is extended back to the broker's last one, or to the start
+    of the run. Faults matter because they can lead clients to a slave, whose offsets its master overwrites.
+    """
+    own_sends_ns, other_sends_ns = _times_of_answered_sends(facts, queue, address)
+    since_ns = int(own_sends_ns[own_sends_ns < begin_ns].max(initial=-1))
+    had_other_master = ((other_sends_ns > since_ns) & (other_sends_ns < end_ns)).any()
+    return not had_other_master and not any(_overlaps(fault, since_ns, end_ns) for fault in facts.windows)
+
+
+def _overlaps(fault: Window, begin_ns: int, end_ns: int) -> bool:
+    """Tell whether a fault overlaps a span. A permanent fault is never healed, so only its injection counts."""
+    fault_end = fault.inject_end if fault.permanent else fault.heal_end
+    return fault.inject_begin <= end_ns and begin_ns <= fault_end
+
+
+def _times_of_answered_sends(facts: Facts, queue: str, address: str) -> tuple[Int, Int]:
+    """Return the times of the successful sends to a queue's broker group: (answered by `address`, by others)."""
+    history = facts.history
+    is_answered = _is_answered_by_group(facts, split_queue(queue).group)
+    own_numbers = [number for number, node_address in enumerate(history.nodes) if node_address == address]
+    is_own = np.isin(history.sends.node, own_numbers)
+    sent_ns = history.events.time[history.sends.invoked]
+    return sent_ns[is_answered & is_own], sent_ns[is_answered & ~is_own]
+
+
+def _is_answered_by_group(facts: Facts, broker_group: str) -> Mask:
+    """Mark the successful sends to a broker group whose answering node is known."""
+    sends = facts.history.sends
+    queues = [number for number, name in enumerate(facts.history.queues) if split_queue(name).group == broker_group]
+    is_answered: Mask = (sends.type == OK) & (sends.node >= 0) & np.isin(facts.send_queue, queues)
+    return is_answered

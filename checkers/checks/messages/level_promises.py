@@ -1,0 +1,115 @@
+"""The levels of acknowledgement, and a text for what each one promises. A part of C10."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from checkers.claims import Claims
+from checkers.history.meta import GroupMeta
+
+_DEFAULT_CLAIMS: Final = Claims(written=True)
+REPLICATED: Final = "replicated"
+LOCAL: Final = "local"
+WEAK: Final = "accepted"
+
+
+@dataclass(frozen=True, slots=True)
+class Level:
+    """How a send was acknowledged: `kind` is replicated, local or accepted, and `flushed` tells whether the copies
+    were synced to disk."""
+
+    kind: str
+    flushed: bool
+
+    @property
+    def text(self) -> str:
+        """Return the level as it is printed."""
+        return self.kind + (", synced" if self.flushed and self.kind != WEAK else "")
+
+
+def level_promise_text(level: Level, meta: GroupMeta, elects: str, claims: Claims = _DEFAULT_CLAIMS) -> str:
+    """Return a text that says which faults a message survives if a group has acknowledged it at this level."""
+    if level.kind == WEAK:
+        return "nothing"
+    faults = _survived_faults_text(level, meta, claims)
+    if not faults:
+        return "nothing: a kill may lose it, and a pause or a partition may leave two leaders"
+    if level.kind == LOCAL:
+        return _local_promise_text(level, meta, claims, faults)
+    return _replicated_promise_text(level, meta, election_rule=elects, claims=claims, faults=faults)
+
+
+def _survived_faults_text(level: Level, group: GroupMeta, claims: Claims) -> str:
+    """List the kinds of faults that a message of this level survives; "" if there are none."""
+    may_have_two_leaders = claims.may_split and len(group.nodes) > 1
+    is_only_in_memory = not (level.flushed or claims.written)
+    if is_only_in_memory:
+        return "" if may_have_two_leaders else "pauses and partitions"
+    power_loss = " and power loss" if level.flushed else ""
+    if may_have_two_leaders:
+        return f"kills (but no pause or partition, which may leave two leaders){power_loss}"
+    return f"kills, pauses, partitions{power_loss}"
+
+
+def _local_promise_text(level: Level, meta: GroupMeta, claims: Claims, faults: str) -> str:
+    """Return the conditions under which a message with only one promised copy survives `faults`."""
+    if meta.unclean:
+        return "nothing: unclean elections are allowed"
+    caveat = "" if level.flushed else _unsynced_copy_caveat(claims)
+    elects_only_in_sync_replicas = claims.successor_has_all
+    if elects_only_in_sync_replicas:
+        return f"on every replica in sync, which may be one: survives {faults}, if these keep their disks{caveat}"
+    return f"survives {faults}, if its node returns with its disk and nobody else takes over{caveat}"
+
+
+def _unsynced_copy_caveat(claims: Claims) -> str:
+    """Return a clause on what an unsynced copy does not survive: power loss and, unless written to a file, a kill."""
+    if claims.written:
+        return f"; weaker, not power loss{_why_unsynced(claims)}"
+    return "; a power loss or a kill may lose it"
+
+
+def _replicated_promise_text(level: Level, group: GroupMeta, election_rule: str, claims: Claims, faults: str) -> str:
+    """Return the conditions under which a message with several promised copies survives `faults`.
+
+    For example: "on 2 nodes: survives kills, pauses, partitions and power loss, if one of them is promoted".
+    """
+    text = f"on {group.copies} nodes: survives {faults}{_takeover_condition(group, election_rule)}"
+    if election_rule == "majority" and spare_disks(group) > 0:
+        text += f" and the loss of {spare_disks(group)} of their disks"
+    if not level.flushed:
+        text += _unsynced_replicas_caveat(claims)
+    if group.unclean:
+        text += "; not if all are down at once (unclean elections are allowed)"
+    return text
+
+
+def _takeover_condition(group: GroupMeta, election_rule: str) -> str:
+    """Return a clause that says which node must take over for a message to survive; "" if any will do."""
+    some_node_may_lack_it = group.copies < len(group.nodes)
+    in_sync_node_may_lack_it = group.partial
+    text = ""
+    if in_sync_node_may_lack_it or (election_rule == "any" and some_node_may_lack_it):
+        text += ", if a replica that holds it takes over"
+    if election_rule == "by-hand" and some_node_may_lack_it:
+        text += ", if one of them is promoted"
+    return text
+
+
+def spare_disks(group: GroupMeta) -> int:
+    """Return how many copies of a message may be destroyed so that every quorum of voters still has one."""
+    voters_outside_quorum = len(group.electors) - group.votes
+    copies_in_any_quorum = group.copies - voters_outside_quorum
+    return copies_in_any_quorum - 1
+
+
+def _unsynced_replicas_caveat(claims: Claims) -> str:
+    """Return a clause on what destroys unsynced copies: power loss and, unless they are written to a file, a kill."""
+    ending = _why_unsynced(claims) if claims.written else ", and a kill may do the same harm"
+    return f"; weaker, power loss counts as the loss of a disk{ending}"
+
+
+def _why_unsynced(claims: Claims) -> str:
+    """Return the end of a sentence that says why the system does not sync each message, or "" if that is unknown."""
+    return "" if claims.to_sync is None else claims.to_sync.because

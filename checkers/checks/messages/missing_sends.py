@@ -1,0 +1,27 @@
+"""Which messages the final read lacks, and where it proves nothing. Shared by the checks of loss."""
+
+import numpy as np
+
+from checkers.facts.facts import Facts
+from checkers.history.columns import Int
+from checkers.reasons import ReasonKind
+from checkers.verdict import Findings
+
+
+def proven_lost_sends(facts: Facts) -> Int:
+    """Return the rows of the sends whose message is proven lost, after a full or a weak acknowledgement."""
+    return np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends, facts.lost.weak])
+
+
+def possibly_lost_sends(facts: Facts) -> Int:
+    """Return the rows of the fully or weakly acknowledged sends whose message an incomplete final read lacks."""
+    return np.concatenate([facts.lost.undecided, facts.lost.weak_undecided])
+
+
+def doubt_undrained_queues(facts: Facts, findings: Findings) -> None:
+    """Make a check undecided if the final read of a queue with acknowledged messages was not conclusive."""
+    queues = np.unique(facts.send_queue[facts.is_acknowledged_by_send]).tolist()
+    undrained = [queue for queue in queues if queue >= 0 and not facts.drain.is_conclusive_by_queue[queue]]
+    if undrained:
+        text = f"{len(undrained)} of {len(queues)} queues were not drained so that loss could be decided"
+        findings.doubt(text, ReasonKind.NOT_READ_BACK)

@@ -1,0 +1,22 @@
+"""Looks up columns of the queues' logs for arrays of rows in which -1 stands for "no row"."""
+
+import numpy as np
+
+from checkers.facts.facts import Facts
+from checkers.history.columns import Int, Mask
+
+
+def keeps_offset(facts: Facts, log_rows: Int) -> Mask:
+    """Mark the log rows that no failover has rightly discarded. The row -1 (none) is not marked."""
+    has_row = log_rows >= 0
+    is_kept = np.zeros(len(log_rows), dtype=bool)
+    is_kept[has_row] = facts.logs.keeps_offset_by_row[log_rows[has_row]]
+    return is_kept
+
+
+def ranks_of(facts: Facts, log_rows: Int) -> Int:
+    """Return the index of each log row among the messages of its queue; -1 for no row (-1) or a discarded one."""
+    has_row = log_rows >= 0
+    ranks = np.full(len(log_rows), -1, dtype=np.int64)
+    ranks[has_row] = facts.logs.rank[log_rows[has_row]]
+    return ranks

@@ -1,0 +1,116 @@
+"""How long messages had been known to exist while a reader still lacked them. A part of C6."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import numpy as np
+
+from checkers.facts.facts import Facts
+from checkers.history.columns import (
+    NEVER,
+    OK,
+    POLL,
+    READ,
+    History,
+    Int,
+    Reads,
+)
+
+
+def read_times_ns(history: History, entries: Int) -> Int:
+    """Return when each of these entries (messages that reads returned) reached its reader."""
+    read_rows = history.entries.read[entries]
+    return history.events.time[history.reads.returned[read_rows]]
+
+
+def largest_lags(facts: Facts) -> Iterator[tuple[int, int, int]]:
+    """Yield (queue, largest lag in ns, time of that read). A read's lag is the age of the oldest unread message."""
+    first_seen_by_row = _first_seen_ns(facts)
+    for queue, last_offsets, read_ns in _reader_progress_by_queue(facts):
+        log_rows = slice(*facts.logs.span(queue))
+        offsets = facts.logs.offset[log_rows]
+        if len(offsets):
+            oldest_unread_ns = _oldest_unread_ns(last_offsets, offsets=offsets, seen_ns=first_seen_by_row[log_rows])
+            lags = read_ns - np.minimum(oldest_unread_ns, read_ns)
+            yield queue, int(lags.max()), int(read_ns[lags.argmax()])
+
+
+def _reader_progress_by_queue(facts: Facts) -> Iterator[tuple[int, Int, Int]]:
+    """Yield each queue with two arrays over its reads: the last offset that the reader has got, and the read's time."""
+    reads = facts.history.reads
+    highest_offset_by_read = _highest_offsets(facts)
+    for queue, read_rows in _successful_reads_by_queue(reads):
+        read_ns = facts.history.events.time[reads.invoked[read_rows]]
+        yield queue, _reader_positions(reads, read_rows, highest_offset_by_read), read_ns
+
+
+def _successful_reads_by_queue(reads: Reads) -> Iterator[tuple[int, Int]]:
+    """Yield each queue with the rows of its successful reads and polls, in the order in which they returned."""
+    is_read_or_poll = (reads.kind == POLL) | (reads.kind == READ)
+    rows = np.flatnonzero(is_read_or_poll & (reads.type == OK))
+    rows = rows[np.lexsort((reads.returned[rows], reads.queue[rows]))]
+    sorted_queues = reads.queue[rows]
+    for queue in np.unique(sorted_queues).tolist():
+        start, stop = np.searchsorted(sorted_queues, [queue, queue + 1])
+        yield queue, rows[start:stop]
+
+
+def _oldest_unread_ns(last_read_offsets: Int, *, offsets: Int, seen_ns: Int) -> Int:
+    """Return for each last-read offset when a message beyond it was first seen; NEVER if none was, or for -1.
+
+    `offsets` (sorted) and `seen_ns` describe the messages of one queue.
+    """
+    first_unread = np.searchsorted(offsets, last_read_offsets, side="right")
+    earliest_from_here = _suffix_minima(np.append(seen_ns, NEVER))
+    return np.where(last_read_offsets >= 0, earliest_from_here[first_unread], NEVER)
+
+
+def _suffix_minima(numbers: Int) -> Int:
+    """Return for each element the minimum of it and all later ones: [5, 2, 7] gives [2, 2, 7]."""
+    minima: Int = np.minimum.accumulate(numbers[::-1])
+    return minima[::-1]
+
+
+def _first_seen_ns(facts: Facts) -> Int:
+    """Return for each log row when an answer first showed it; NEVER if a failover has rightly discarded it."""
+    first_seen = np.full(len(facts.logs.queue), NEVER, dtype=np.int64)
+    for log_rows, times_ns in (_rows_named_by_sends(facts), _rows_returned_by_reads(facts)):
+        np.minimum.at(first_seen, log_rows, times_ns)
+    first_seen[~facts.logs.keeps_offset_by_row] = NEVER
+    return first_seen
+
+
+def _rows_named_by_sends(facts: Facts) -> tuple[Int, Int]:
+    """Return the log rows that answers to sends named, and the time of each answer."""
+    has_row = facts.logs.row_by_send >= 0
+    answer_events = facts.history.sends.returned[has_row]
+    return facts.logs.row_by_send[has_row], facts.history.events.time[answer_events]
+
+
+def _rows_returned_by_reads(facts: Facts) -> tuple[Int, Int]:
+    """Return the log rows that reads returned, and the time of each answer."""
+    entries = np.flatnonzero(facts.logs.row_by_entry >= 0)
+    return facts.logs.row_by_entry[entries], read_times_ns(facts.history, entries)
+
+
+def _highest_offsets(facts: Facts) -> Int:
+    """Return for each read the highest offset that it returned, or -1."""
+    entries = facts.history.entries
+    is_in_logs = facts.logs.row_by_entry >= 0
+    highest = np.full(len(facts.history.reads), -1, dtype=np.int64)
+    np.maximum.at(highest, entries.read[is_in_logs], entries.offset[is_in_logs])
+    return highest
+
+
+def _reader_positions(reads: Reads, rows: Int, highest: Int) -> Int:
+    """Return for each of these reads the highest offset that its process had got since its last seek, or -1. `highest`
+    has the highest offset of every single read."""
+    positions = []
+    by_process: dict[int, int] = {}
+    columns = zip(reads.process[rows].tolist(), highest[rows].tolist(), reads.clear[rows].tolist(), strict=True)
+    for process, offset, follows_seek in columns:
+        previous = -1 if follows_seek else by_process.get(process, -1)
+        by_process[process] = max(offset, previous)
+        positions.append(by_process[process])
+    return np.array(positions, dtype=np.int64)
