@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -45,33 +45,68 @@ class Course:
     longer: float = 1.0
 
 
+class _NodeSends(NamedTuple):
+    """The sends that one node answered, in the order of time: their rows, their beginnings and their durations."""
+
+    node: str
+    rows: Int
+    sent_at: Int
+    took_ms: Float
+
+
 def courses(facts: Facts, calm: Mask, since: int) -> Iterator[Course]:
     """Yield time series of how much longer some sends to a node took than the rest: the slowest few, those to each
     queue, and those of each client. Only sends from the time `since` on and outside of faults (`calm`) count."""
-    history = facts.history
-    time = history.events.time
-    sends = history.sends
-    for node, answered in answered_sends(facts, calm):
-        rows = answered[time[sends.invoked[answered]] >= since]
-        rows = rows[np.argsort(time[sends.invoked[rows]], kind="stable")]
-        sent_at = time[sends.invoked[rows]]
-        took_ms: Float = (time[sends.returned[rows]] - sent_at) / 1e6
-        for quantile, blocks in TAILS:
-            sends_above_quantile = len(rows) * (1 - quantile)
-            if sends_above_quantile >= blocks:
-                yield _slowest(node, sent_at, took_ms, quantile, blocks)
-        for queue, extra_ms, usual_ms in _extra_times_by_key(sends.queue[rows], took_ms):
-            yield _subset_series(node, f"to {history.queues[queue]}", sent_at, extra_ms, usual_ms)
-        clients = sends.process[rows] % max(history.meta.threads, 1)
-        for client, extra_ms, usual_ms in _extra_times_by_key(clients, took_ms):
-            yield _subset_series(node, f"of client {client}", sent_at, extra_ms, usual_ms)
+    for node, rows in answered_sends(facts, calm):
+        sends = _timed_sends(facts, node, rows, since)
+        yield from _tail_series(sends)
+        yield from _queue_series(facts, sends)
+        yield from _client_series(facts, sends)
 
 
-def _subset_series(node: str, subset: str, asked: Int, extra_ms: Float, usual_ms: float) -> Course:
+def _timed_sends(facts: Facts, node: str, rows: Int, since: int) -> _NodeSends:
+    """Return those of a node's sends (`rows`) that began at `since` or later, sorted by time, with their durations."""
+    time_by_event = facts.history.events.time
+    sent_at = time_by_event[facts.history.sends.invoked[rows]]
+    took_ms = (time_by_event[facts.history.sends.returned[rows]] - sent_at) / 1e6
+    order = np.argsort(sent_at, kind="stable")
+    kept = order[sent_at[order] >= since]
+    return _NodeSends(node, rows[kept], sent_at[kept], took_ms[kept])
+
+
+def _tail_series(sends: _NodeSends) -> Iterator[Course]:
+    """Yield a time series for each high quantile of the durations, if enough sends lie above it for its points."""
+    for quantile, point_count in TAILS:
+        sends_above_quantile = len(sends.rows) * (1 - quantile)
+        if sends_above_quantile >= point_count:
+            yield _tail_excess(sends, quantile, point_count)
+
+
+def _queue_series(facts: Facts, sends: _NodeSends) -> Iterator[Course]:
+    """Yield for each queue a time series of how much longer its sends took than all sends to the node."""
+    queue_by_send = facts.history.sends.queue[sends.rows]
+    for queue, extra_ms, usual_ms in _extra_times_by_key(queue_by_send, sends.took_ms):
+        yield _subset_series(sends, f"to {facts.history.queues[queue]}", extra_ms, usual_ms)
+
+
+def _client_series(facts: Facts, sends: _NodeSends) -> Iterator[Course]:
+    """Yield for each client a time series of how much longer its sends took than all sends to the node."""
+    client_count = max(facts.history.meta.threads, 1)
+    # As in Jepsen, the process numbers of one client differ by multiples of the number of clients.
+    client_by_send = facts.history.sends.process[sends.rows] % client_count
+    for client, extra_ms, usual_ms in _extra_times_by_key(client_by_send, sends.took_ms):
+        yield _subset_series(sends, f"of client {client}", extra_ms, usual_ms)
+
+
+def _subset_series(sends: _NodeSends, subset: str, extra_ms: Float, usual_ms: float) -> Course:
     """Return the time series of the extra time that a subset of sends took, such as those "of client 3"."""
-    label = f"{SENT} {subset} beyond that of others"
+    noise_ms = max(APART_MS, usual_ms)  # a smaller rise is ignored
     return Course(
-        node, label, _evenly_picked(asked, len(extra_ms)), extra_ms, min_difference_ms=max(APART_MS, usual_ms)
+        node=sends.node,
+        label=f"{SENT} {subset} beyond that of others",
+        time=_evenly_picked(sends.sent_at, len(extra_ms)),
+        ms=extra_ms,
+        min_difference_ms=noise_ms,
     )
 
 
@@ -80,24 +115,28 @@ def _evenly_picked(times: Int, count: int) -> Int:
     return times[np.linspace(0, len(times) - 1, count).astype(np.int64)]
 
 
-def _slowest(node: str, asked: Int, took_ms: Float, quantile: float, block_count: int) -> Course:
+def _tail_excess(sends: _NodeSends, quantile: float, block_count: int) -> Course:
     """Divide the sends into blocks, and return the time series of how far a high quantile of each block's durations
     exceeds `USUAL` times its median."""
-    blocks = np.array_split(took_ms, block_count)
-    medians = np.array([np.median(block) for block in blocks])
-    excess_ms = np.array([np.quantile(block, quantile) for block in blocks]) - USUAL * medians
-    quarter = block_count // 4
-    early_ms = float(np.median(medians[:quarter]))
-    late_ms = float(np.median(medians[-quarter:]))
-    general_slowdown = max(late_ms / max(early_ms, 1e-3), 1.0)
+    blocks = np.array_split(sends.took_ms, block_count)
+    median_ms = np.array([np.median(block) for block in blocks])
+    tail_ms = np.array([np.quantile(block, quantile) for block in blocks])
     return Course(
-        node=node,
+        node=sends.node,
         label=f"the slowest {1 - quantile:.0%} of {SENT} beyond the usual",
-        time=_evenly_picked(asked, block_count),
-        ms=excess_ms,
-        min_difference_ms=max(TAIL_MS, float(np.median(medians))),
-        longer=general_slowdown,
+        time=_evenly_picked(sends.sent_at, block_count),
+        ms=tail_ms - USUAL * median_ms,
+        min_difference_ms=max(TAIL_MS, float(np.median(median_ms))),
+        longer=_slowdown_factor(median_ms),
     )
+
+
+def _slowdown_factor(durations_ms: Float) -> float:
+    """Return how many times as long the last quarter of the durations is as the first, by medians; at least 1."""
+    quarter = len(durations_ms) // 4
+    early_ms = float(np.median(durations_ms[:quarter]))
+    late_ms = float(np.median(durations_ms[-quarter:]))
+    return max(late_ms / max(early_ms, 1e-3), 1.0)
 
 
 def _extra_times_by_key(key_of_send: Int, took_ms: Float) -> Iterator[tuple[int, Float, float]]:
@@ -106,26 +145,39 @@ def _extra_times_by_key(key_of_send: Int, took_ms: Float) -> Iterator[tuple[int,
     The sends are divided into consecutive blocks, each represented by its quantile `QUICK_QUANTILE`. Yields (key, extra
     ms of its sends in each block, typical ms of all sends); nothing for a single key or too few sends.
     """
-    keys, key_number = np.unique(key_of_send, return_inverse=True)
-    block_count = min(BLOCKS, len(took_ms) // (BLOCK * len(keys))) if len(keys) > 1 else 0
-    if block_count < POINTS:
+    keys, key_index = np.unique(key_of_send, return_inverse=True)
+    blocks = _split_into_blocks(took_ms, key_count=len(keys))
+    if not blocks:
         return
-    parts = np.array_split(took_ms, block_count)
-    overall_ms_by_block = np.array([np.quantile(part, QUICK_QUANTILE) for part in parts])
-    block_number = np.repeat(np.arange(block_count), [len(part) for part in parts])
-    cell = block_number * len(keys) + key_number
-    ms_by_block_and_key = _quick_by_cell(took_ms, cell, block_count * len(keys)).reshape(block_count, len(keys))
-    for number, name in enumerate(keys.tolist()):
-        yield name, ms_by_block_and_key[:, number] - overall_ms_by_block, float(np.median(overall_ms_by_block))
+    overall_ms = np.array([np.quantile(block, QUICK_QUANTILE) for block in blocks])
+    ms_by_block_and_key = _quantile_table(blocks, key_index, key_count=len(keys))
+    for index, key in enumerate(keys.tolist()):
+        yield key, ms_by_block_and_key[:, index] - overall_ms, float(np.median(overall_ms))
 
 
-def _quick_by_cell(took: Float, cell: Int, cell_count: int) -> Float:
-    """Group durations by their `cell` number, and return the quantile `QUICK_QUANTILE` of each cell; NaN for an empty
-    one."""
-    ordered = took[np.lexsort((took, cell))]
-    sizes = np.bincount(cell, minlength=cell_count)
-    starts = np.cumsum(sizes) - sizes
-    ranks = ((sizes - 1) * QUICK_QUANTILE).astype(np.int64)
-    quick: Float = ordered[np.minimum(starts + ranks, len(took) - 1)]
-    quick[sizes == 0] = np.nan
-    return quick
+def _split_into_blocks(took_ms: Float, key_count: int) -> list[Float]:
+    """Split durations into at most `BLOCKS` consecutive blocks, with on average at least `BLOCK` of them for each key.
+    Returns none if there are no two keys to compare, or fewer blocks than the `POINTS` that a trend needs."""
+    if key_count < 2:
+        return []
+    block_count = min(BLOCKS, len(took_ms) // (BLOCK * key_count))
+    return np.array_split(took_ms, block_count) if block_count >= POINTS else []
+
+
+def _quantile_table(blocks: list[Float], key_index: Int, key_count: int) -> Float:
+    """Return a table [block, key] of the low quantile of the durations. `key_index` has the key of each duration."""
+    block_index = np.repeat(np.arange(len(blocks)), [len(block) for block in blocks])
+    cell = block_index * key_count + key_index  # the position in the flattened table
+    flattened = _quantile_by_group(np.concatenate(blocks), group=cell, group_count=len(blocks) * key_count)
+    return flattened.reshape(len(blocks), key_count)
+
+
+def _quantile_by_group(values: Float, group: Int, group_count: int) -> Float:
+    """Return the quantile `QUICK_QUANTILE` of the values with each `group` number; NaN for an empty group."""
+    by_group_then_value = values[np.lexsort((values, group))]
+    sizes = np.bincount(group, minlength=group_count)
+    group_starts = np.cumsum(sizes) - sizes
+    positions = group_starts + ((sizes - 1) * QUICK_QUANTILE).astype(np.int64)
+    quantiles: Float = np.full(group_count, np.nan)
+    quantiles[sizes > 0] = by_group_then_value[positions[sizes > 0]]
+    return quantiles

@@ -6,9 +6,9 @@ ended at certain instants; in between it is taken to grow evenly.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 
@@ -49,46 +49,67 @@ def replication_lags(facts: Facts, calm: Mask) -> list[ResponseTimes]:
 
 
 def _reported_logs(facts: Facts, is_undisturbed: Mask) -> list[_GroupLogs]:
-    """Collect each group's leaders and log ends from the status answers under load and outside of faults. The time of
-    a status is the middle between its question and its answer."""
+    """Collect each group's leaders and log ends from the status answers under load and outside of faults."""
     groups: dict[str, _GroupLogs] = {}
-    for event in facts.history.lab("status"):
-        status: Mapping[str, Any] = event.value if isinstance(event.value, Mapping) else {}
-        node = str(status.get("node"))
-        role = str(status.get("role", "")).lower()
-        log_end = as_integer(status.get("end", status.get("max")))
-        requested_at = as_integer(status.get("t_asked"))
-        if (
-            log_end is None
-            or requested_at is None
-            or not is_undisturbed[event.index]
-            or event.time > facts.span.load_end
-        ):
-            continue
-        group = groups.setdefault(str(status.get("group")), _GroupLogs())
-        group.ends.setdefault(node, []).append(((requested_at + event.time) // 2, log_end))
-        if role == "leader" or role.endswith("master"):
-            group.leaders.add(node)
+    for report in _log_reports(facts, is_undisturbed):
+        group = groups.setdefault(report.group, _GroupLogs())
+        group.ends.setdefault(report.node, []).append((report.time, report.log_end))
+        if report.is_leader:
+            group.leaders.add(report.node)
     return list(groups.values())
+
+
+class _LogReport(NamedTuple):
+    """Where a node's log ended at a time."""
+
+    group: str
+    node: str
+    is_leader: bool
+    time: int
+    log_end: int
+
+
+def _log_reports(facts: Facts, is_undisturbed: Mask) -> Iterator[_LogReport]:
+    """Yield the log ends in the status events under load and outside of faults."""
+    for event in facts.history.lab("status"):
+        report = _parse_status(event.value, answered_at=event.time) if isinstance(event.value, Mapping) else None
+        if report is not None and is_undisturbed[event.index] and event.time <= facts.span.load_end:
+            yield report
+
+
+def _parse_status(status: Mapping[str, Any], answered_at: int) -> _LogReport | None:
+    """Return the log end in a status, dated midway between its request and its answer; None if either is missing."""
+    log_end = as_integer(status.get("end", status.get("max")))  # systems differ in the name
+    asked_at = as_integer(status.get("t_asked"))
+    if log_end is None or asked_at is None:
+        return None
+    role = str(status.get("role", "")).lower()
+    is_leader = role == "leader" or role.endswith("master")  # such as RocketMQ's SYNC_MASTER
+    return _LogReport(
+        str(status.get("group")), str(status.get("node")), is_leader, (asked_at + answered_at) // 2, log_end
+    )
 
 
 def _replica_lag(node: str, reports: list[tuple[int, int]], leader_times: Int, leader_ends: Int) -> ResponseTimes:
     """Return a replica's lag at each of its `reports` (time, end of its log) as a response time: from when the leader's
     log had that end, by interpolation, until the report."""
     times, ends = np.array(reports, dtype=np.int64).T
-    is_in_range = (ends > leader_ends[0]) & (ends < leader_ends[-1])
-    written_at = np.interp(ends[is_in_range], leader_ends, leader_times).astype(np.int64)
-    seen_at = np.maximum(times[is_in_range], written_at)
-    hosts = np.full(len(written_at), LAB)
+    can_interpolate = (ends > leader_ends[0]) & (ends < leader_ends[-1])
+    written_at = np.interp(ends[can_interpolate], leader_ends, leader_times).astype(np.int64)
+    return _as_response_times(node, written_at, copied_at=np.maximum(times[can_interpolate], written_at))
+
+
+def _as_response_times(replica: str, written_at: Int, copied_at: Int) -> ResponseTimes:
+    """Treat the leader's writes as requests and a replica's copies as answers, so that lags compare like latencies."""
     return ResponseTimes(
-        node,
-        KIND,
-        written_at,
-        seen_at,
-        hosts,
+        node=replica,
+        kind=KIND,
+        asked_at=written_at,
+        answered_at=copied_at,
+        host=np.full(len(written_at), LAB),  # measured by the lab, and not by a client
         min_difference_ms=LEAST_MS,
         min_clear_difference_ms=LEAST_MS,
-        shares=SHARES,
+        shares=SHARES,  # the quantiles to compare
     )
 
 

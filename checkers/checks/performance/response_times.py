@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -18,6 +18,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.node_samples import Float, client_hosts
 from checkers.facts.observations import SIDE_CHANNEL, Route, Status
 from checkers.history.columns import INFO, INVOKE, MODE_ASSIGN, OK, POLL, Int, Mask, Reads, Sends
+from checkers.history.event import Event
 
 PARTS: Final = 4
 """A wait is divided into this many parts, and another request must have been served within each."""
@@ -27,6 +28,8 @@ MIN_TIMEOUT_NS: Final = 400_000_000
 
 LAB: Final = -2
 """Stands for the lab's own process where others have the number of a client host's process."""
+
+_UNKNOWN_NODE: Final = "a broker"
 
 READ: Final = "polls"
 SENT: Final = "sends"
@@ -97,28 +100,41 @@ def crosses_network(kind: str) -> bool:
 
 def response_times(facts: Facts, calm: Mask) -> list[ResponseTimes]:
     """Return all response times under load by kind and node. `calm` marks the events outside of faults."""
-    return [*_send_and_poll_times(facts, calm), *_offset_requests(facts, calm), *_status_and_route_times(facts, calm)]
+    return [
+        *_send_and_poll_times(facts, calm),
+        *_other_request_times(facts, calm),
+        *_status_and_route_times(facts, calm),
+    ]
 
 
 def _send_and_poll_times(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTimes]:
     """Yield each node's response times for sends, and then for the polls of readers with assigned queues."""
-    history = facts.history
-    reads = history.reads
-    polls = (reads.type == OK) & (reads.kind == POLL) & (reads.mode == MODE_ASSIGN) & (reads.returned >= 0)
-    for kind, table, by_node in (
-        (SENT, history.sends, answered_sends(facts, is_undisturbed)),
-        (READ, reads, _by_node(facts, is_undisturbed, polls, reads)),
-    ):
-        for node, rows in by_node:
-            asked = history.events.time[table.invoked[rows]]
-            answered = history.events.time[table.returned[rows]]
-            yield _sorted_response_times(node, kind, asked, answered, client_hosts(history, table.process[rows]))
+    for node, rows in answered_sends(facts, is_undisturbed):
+        yield _times_of_rows(facts, facts.history.sends, rows, node=node, kind=SENT)
+    for node, rows in _answered_polls(facts, is_undisturbed):
+        yield _times_of_rows(facts, facts.history.reads, rows, node=node, kind=READ)
+
+
+def _answered_polls(facts: Facts, is_undisturbed: Mask) -> Iterator[tuple[str, Int]]:
+    """Yield each node with the rows of the polls of assigned queues that it answered outside of faults."""
+    reads = facts.history.reads
+    is_assigned_poll = (reads.kind == POLL) & (reads.mode == MODE_ASSIGN)
+    yield from _rows_by_node(facts, reads, is_assigned_poll & _undisturbed_successes(facts, reads, is_undisturbed))
+
+
+def _times_of_rows(facts: Facts, operations: Sends | Reads, rows: Int, *, node: str, kind: str) -> ResponseTimes:
+    """Return when these sends or reads were invoked and answered, and which client host made each."""
+    time_by_event = facts.history.events.time
+    asked_at = time_by_event[operations.invoked[rows]]
+    answered_at = time_by_event[operations.returned[rows]]
+    hosts = client_hosts(facts.history, operations.process[rows])
+    return _sorted_response_times(node, kind, asked_at, answered_at, hosts)
 
 
 def _status_and_route_times(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTimes]:
     """Yield each node's response times for requests for its status or for routes, under load and outside of faults."""
     spans: dict[tuple[str, str], list[tuple[int, int]]] = {}
-    for observation, node, kind in _observations(facts):
+    for observation, node, kind in _status_and_route_requests(facts):
         if observation.answered and is_undisturbed[observation.index] and observation.time <= facts.span.load_end:
             spans.setdefault((node, kind), []).append((observation.asked_at, observation.time))
     for (node, kind), pairs in spans.items():
@@ -129,41 +145,65 @@ def _status_and_route_times(facts: Facts, is_undisturbed: Mask) -> Iterator[Resp
 def answered_sends(facts: Facts, calm: Mask) -> Iterator[tuple[str, Int]]:
     """Yield each node with the rows of the sends that it answered at the first attempt, outside of faults (`calm`)."""
     sends = facts.history.sends
-    good = (sends.type == OK) & sends.is_from_workload & (sends.returned >= 0) & (sends.attempts <= 1)
-    yield from _by_node(facts, calm, good, sends)
+    is_success = _undisturbed_successes(facts, sends, is_undisturbed_event=calm)
+    yield from _rows_by_node(facts, sends, is_success & sends.is_from_workload & (sends.attempts <= 1))
 
 
-def _by_node(facts: Facts, is_undisturbed: Mask, rows: Mask, table: Sends | Reads) -> Iterator[tuple[str, Int]]:
-    """Yield each node's name with those of the marked `rows` that it answered, under load and outside of faults."""
-    history = facts.history
-    time = facts.history.events.time
-    rows = rows & is_undisturbed[table.invoked] & (time[np.maximum(table.returned, 0)] <= facts.span.load_end)
-    for number, address in enumerate(history.nodes):
-        of_node = np.flatnonzero(rows & (table.node == number))
-        if len(of_node):
-            yield history.meta.node_at(address) or address, of_node
+def _undisturbed_successes(facts: Facts, operations: Sends | Reads, is_undisturbed_event: Mask) -> Mask:
+    """Mark the operations that began outside of faults, and succeeded before the load ended."""
+    began_undisturbed = is_undisturbed_event[operations.invoked]
+    marked: Mask = (operations.type == OK) & began_undisturbed & _ended_under_load(facts, operations)
+    return marked
 
 
-def _offset_requests(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTimes]:
-    """Yield the response times of what clients ask now and then: commits and fetches of offsets."""
-    history = facts.history
+def _ended_under_load(facts: Facts, operations: Sends | Reads) -> Mask:
+    """Mark the operations that were completed, with any outcome, before the load ended."""
+    completion_event = operations.returned  # -1 without one
+    marked: Mask = (completion_event >= 0) & (facts.history.events.time[completion_event] <= facts.span.load_end)
+    return marked
+
+
+def _rows_by_node(facts: Facts, operations: Sends | Reads, is_selected: Mask) -> Iterator[tuple[str, Int]]:
+    """Yield each node's name with the rows of the selected operations that it answered."""
+    for number, address in enumerate(facts.history.nodes):
+        rows = np.flatnonzero(is_selected & (operations.node == number))
+        if len(rows):
+            yield facts.history.meta.node_at(address) or address, rows
+
+
+def _other_request_times(facts: Facts, is_undisturbed: Mask) -> Iterator[ResponseTimes]:
+    """Yield each node's response times for client requests other than sends and reads, such as offset commits."""
+    for name, events in facts.history.other_events.items():
+        for node, completions in _successes_by_node(facts, events).items():
+            measured = _undisturbed_completions(facts, np.array(completions, dtype=np.int64), is_undisturbed)
+            if len(measured):
+                yield _times_of_completions(facts, measured, node=node, kind=f"{name} requests")
+
+
+def _successes_by_node(facts: Facts, events: Iterable[Event]) -> dict[str, list[int]]:
+    """Return the indices of the events that complete a client's request successfully, by the node that answered."""
+    by_node: dict[str, list[int]] = {}
+    for event in events:
+        is_from_client = isinstance(event.process, int)  # the lab's own processes have names
+        if event.type == "ok" and is_from_client and event.node is not None:
+            by_node.setdefault(facts.history.meta.node_at(event.node) or event.node, []).append(event.index)
+    return by_node
+
+
+def _undisturbed_completions(facts: Facts, completions: Int, is_undisturbed: Mask) -> Int:
+    """Keep the completion events under load whose invocation is known and lies outside of faults."""
+    invocations = facts.history.events.partner[completions]
+    is_under_load = facts.history.events.time[completions] <= facts.span.load_end
+    is_kept: Mask = (invocations >= 0) & is_undisturbed[invocations] & is_under_load
+    return completions[is_kept]
+
+
+def _times_of_completions(facts: Facts, completions: Int, *, node: str, kind: str) -> ResponseTimes:
+    """Return the response times of the requests that these events complete."""
     events = facts.history.events
-    for name, of_kind in history.other_events.items():
-        by_node: dict[str, list[int]] = {}
-        for event in of_kind:
-            if event.type == "ok" and isinstance(event.process, int) and event.node is not None:
-                by_node.setdefault(history.meta.node_at(event.node) or event.node, []).append(event.index)
-        for node, indices in by_node.items():
-            returned = np.array(indices, dtype=np.int64)
-            invoked = events.partner[returned]
-            is_measured = (invoked >= 0) & is_undisturbed[invoked] & (events.time[returned] <= facts.span.load_end)
-            invoked = invoked[is_measured]
-            returned = returned[is_measured]
-            host = client_hosts(history, events.process[invoked])
-            if len(invoked):
-                yield _sorted_response_times(
-                    node, f"{name} requests", events.time[invoked], events.time[returned], host
-                )
+    invocations = events.partner[completions]
+    hosts = client_hosts(facts.history, events.process[invocations])
+    return _sorted_response_times(node, kind, events.time[invocations], events.time[completions], hosts)
 
 
 def _sorted_response_times(node: str, kind: str, asked: Int, answered: Int, host: Int) -> ResponseTimes:
@@ -172,17 +212,22 @@ def _sorted_response_times(node: str, kind: str, asked: Int, answered: Int, host
     return ResponseTimes(node, kind, asked[order], answered[order], host[order])
 
 
-def _observations(facts: Facts) -> Iterator[tuple[Status | Route, str, str]]:
-    """Yield (observation, node, kind of request) for each request for a status or a route. The kind of a status request
-    names the node's role in its replica group, if it has one."""
+def _status_and_route_requests(facts: Facts) -> Iterator[tuple[Status | Route, str, str]]:
+    """Yield (request, node that was asked, label of its kind) for each request for a status or a route."""
     observed = facts.observed
-    for status in (*observed.statuses, *observed.appointed):
-        if not status.role or status.role in facts.history.meta.roles:  # such as "controller"
-            yield status, status.node, STATE
-        else:
-            yield status, status.node, FOLLOWING if status.role == "follower" else LEADING
+    for status in (*observed.statuses, *observed.appointed):  # of groups with elected and with appointed leaders
+        yield status, status.node, _status_label(facts, status)
     for route in observed.routes:
-        yield route, route.name_server, ROUTES_LAB if route.source == SIDE_CHANNEL else "routes asked by clients"
+        is_from_lab = route.source == SIDE_CHANNEL
+        yield route, route.name_server, ROUTES_LAB if is_from_lab else "routes asked by clients"
+
+
+def _status_label(facts: Facts, status: Status) -> str:
+    """Return the label of a status request, so that leaders, followers and other nodes are compared separately."""
+    non_replica_roles = facts.history.meta.roles  # such as "controller"
+    if not status.role or status.role in non_replica_roles:
+        return STATE
+    return FOLLOWING if status.role == "follower" else LEADING
 
 
 def unanswered_requests(facts: Facts, calm: Mask, all_times: Sequence[ResponseTimes]) -> list[UnansweredRequest]:
@@ -200,26 +245,59 @@ def _unanswered_sends(
     facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
 ) -> Iterator[UnansweredRequest]:
     """Yield the sends that timed out or were answered late, while a node of their group served others."""
-    history = facts.history
-    sends = history.sends
-    sent_at = history.events.time[sends.invoked]
-    ended_at = history.events.time[sends.returned]
     timed_out = _timed_out_sends(facts)
-    is_late = (sends.type == OK) & (ended_at - sent_at >= MIN_TIMEOUT_NS)
-    ended_under_load = sends.is_from_workload & (sends.returned >= 0) & (ended_at <= facts.span.load_end)
-    slow_sends = np.flatnonzero((timed_out | is_late) & ended_under_load & is_undisturbed[sends.invoked])
-    node_times_by_group = _send_times_by_group(facts, all_times)
-    host_of_send = client_hosts(history, sends.process)
-    for row in slow_sends.tolist():
-        wait = (int(sent_at[row]), int(ended_at[row]))
+    times_by_group = _send_times_by_group(facts, all_times)
+    for row, wait in _slow_sends(facts, timed_out, is_undisturbed):
         group = facts.group_of(int(facts.send_queue[row]))
-        for node_times in node_times_by_group.get(group, ()):
-            if served_meanwhile(node_times, int(host_of_send[row]), *wait):
-                text = _stored_text(facts, int(sends.value[row]))
-                yield UnansweredRequest(
-                    node_times.node, SENT, int(sends.invoked[row]), *wait, text, answered=not timed_out[row]
-                )
-                break
+        node = _first_serving_node(times_by_group.get(group, ()), wait)
+        if node is not None:
+            was_stored_text = _stored_text(facts, int(facts.history.sends.value[row]))
+            yield wait.as_request(node, kind=SENT, was_only_late=not timed_out[row], text=was_stored_text)
+
+
+class _Wait(NamedTuple):
+    """A client host waited from `begin` to `end` for the answer to the request with the event `invocation`."""
+
+    invocation: int
+    host: int
+    begin: int
+    end: int
+
+    def as_request(self, node: str, *, kind: str, was_only_late: bool, text: str = "") -> UnansweredRequest:
+        """Describe the wait as a request that a node answered late or never."""
+        return UnansweredRequest(node, kind, self.invocation, self.begin, self.end, text, answered=was_only_late)
+
+
+def _first_serving_node(times_of_nodes: Iterable[ResponseTimes], wait: _Wait) -> str | None:
+    """Return the first node that answered other requests of the same client host throughout a wait, or None."""
+    return next(
+        (times.node for times in times_of_nodes if served_meanwhile(times, wait.host, wait.begin, wait.end)), None
+    )
+
+
+def _slow_sends(facts: Facts, timed_out: Mask, is_undisturbed: Mask) -> Iterator[tuple[int, _Wait]]:
+    """Return the row and the wait of each send of the load that timed out or was late, outside of faults."""
+    sends = facts.history.sends
+    is_measured = sends.is_from_workload & _ended_under_load(facts, sends) & is_undisturbed[sends.invoked]
+    rows = np.flatnonzero(is_measured & (timed_out | _late_sends(facts)))
+    waits = _waits(facts, sends.invoked[rows], sends.returned[rows], sends.process[rows])
+    return zip(rows.tolist(), waits, strict=True)
+
+
+def _late_sends(facts: Facts) -> Mask:
+    """Mark the sends that succeeded, but took as long as a timeout."""
+    sends = facts.history.sends
+    took_ns = facts.history.events.time[sends.returned] - facts.history.events.time[sends.invoked]
+    marked: Mask = (sends.type == OK) & (took_ns >= MIN_TIMEOUT_NS)
+    return marked
+
+
+def _waits(facts: Facts, invocations: Int, completions: Int, processes: Int) -> Iterator[_Wait]:
+    """Yield a wait for each request, given its two events and its client process."""
+    time_by_event = facts.history.events.time
+    hosts = client_hosts(facts.history, processes)
+    for invocation, completion, host in zip(invocations.tolist(), completions.tolist(), hosts.tolist(), strict=True):
+        yield _Wait(invocation, host, begin=int(time_by_event[invocation]), end=int(time_by_event[completion]))
 
 
 def _timed_out_sends(facts: Facts) -> Mask:
@@ -249,58 +327,77 @@ def _unanswered_other_operations(
     facts: Facts, is_undisturbed: Mask, all_times: Sequence[ResponseTimes]
 ) -> Iterator[UnansweredRequest]:
     """Yield the operations other than sends that got no answer or a late one, while other requests were served."""
-    events = facts.history.events
     broker_times = _merged_by_node([times for times in all_times if times.kind in (SENT, READ)])
     for function, completions in _unanswered_by_function(facts):
-        host_by_event = client_hosts(facts.history, events.process)
-        successes = _successful_operations(facts, function, host_by_event)
-        node_by_event = _asked_nodes(facts, successes.kind, all_times)
-        for completion in completions.tolist():
-            invocation = int(events.partner[completion])
-            begin = int(events.time[invocation])
-            end = int(events.time[completion])
-            host = int(host_by_event[completion])
-            if is_undisturbed[invocation] and _were_others_served(successes, broker_times, host, begin, end):
-                node = node_by_event.get(completion, successes.node)
-                answered = bool(events.type[completion] == OK)
-                yield UnansweredRequest(node, successes.kind, invocation, begin, end, answered=answered)
+        successes = _successful_operations(facts, function)
+        for wait, request in _described_requests(facts, successes.kind, completions, all_times):
+            if is_undisturbed[wait.invocation] and _were_others_served(successes, broker_times, wait):
+                yield request
+
+
+def _described_requests(
+    facts: Facts, name: str, completions: Int, all_times: Sequence[ResponseTimes]
+) -> Iterator[tuple[_Wait, UnansweredRequest]]:
+    """Yield the wait and the description of each slow operation with a name such as "poll", given its completion."""
+    events = facts.history.events
+    node_by_event = _asked_nodes(facts, name, all_times)
+    waits = _waits(
+        facts, invocations=events.partner[completions], completions=completions, processes=events.process[completions]
+    )
+    for completion, wait in zip(completions.tolist(), waits, strict=True):
+        node = node_by_event.get(completion, _UNKNOWN_NODE)
+        yield wait, wait.as_request(node, kind=name, was_only_late=bool(events.type[completion] == OK))
 
 
 def _unanswered_by_function(facts: Facts) -> Iterator[tuple[int, Int]]:
-    """Yield the number of each function other than sending and handling, with its completions under load that have no
-    answer or a late one. A poll is never late, since it may wait for a message."""
+    """Yield the id of each function but sending and handling, with its completions that have no or a late answer."""
+    function_by_event = facts.history.events.f
+    is_slow = _client_events_under_load(facts) & _slow_completions(facts)
+    for function in np.unique(function_by_event[is_slow]).tolist():
+        if facts.history.functions[function] not in ("send", "append", "handle"):
+            yield function, np.flatnonzero(is_slow & (function_by_event == function))
+
+
+def _client_events_under_load(facts: Facts) -> Mask:
+    """Mark the events under load of those client operations that have both an invocation and a completion."""
     events = facts.history.events
-    of_clients = (events.partner >= 0) & (events.process >= 0) & (events.time <= facts.span.load_end)
-    took = events.time - events.time[np.maximum(events.partner, 0)]
-    is_late = (events.type == OK) & (took >= MIN_TIMEOUT_NS)
-    for function in np.unique(events.f[of_clients]).tolist():
-        name = facts.history.functions[function]
-        if name in ("send", "append", "handle"):
-            continue
-        is_unanswered = events.type == INFO
-        if name != "poll":
-            is_unanswered |= is_late
-        completions = np.flatnonzero(of_clients & (events.f == function) & is_unanswered)
-        if len(completions):
-            yield function, completions
+    is_paired = events.partner >= 0
+    is_from_client = events.process >= 0
+    marked: Mask = is_paired & is_from_client & (events.time <= facts.span.load_end)
+    return marked
 
 
-def _successful_operations(facts: Facts, function: int, hosts: Int) -> ResponseTimes:
-    """Return the times of the successful calls of one function. `hosts` has the client host of each event."""
+def _slow_completions(facts: Facts) -> Mask:
+    """Mark the completions without an answer (INFO), and the late successes. A poll may wait, so it is never late."""
     events = facts.history.events
-    invoked = np.flatnonzero((events.f == function) & (events.type == INVOKE) & (events.partner >= 0))
-    invoked = invoked[events.type[events.partner[invoked]] == OK]
-    name = facts.history.functions[function]
-    return ResponseTimes("a broker", name, events.time[invoked], events.time[events.partner[invoked]], hosts[invoked])
+    invoked_at = events.time[np.maximum(events.partner, 0)]  # the partner is the invocation; -1 without one
+    is_late = (events.type == OK) & (events.time - invoked_at >= MIN_TIMEOUT_NS)
+    poll_ids = [number for number, name in enumerate(facts.history.functions) if name == "poll"]
+    marked: Mask = (events.type == INFO) | (is_late & ~np.isin(events.f, poll_ids))
+    return marked
 
 
-def _were_others_served(
-    same_kind: ResponseTimes, brokers: Sequence[ResponseTimes], host: int, begin: int, end: int
-) -> bool:
-    """Tell whether a client host got answers during a span: to requests of the same kind, or from every broker."""
-    if served_meanwhile(same_kind, host, begin, end):
+def _successful_operations(facts: Facts, function: int) -> ResponseTimes:
+    """Return the times of the successful calls of the function with this id, whichever node answered them."""
+    events = facts.history.events
+    completion_of = events.partner  # by invocation; -1 without one
+    completed_calls = np.flatnonzero((events.f == function) & (events.type == INVOKE) & (completion_of >= 0))
+    outcomes = events.type[completion_of[completed_calls]]
+    successes = completed_calls[outcomes == OK]
+    return ResponseTimes(
+        node=_UNKNOWN_NODE,
+        kind=facts.history.functions[function],
+        asked_at=events.time[successes],
+        answered_at=events.time[completion_of[successes]],
+        host=client_hosts(facts.history, events.process[successes]),
+    )
+
+
+def _were_others_served(same_kind: ResponseTimes, brokers: Sequence[ResponseTimes], wait: _Wait) -> bool:
+    """Tell whether a client host got answers during a wait: to requests of the same kind, or from every broker."""
+    if served_meanwhile(same_kind, wait.host, wait.begin, wait.end):
         return True
-    return bool(brokers) and all(served_meanwhile(times, host, begin, end) for times in brokers)
+    return bool(brokers) and all(served_meanwhile(times, wait.host, wait.begin, wait.end) for times in brokers)
 
 
 def _asked_nodes(facts: Facts, name: str, all_times: Iterable[ResponseTimes]) -> dict[int, str]:
@@ -310,23 +407,30 @@ def _asked_nodes(facts: Facts, name: str, all_times: Iterable[ResponseTimes]) ->
         event.index: history.meta.node_at(event.node) or event.node for event in history.lab(name) if event.node
     }
     if name == "poll":
-        node_by_event |= _nodes_of_unanswered_polls(facts, all_times)
+        node_by_event |= _nodes_of_unanswered_reads(facts, all_times)
     return node_by_event
 
 
-def _nodes_of_unanswered_polls(facts: Facts, all_times: Iterable[ResponseTimes]) -> dict[int, str]:
-    """Return {completion event: node} for each unanswered poll in whose broker group only one node served clients."""
+def _nodes_of_unanswered_reads(facts: Facts, all_times: Iterable[ResponseTimes]) -> dict[int, str]:
+    """Return {completion event: node} for each unanswered read in whose broker group only one node served clients."""
     reads = facts.history.reads
-    serving: dict[str | None, set[str]] = {}
+    node_by_group = _sole_serving_nodes(facts, all_times)
+    has_timed_out = (reads.type == INFO) & (reads.returned >= 0)  # completed with an unknown outcome
+    node_by_event = {}
+    for row in np.flatnonzero(has_timed_out & (reads.queue >= 0)).tolist():
+        group = facts.group_of(int(reads.queue[row]))
+        if group in node_by_group:
+            node_by_event[int(reads.returned[row])] = node_by_group[group]
+    return node_by_event
+
+
+def _sole_serving_nodes(facts: Facts, all_times: Iterable[ResponseTimes]) -> dict[str | None, str]:
+    """Return {group: node} for the groups in which only one node has answered sends or polls."""
+    nodes_by_group: dict[str | None, set[str]] = {}
     for times in all_times:
         if times.kind in (SENT, READ):
-            serving.setdefault(facts.history.meta.group_of_node(times.node), set()).add(times.node)
-    node_by_event = {}
-    for row in np.flatnonzero((reads.type == INFO) & (reads.queue >= 0) & (reads.returned >= 0)).tolist():
-        nodes = serving.get(facts.group_of(int(reads.queue[row])), set())
-        if len(nodes) == 1:
-            node_by_event[int(reads.returned[row])] = next(iter(nodes))
-    return node_by_event
+            nodes_by_group.setdefault(facts.history.meta.group_of_node(times.node), set()).add(times.node)
+    return {group: nodes.pop() for group, nodes in nodes_by_group.items() if len(nodes) == 1}
 
 
 def _merged_by_node(all_times: Iterable[ResponseTimes]) -> list[ResponseTimes]:
@@ -348,19 +452,31 @@ def _unanswered_status_and_route_requests(
 ) -> Iterator[UnansweredRequest]:
     """Yield the requests for a status or a route that timed out although both sides were working: during the wait the
     node answered some other request, and the lab received some other answer."""
-    by_node: dict[str, list[ResponseTimes]] = {}
-    for other in all_times:
-        by_node.setdefault(other.node, []).append(other)
-    by_lab = [other for other in all_times if len(other.host) and other.host[0] == LAB]
-    for observation, node, kind in _observations(facts):
-        timed_out = not observation.answered and observation.time - observation.asked_at >= MIN_TIMEOUT_NS
-        if not timed_out or not is_undisturbed[observation.index] or observation.time > facts.span.load_end:
-            continue
-        wait = (observation.asked_at, observation.time)
-        served = any(_any_served_within(other.asked_at, other.answered_at, *wait) for other in by_node.get(node, ()))
-        lab_received = any(_any_served_within(other.asked_at, other.answered_at, *wait) for other in by_lab)
-        if served and lab_received:
-            yield UnansweredRequest(node, kind, observation.index, observation.asked_at, observation.time)
+    answers_to_lab = [times for times in all_times if _were_asked_by_lab(times)]
+    for request, node, kind in _status_and_route_requests(facts):
+        if _timed_out_under_load(facts, request) and is_undisturbed[request.index]:
+            answers_of_node = [times for times in all_times if times.node == node]
+            if _any_served_during(answers_of_node, request) and _any_served_during(answers_to_lab, request):
+                yield UnansweredRequest(node, kind, request.index, asked_at=request.asked_at, ended=request.time)
+
+
+def _were_asked_by_lab(times: ResponseTimes) -> bool:
+    """Tell whether the lab made these requests. The first tells, since they are never mixed with those of clients."""
+    return bool(len(times.host) and times.host[0] == LAB)
+
+
+def _timed_out_under_load(facts: Facts, request: Status | Route) -> bool:
+    """Tell whether a request ended unanswered during the load, after too long a wait to have been refused."""
+    waited_ns = request.time - request.asked_at
+    return not request.answered and waited_ns >= MIN_TIMEOUT_NS and request.time <= facts.span.load_end
+
+
+def _any_served_during(others: Iterable[ResponseTimes], request: Status | Route) -> bool:
+    """Tell whether some other request was both asked and answered while this one waited."""
+    return any(
+        _any_served_within(times.asked_at, times.answered_at, begin=request.asked_at, end=request.time)
+        for times in others
+    )
 
 
 def served_meanwhile(times: ResponseTimes, host: int, begin: int, end: int) -> bool:
