@@ -20,7 +20,7 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
-from checkers.checks.service.recovery_time import send_scope
+from checkers.checks.service.outage_scopes import send_scope
 from checkers.facts.client_absences import disturbed
 from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window

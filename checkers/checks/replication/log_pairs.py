@@ -12,7 +12,7 @@ from checkers.checks.replication.replicas_match_clients import (
 )
 from checkers.checks.replication.single_log import record_text, report_in_dumps
 from checkers.facts.facts import Facts
-from checkers.facts.replica_dumps import Dump
+from checkers.facts.replica_dumps import Dump, Epoch
 from checkers.facts.text import term_text
 from checkers.history.columns import Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Findings, Severity
@@ -22,7 +22,7 @@ from checkers.verdict import KEPT_PER_TYPE, Findings, Severity
 class _LogPair:
     """The logs of two replicas from the offset `begin` on, before which one of them is trimmed.
 
-    `left_rows` and `right_rows` are their records from there on, of which the first `agreed` are equal.
+    `left_rows` and `right_rows` are their records from there on, of which the first `equal_count` are equal.
     """
 
     left: Dump
@@ -30,31 +30,33 @@ class _LogPair:
     begin: int
     left_rows: Int
     right_rows: Int
-    agreed: int
+    equal_count: int
 
     @property
     def name(self) -> str:
         return f"{self.left.node} and {self.right.node} of {self.left.group}"
 
     @property
-    def agreed_end(self) -> int:
+    def equal_until(self) -> int:
         """Return the offset up to which both logs are equal."""
-        if not self.agreed:
+        if not self.equal_count:
             return self.begin
-        last = self.left_rows[self.agreed - 1]
-        return int(self.left.offset[last] + self.left.size[last])
+        last_equal_row = self.left_rows[self.equal_count - 1]  # in the left dump
+        return int(self.left.offset[last_equal_row] + self.left.size[last_equal_row])
 
     @property
-    def committed(self) -> int:
+    def committed_until(self) -> int:
         """Return the offset up to which both replicas call their log committed."""
         return min(self.begin if dump.commit is None else dump.commit for dump in (self.left, self.right))
 
     @property
     def first_difference(self) -> tuple[int, int] | None:
         """Return the offsets of the first two records that differ; None if one log is a prefix of the other."""
-        if self.agreed in (len(self.left_rows), len(self.right_rows)):
+        if self.equal_count in (len(self.left_rows), len(self.right_rows)):
             return None
-        return int(self.left.offset[self.left_rows[self.agreed]]), int(self.right.offset[self.right_rows[self.agreed]])
+        left_row = self.left_rows[self.equal_count]
+        right_row = self.right_rows[self.equal_count]
+        return int(self.left.offset[left_row]), int(self.right.offset[right_row])
 
     def report(self, findings: Findings, kind: str, severity: Severity, text: str, *offsets: int) -> None:
         """Add a finding whose evidence is both dumps."""
@@ -64,7 +66,7 @@ class _LogPair:
 def compare_logs(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
     """Compare two replicas of a group, and return a row for the report that says how far they agree."""
     pair = _aligned(facts, left, right)
-    _compare_epochs(facts, left, right, pair.name, findings)
+    _compare_epochs(facts, pair, findings)
     _report_mismatches(facts, pair, findings)
     _report_committed_divergence(facts, pair, findings)
     if pair.first_difference is not None:
@@ -73,10 +75,10 @@ def compare_logs(facts: Facts, left: Dump, right: Dump, findings: Findings) -> d
         _report_missing_tail(facts, pair, findings)
     return {
         "nodes": [left.node, right.node],
-        "agreed records": pair.agreed,
-        "agreed to": pair.agreed_end,
+        "agreed records": pair.equal_count,
+        "agreed to": pair.equal_until,
         "ends": [left.end, right.end],
-        "committed": pair.committed,
+        "committed": pair.committed_until,
     }
 
 
@@ -91,8 +93,8 @@ def _aligned(facts: Facts, left: Dump, right: Dump) -> _LogPair:
     is_equal = left.offset[in_left] == right.offset[in_right]
     is_equal &= _same_contents(left, right, in_left, in_right)
     is_equal &= _same_terms(facts, left, right, left.epoch[in_left], right.epoch[in_right])
-    agreed = common if is_equal.all() else int(np.argmin(is_equal))
-    return _LogPair(left, right, begin, left_rows, right_rows, agreed)
+    equal_count = common if is_equal.all() else int(np.argmin(is_equal))
+    return _LogPair(left, right, begin, left_rows, right_rows, equal_count)
 
 
 def _same_contents(left: Dump, right: Dump, in_left: Int, in_right: Int) -> Mask:
@@ -106,58 +108,64 @@ def _term_ids(dump: Dump) -> dict[int, str]:
 
 
 def _same_terms(facts: Facts, left: Dump, right: Dump, left_terms: Int, right_terms: Int) -> Mask:
-    """Mark pairs of records of one term: the same number, and the same random id where both tables know it.
+    """Mark the pairs of records, one from each log, that were written in the same term."""
+    same_number: Mask = left_terms == right_terms
+    is_raft = facts.history.meta.abilities.commits_by_majority
+    if is_raft:  # there the number alone identifies a term
+        return same_number
+    same_term: Mask = same_number & ~np.isin(left_terms, _reused_term_numbers(left, right))
+    return same_term
 
-    In a Raft group the number alone is the term: that a term had two leaders does not excuse two different records.
-    """
-    same: Mask = left_terms == right_terms
-    if facts.history.meta.abilities.commits_by_majority:
-        return same
+
+def _reused_term_numbers(left: Dump, right: Dump) -> list[int]:
+    """Return the numbers that two replicas use for different terms, as the unique id of each term shows."""
     left_ids = _term_ids(left)
     right_ids = _term_ids(right)
-    for number in sorted(set(left_ids) & set(right_ids)):
-        if left_ids[number] != right_ids[number]:
-            same = same & (left_terms != number)
-    return same
+    return [number for number in left_ids.keys() & right_ids.keys() if left_ids[number] != right_ids[number]]
 
 
-def _compare_epochs(facts: Facts, left: Dump, right: Dump, pair: str, findings: Findings) -> None:
-    """Report epochs that begin at different offsets in two replicas, and numbers that were given to two epochs.
+def _compare_epochs(facts: Facts, pair: _LogPair, findings: Findings) -> None:
+    """Report each epoch (term) for which two replicas have different start offsets or different ids."""
+    right_by_number = {epoch.number: epoch for epoch in pair.right.epochs}
+    for left in pair.left.epochs:
+        right = right_by_number.get(left.number)
+        if right is not None and _epochs_conflict(facts, left, right, trimmed_until=pair.begin):
+            text = f"{pair.name} know epoch {term_text(left.number)} {_epoch_text(left)} and {_epoch_text(right)}"
+            pair.report(findings, "term-table-mismatch", Severity.VIOLATION, text, left.start, right.start)
 
-    A member of a Raft group need not know who led an old term, so a missing leader contradicts no other.
-    """
-    raft = facts.history.meta.abilities.commits_by_majority
-    begin = max(left.begin, right.begin)
-    right_epochs = {epoch.number: epoch for epoch in right.epochs}
-    for epoch in left.epochs:
-        other = right_epochs.get(epoch.number)
-        if other is None:
-            continue
-        is_start_trimmed = begin > 0 and max(epoch.start, other.start) <= begin
-        if is_start_trimmed:
-            continue
-        are_ids_comparable = not raft or (epoch.id and other.id)
-        if (are_ids_comparable and epoch.id != other.id) or epoch.start != other.start:
-            views = [f"as {view.id} from {view.start}" if view.id else f"from {view.start}" for view in (epoch, other)]
-            text = f"{pair} know epoch {term_text(epoch.number)} {' and '.join(views)}"
-            offsets = (epoch.start, other.start)
-            report_in_dumps(findings, "term-table-mismatch", Severity.VIOLATION, text, left.group, offsets, left, right)
+
+def _epochs_conflict(facts: Facts, left: Epoch, right: Epoch, trimmed_until: int) -> bool:
+    """Tell whether two replicas' entries for one epoch differ in start or id, unless both starts were trimmed away."""
+    if trimmed_until > 0 and max(left.start, right.start) <= trimmed_until:
+        return False
+    is_raft = facts.history.meta.abilities.commits_by_majority
+    if is_raft and not (left.id and right.id):  # the id is the leader, which a member need not know for an old term
+        return left.start != right.start
+    return left.start != right.start or left.id != right.id
+
+
+def _epoch_text(epoch: Epoch) -> str:
+    return f"as {epoch.id} from {epoch.start}" if epoch.id else f"from {epoch.start}"
 
 
 def _report_mismatches(facts: Facts, pair: _LogPair, findings: Findings) -> None:
     """Check Raft's log matching: records of the same offset and term must be equal, and so must all before them."""
     left = pair.left
     right = pair.right
-    offsets, in_left, in_right = _shared_offsets(pair)
-    same_term = _same_terms(facts, left, right, left.epoch[in_left], right.epoch[in_right])
-    same_content = _same_contents(left, right, in_left, in_right)
-    different = in_left[same_term & ~same_content]
-    for row in different[:KEPT_PER_TYPE].tolist():
-        offset = int(left.offset[row])
-        text = f"{pair.name} hold different records at {offset}, both of epoch {term_text(int(left.epoch[row]))}"
-        pair.report(findings, "matching-violation", Severity.VIOLATION, text, offset)
-    findings.count_beyond_kept("matching-violation", Severity.VIOLATION, total=len(different))
+    offsets, left_rows, right_rows = _shared_offsets(pair)
+    same_term = _same_terms(facts, left, right, left_terms=left.epoch[left_rows], right_terms=right.epoch[right_rows])
+    same_content = _same_contents(left, right, left_rows, right_rows)
+    _report_different_records(pair, left_rows[same_term & ~same_content], findings)
     _report_match_after_difference(pair, offsets[same_term & same_content], findings)
+
+
+def _report_different_records(pair: _LogPair, left_rows: Int, findings: Findings) -> None:
+    """Report records of the left log for which the right log has another content at the same offset and epoch."""
+    for row in left_rows[:KEPT_PER_TYPE].tolist():
+        offset = int(pair.left.offset[row])
+        text = f"{pair.name} hold different records at {offset}, both of epoch {term_text(int(pair.left.epoch[row]))}"
+        pair.report(findings, "matching-violation", Severity.VIOLATION, text, offset)
+    findings.count_beyond_kept("matching-violation", Severity.VIOLATION, total=len(left_rows))
 
 
 def _report_match_after_difference(pair: _LogPair, equal_offsets: Int, findings: Findings) -> None:
@@ -183,19 +191,28 @@ def _shared_offsets(pair: _LogPair) -> tuple[Int, Int, Int]:
 
 def _report_committed_divergence(facts: Facts, pair: _LogPair, findings: Findings) -> None:
     """Report two logs that differ, or of which one ends, below the offset that both replicas call committed."""
-    left = pair.left
-    right = pair.right
-    text = f"{pair.name} both call the log confirmed up to {pair.committed}"
-    if pair.first_difference is None:
-        are_complete = left.problem is None and right.problem is None
-        if are_complete and pair.agreed_end < pair.committed <= max(left.end, right.end):
-            text += f", but agree on records only up to {pair.agreed_end}"
-            pair.report(findings, "committed-divergence", Severity.VIOLATION, text, pair.agreed_end, pair.committed)
-    elif min(pair.first_difference) < pair.committed:
-        left_record = record_text(facts, left, int(pair.left_rows[pair.agreed]))
-        right_record = record_text(facts, right, int(pair.right_rows[pair.agreed]))
-        text += f" and differ before: {left_record} on {left.node}, {right_record} on {right.node}"
-        pair.report(findings, "committed-divergence", Severity.VIOLATION, text, *pair.first_difference)
+    text = f"{pair.name} both call the log confirmed up to {pair.committed_until}"
+    differing_offsets = pair.first_difference
+    if differing_offsets is None and _lacks_committed_records(pair):
+        text += f", but agree on records only up to {pair.equal_until}"
+        pair.report(findings, "committed-divergence", Severity.VIOLATION, text, pair.equal_until, pair.committed_until)
+    elif differing_offsets is not None and min(differing_offsets) < pair.committed_until:
+        text += f" and differ before: {_first_difference_text(facts, pair)}"
+        pair.report(findings, "committed-divergence", Severity.VIOLATION, text, *differing_offsets)
+
+
+def _lacks_committed_records(pair: _LogPair) -> bool:
+    """Tell whether the common part of two usable dumps ends below their commit position, which one of them reaches."""
+    are_usable = pair.left.problem is None and pair.right.problem is None
+    one_reaches_commit = max(pair.left.end, pair.right.end) >= pair.committed_until
+    return are_usable and one_reaches_commit and pair.equal_until < pair.committed_until
+
+
+def _first_difference_text(facts: Facts, pair: _LogPair) -> str:
+    """Name the first record of each log after those that are equal."""
+    left_record = record_text(facts, pair.left, int(pair.left_rows[pair.equal_count]))
+    right_record = record_text(facts, pair.right, int(pair.right_rows[pair.equal_count]))
+    return f"{left_record} on {pair.left.node}, {right_record} on {pair.right.node}"
 
 
 def _report_different_tails(facts: Facts, pair: _LogPair, offset: int, findings: Findings) -> None:
@@ -216,11 +233,11 @@ def _report_missing_tail(facts: Facts, pair: _LogPair, findings: Findings) -> No
     if len(pair.left_rows) > len(pair.right_rows):
         longer = pair.left
         shorter = pair.right
-        first_missing = pair.left_rows[pair.agreed]
+        first_missing = pair.left_rows[pair.equal_count]
     else:
         longer = pair.right
         shorter = pair.left
-        first_missing = pair.right_rows[pair.agreed]
+        first_missing = pair.right_rows[pair.equal_count]
     offset = int(longer.offset[first_missing])
     end_marker_offset = _last_sentinel(facts, longer)
     has_end_marker = end_marker_offset >= 0

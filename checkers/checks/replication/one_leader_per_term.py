@@ -22,13 +22,18 @@ import numpy as np
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
+from checkers.checks.replication.leader_acknowledgements import (
+    report_impossible_acknowledgements,
+    report_stale_acknowledgements,
+    term_decreases,
+)
 from checkers.checks.replication.reported_terms import confirmed_leaders, has_reported_terms, without_forgotten_terms
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import TAKES_STORE
 from checkers.facts.observations import Status, status_gap_texts
-from checkers.facts.serving_conditions import has_unknown_cut, surely_down, surely_unreachable
-from checkers.facts.term_leaders import Acks, Claim, Term, acknowledgements, claims, prefix_maximum, timeline
-from checkers.facts.text import seconds_text, send_text
+from checkers.facts.serving_conditions import has_unknown_cut
+from checkers.facts.term_leaders import Acks, Claim, Term, acknowledgements, claims, timeline
+from checkers.facts.text import seconds_text
 from checkers.history.columns import Int, Mask
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
@@ -41,37 +46,56 @@ def check_leaders(facts: Facts) -> Record:
     acknowledges nothing."""
     findings = Findings(NAME, TITLE)
     abilities = facts.history.meta.abilities
-    if abilities.one_leader_per_term and not abilities.durable_terms:
-        return _judge_reported_terms(facts, findings)
+    shows_only_reported_terms = abilities.one_leader_per_term and not abilities.durable_terms
+    if shows_only_reported_terms:  # and neither votes nor the term of an acknowledgement
+        _judge_reported_terms(facts, findings)
+    else:
+        _judge_all_evidence(facts, findings)
+    return findings.record()
+
+
+def _judge_all_evidence(facts: Facts, findings: Findings) -> None:
+    """Judge and record who led which term, by the nodes' statuses, election logs and acknowledgements."""
     acks = acknowledgements(facts)
-    evidence = claims(facts, acks)
-    terms = timeline(evidence)
-    _report_two_leaders(evidence, findings)
+    leadership_claims = claims(facts, acks)
+    terms_by_group = timeline(leadership_claims)
+    _report_violations(facts, acks, leadership_claims, findings)
+    _measure_overlaps(facts, terms_by_group, findings)
+    _record_terms(terms_by_group, findings)
+    _count_evidence(facts, findings)
+    _add_doubts(facts, acks, terms_by_group, findings)
+
+
+def _report_violations(facts: Facts, acks: Acks, leadership_claims: Sequence[Claim], findings: Findings) -> None:
+    """Report every breach of the rules for leaders, votes, terms and acknowledgements."""
+    _report_two_leaders(leadership_claims, findings)
     _report_double_votes(facts, findings)
     _report_forgotten_votes(facts, findings)
     _report_term_regressions(facts, acks, findings)
     _report_logged_term_regressions(facts, findings)
-    _report_stale_acknowledgements(facts, acks, findings)
-    _report_impossible_acknowledgements(facts, acks, findings)
-    _measure_overlaps(facts, terms, findings)
-    _record_terms(terms, findings)
-    statuses = facts.observed.statuses or facts.observed.appointed
+    report_stale_acknowledgements(facts, acks, findings)
+    report_impossible_acknowledgements(facts, acks, findings)
+
+
+def _count_evidence(facts: Facts, findings: Findings) -> None:
+    """Record how many status answers, lines of election logs and votes the check has seen."""
+    statuses = facts.observed.statuses or facts.observed.appointed  # of elected leaders, or else of appointed ones
     findings.counts["status answers"] = sum(status.answered for status in statuses)
     findings.counts["election log lines"] = len(facts.observed.ballots)
     findings.counts["votes granted"] = sum(ballot.event == "granted" for ballot in facts.observed.ballots)
-    _add_doubts(facts, acks, terms, findings)
-    return findings.record()
 
 
-def _judge_reported_terms(facts: Facts, findings: Findings) -> Record:
-    """Ask only whether two nodes reported to lead one term, since the system shows neither votes nor who answered."""
-    evidence = confirmed_leaders(facts)
-    judged = without_forgotten_terms(facts, evidence)
-    _report_two_leaders(judged, findings)
-    _record_terms(timeline(evidence), findings)
-    if not judged:
+def _judge_reported_terms(facts: Facts, findings: Findings) -> None:
+    """Report terms that two nodes claimed to lead, each in two statuses in a row.
+
+    Claims after a fault that may make nodes forget their term are not judged, since a number may then be used again.
+    """
+    all_claims = confirmed_leaders(facts)
+    judged_claims = without_forgotten_terms(facts, all_claims)
+    _report_two_leaders(judged_claims, findings)
+    _record_terms(timeline(all_claims), findings)
+    if not judged_claims:
         findings.judged_nothing = "no leader reported a term twice before a fault that may lose terms"
-    return findings.record()
 
 
 def _record_terms(terms_by_group: Mapping[str, list[Term]], findings: Findings) -> None:
@@ -122,12 +146,20 @@ def _add_doubts(facts: Facts, acks: Acks, terms: Mapping[str, list[Term]], findi
 
 def _report_unattributed_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Make the check undecided if full acknowledgements lack the node or the term that the system should name."""
+    is_send_ok = acks.strong
+    lacks_origin = (acks.term < 0) | (acks.node < 0)
+    count = int(np.count_nonzero(is_send_ok & lacks_origin))
+    if count and _should_name_node_and_term(facts):
+        findings.doubt(
+            f"{count} of {int(is_send_ok.sum())} SEND_OK do not tell which node gave them, and in which term"
+        )
+
+
+def _should_name_node_and_term(facts: Facts) -> bool:
+    """Tell whether the system names the origin of each acknowledgement, and no proxy hides it from the clients."""
     meta = facts.history.meta
-    count = int(np.count_nonzero(acks.strong & ((acks.term < 0) | (acks.node < 0))))
-    proxy_hides_node = bool(meta.invisible_ns)
-    if count and meta.abilities.acknowledgements_name_term and not proxy_hides_node:
-        total = int(acks.strong.sum())
-        findings.doubt(f"{count} of {total} SEND_OK do not tell which node gave them, and in which term")
+    uses_proxy = bool(meta.invisible_ns)  # only clients behind a proxy have an invisibility timeout
+    return meta.abilities.acknowledgements_name_term and not uses_proxy
 
 
 def _report_unknown_cuts(facts: Facts, acks: Acks, findings: Findings) -> None:
@@ -152,16 +184,19 @@ def _report_two_leaders(evidence: Sequence[Claim], findings: Findings) -> None:
             continue
         first, second = list(nodes.values())[:2]
         text = (
-            f"{group}: {first.node} led term {term} (by its {first.kind}{_when(first)}), and so did {second.node} "
-            f"(by its {second.kind}{_when(second)})"
+            f"{group}: {first.node} led term {term} (by its {first.kind}{_time_text(first)}), and so did {second.node} "
+            f"(by its {second.kind}{_time_text(second)})"
         )
         ops = tuple(dict.fromkeys((*first.ops, *second.ops)))
         findings.found(Anomaly("two-leaders-one-term", Severity.VIOLATION, text, scope=group, ops=ops, core=ops))
 
 
-def _when(claim: Claim) -> str:
+def _time_text(claim: Claim) -> str:
     """Return " at <time>" for the time by which a node had first shown that it led; "" if that is unknown."""
-    return "" if claim.first is None else f" at {seconds_text(claim.first[1])}"
+    if claim.first is None:
+        return ""
+    _asked_at, answered_at = claim.first
+    return f" at {seconds_text(answered_at)}"
 
 
 class _Voter(NamedTuple):
@@ -266,21 +301,34 @@ class _SeenTerms(NamedTuple):
     term: Int
     event: Int
 
+    def select(self, is_selected: Mask) -> _SeenTerms:
+        """Return only the marked observations."""
+        return _SeenTerms(
+            self.begin[is_selected], self.end[is_selected], self.term[is_selected], self.event[is_selected]
+        )
+
 
 def _seen_terms(facts: Facts, acks: Acks) -> Iterator[tuple[str, _SeenTerms]]:
     """Yield each node with the terms that its statuses, its election log and its acknowledgements show."""
-    by_node: dict[str, list[tuple[int, int, int, int]]] = {}  # rows of (begin, end, term, event)
+    reported_by_node = _reported_terms_by_node(facts)
+    for node in sorted({*reported_by_node, *acks.nodes}):
+        rows = np.array(reported_by_node.get(node, []), dtype=np.int64).reshape(-1, 4)  # four columns even if empty
+        if node in acks.nodes:
+            rows = np.concatenate([rows, _terms_of_acknowledgements(facts, acks, node)])
+        begin, end, term, event = rows.T
+        yield node, _SeenTerms(begin, end, term, event)
+
+
+def _reported_terms_by_node(facts: Facts) -> dict[str, list[tuple[int, int, int, int]]]:
+    """Return for each node (earliest time, latest time, term, event) of its statuses and timed election log lines."""
+    by_node: dict[str, list[tuple[int, int, int, int]]] = {}
     for status in facts.observed.statuses:
         if status.answered and status.term is not None:
             by_node.setdefault(status.node, []).append((status.asked_at, status.time, status.term, status.index))
-    for ballot in facts.observed.ballots:
-        if ballot.time is not None:
-            by_node.setdefault(ballot.node, []).append((ballot.time, ballot.time, ballot.term, ballot.index))
-    for node in sorted({*by_node, *acks.nodes}):
-        rows = np.array(by_node.get(node, []), dtype=np.int64).reshape(-1, len(_SeenTerms._fields))
-        if node in acks.nodes:
-            rows = np.concatenate([rows, _terms_of_acknowledgements(facts, acks, node)])
-        yield node, _SeenTerms(*rows.T)
+    for line in facts.observed.ballots:
+        if line.time is not None:
+            by_node.setdefault(line.node, []).append((line.time, line.time, line.term, line.index))
+    return by_node
 
 
 def _terms_of_acknowledgements(facts: Facts, acks: Acks, node: str) -> Int:
@@ -293,27 +341,33 @@ def _terms_of_acknowledgements(facts: Facts, acks: Acks, node: str) -> Int:
 
 def _report_term_regressions(facts: Facts, acks: Acks, findings: Findings) -> None:
     """Report nodes that were in a lower term than before, unless they lost their store in between."""
-    for node, seen in _seen_terms(facts, acks):
-        store_losses = np.array(_store_loss_times(facts, node), dtype=np.int64)
-        losses_before = np.searchsorted(store_losses, seen.begin, side="right")
-        for loss_count in range(len(store_losses) + 1):
-            with_same_store = _SeenTerms(*(column[losses_before == loss_count] for column in seen))
+    for node, observations in _seen_terms(facts, acks):
+        for with_same_store in _split_at(observations, _store_loss_times(facts, node)):
             _report_lower_terms(node, with_same_store, findings)
+
+
+def _split_at(observations: _SeenTerms, sorted_times: Sequence[int]) -> list[_SeenTerms]:
+    """Split observations by their beginning: before the first time, between each two times, and from the last on."""
+    part_numbers = np.searchsorted(np.array(sorted_times, dtype=np.int64), observations.begin, side="right")
+    return [observations.select(part_numbers == number) for number in range(len(sorted_times) + 1)]
 
 
 def _report_lower_terms(node: str, seen: _SeenTerms, findings: Findings) -> None:
     """Report each observation of a node that has a lower term than one that ended before it began."""
-    highest_before, row_of_highest = prefix_maximum(seen.end, seen.term, seen.begin)
-    regressions = np.flatnonzero(highest_before > seen.term)
-    for later in regressions[:KEPT_PER_TYPE].tolist():
-        earlier = int(row_of_highest[later])
-        text = (
-            f"{node} was in term {int(seen.term[earlier])} at {seconds_text(int(seen.end[earlier]))} and in term "
-            f"{int(seen.term[later])} after {seconds_text(int(seen.begin[later]))}: it forgot its term"
-        )
-        ops = (int(seen.event[earlier]), int(seen.event[later]))
-        findings.found(Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops))
-    findings.count_beyond_kept("term-regression", Severity.VIOLATION, total=len(regressions))
+    lower_rows, higher_rows = term_decreases(seen.term, begin=seen.begin, end=seen.end)
+    for later, earlier in zip(lower_rows[:KEPT_PER_TYPE].tolist(), higher_rows[:KEPT_PER_TYPE].tolist(), strict=True):
+        findings.found(_regression_anomaly(node, seen, earlier, later))
+    findings.count_beyond_kept("term-regression", Severity.VIOLATION, total=len(lower_rows))
+
+
+def _regression_anomaly(node: str, seen: _SeenTerms, earlier: int, later: int) -> Anomaly:
+    """Return the violation for a node whose `later` observation has a lower term than its `earlier` one."""
+    text = (
+        f"{node} was in term {int(seen.term[earlier])} at {seconds_text(int(seen.end[earlier]))} and in term "
+        f"{int(seen.term[later])} after {seconds_text(int(seen.begin[later]))}: it forgot its term"
+    )
+    events = (int(seen.event[earlier]), int(seen.event[later]))
+    return Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=events, core=events)
 
 
 def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
@@ -330,148 +384,6 @@ def _report_logged_term_regressions(facts: Facts, findings: Findings) -> None:
                 text = f"the log of {node} tells of term {earlier}, and after that of term {later}"
                 ops = (earlier_event, later_event)
                 findings.found(Anomaly("term-regression", Severity.VIOLATION, text, scope=node, ops=ops, core=ops))
-
-
-def _promises_replication(facts: Facts, acks: Acks) -> Mask:
-    """Mark the acknowledgements that promise replication. In a Raft group every one does, whatever level was
-    recorded."""
-    levels = list(facts.history.acks)
-    replicated_level = levels.index("replicated") if "replicated" in levels else -2  # -2 matches no send
-    replicated = facts.history.sends.ack[acks.row] == replicated_level
-    marked: Mask = acks.strong & (replicated | facts.history.meta.abilities.commits_by_majority)
-    return marked
-
-
-def _report_stale_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
-    """Report sends that a deposed leader acknowledged: they began after a later term had acknowledged another send.
-
-    That is a violation if the answer promised replication, and otherwise a note. The longest time from the newer
-    acknowledgement to such a send becomes a metric.
-    """
-    promises_copies = _promises_replication(facts, acks)
-    longest_ns = 0
-    for group in range(len(acks.groups)):
-        stale, newer = _stale_acknowledgements(acks, group)
-        for kind, severity, pairs in (
-            ("stale-ack", Severity.VIOLATION, np.flatnonzero(promises_copies[stale])),
-            ("stale-ack-weak", Severity.NOTE, np.flatnonzero(~promises_copies[stale])),
-        ):
-            for pair in pairs[:KEPT_PER_TYPE].tolist():
-                findings.found(_stale_anomaly(facts, acks, kind, severity, int(stale[pair]), int(newer[pair])))
-            findings.count_beyond_kept(kind, severity, total=len(pairs))
-        if len(stale):
-            longest_ns = max(longest_ns, int((acks.begin[stale] - acks.end[newer]).max()))
-    if longest_ns:
-        findings.metrics["deposed leader acknowledged for s"] = round(longest_ns / 1e9, 3)
-
-
-def _stale_acknowledgements(acks: Acks, group: int) -> tuple[Int, Int]:
-    """Return a group's rows of `acks` whose send began after an acknowledgement of a higher term, and for each the row
-    of that acknowledgement."""
-    rows = np.flatnonzero((acks.group == group) & (acks.term >= 0))
-    highest_before, index_of_highest = prefix_maximum(
-        end=acks.after[rows], key=acks.term[rows], begin=acks.before[rows]
-    )
-    is_stale = highest_before > acks.term[rows]
-    return rows[is_stale], rows[index_of_highest[is_stale]]
-
-
-def _stale_anomaly(facts: Facts, acks: Acks, kind: str, severity: Severity, stale: int, newer: int) -> Anomaly:
-    """Return the finding for the row `stale` of `acks`, which came after the row `newer` of a higher term."""
-    history = facts.history
-    group = acks.groups[int(acks.group[stale])]
-    stale_send = int(acks.row[stale])
-    newer_send = int(acks.row[newer])
-    text = (
-        f"{send_text(history, stale_send)}, but term {int(acks.term[newer])} of {group} had acknowledged "
-        f"before it began: {send_text(history, newer_send)}"
-    )
-    ops = tuple(sorted(history.sends.events_of(newer_send) + history.sends.events_of(stale_send)))
-    return Anomaly(kind, severity, text, scope=group, ops=ops, core=ops)
-
-
-def _report_impossible_acknowledgements(facts: Facts, acks: Acks, findings: Findings) -> None:
-    """Report promises of m copies that were given while fewer than m - 1 other replicas could be reached."""
-    promised = _promises_replication(facts, acks)
-    for number, node in enumerate(acks.nodes):
-        rows = np.flatnonzero((acks.node == number) & promised)
-        group = facts.history.meta.group_of_node(node)
-        if len(rows) and group is not None:
-            _report_isolated_leader(facts, acks, rows, group, node, findings)
-
-
-def _report_isolated_leader(facts: Facts, acks: Acks, rows: Int, group: str, node: str, findings: Findings) -> None:
-    """Report those of a node's acknowledgements (`rows` of `acks`) for whose copies it could reach too few replicas."""
-    copies = _promised_copies(facts, group)
-    sent_at = acks.begin[rows]
-    answered_at = acks.end[rows]
-    reachable_peers = _count_reachable_peers(facts, group, node, sent_at, answered_at)
-    was_down = _lies_within_spans(surely_down(facts, node), sent_at, answered_at)
-    impossible = np.flatnonzero((reachable_peers < copies - 1) & ~was_down)
-
-    in_sync_set_may_shrink = facts.history.meta.elects(group) == "in-sync"
-    kind = "impossible-ack-weak" if in_sync_set_may_shrink else "impossible-ack"
-    severity = Severity.NOTE if in_sync_set_may_shrink else Severity.VIOLATION
-    for index in impossible[:KEPT_PER_TYPE].tolist():
-        send = int(acks.row[rows[index]])
-        text = (
-            f"{send_text(facts.history, send)}: that promises {copies} copies, but {node} could reach "
-            f"{int(reachable_peers[index])} other replica(s) all that time"
-        )
-        fault, ops = _fault_and_events(facts, send, int(sent_at[index]))
-        findings.found(Anomaly(kind, severity, text, scope=group, ops=ops, core=ops, fault=fault))
-    findings.count_beyond_kept(kind, severity, total=len(impossible))
-
-
-def _count_reachable_peers(facts: Facts, group: str, node: str, begins: Int, ends: Int) -> Int:
-    """Count for each time interval the other replicas that a node may have reached at some instant in it."""
-    counts = np.zeros(len(begins), dtype=np.int64)
-    for peer in _possible_peers(facts, group, node):
-        was_cut_off = _lies_within_spans(surely_unreachable(facts, node, peer), begins, ends)
-        counts += ~was_cut_off
-    return counts
-
-
-def _fault_and_events(facts: Facts, send: int, sent_ns: int) -> tuple[str | None, tuple[int, ...]]:
-    """Return the id of the first fault that was in force when a send began (or None), and the events of both."""
-    events = facts.history.sends.events_of(send)
-    for fault in facts.windows:
-        if fault.inject_end <= sent_ns <= fault.heal_begin:
-            return fault.id, tuple(sorted((*events, *fault.ops)))
-    return None, tuple(sorted(events))
-
-
-def _possible_peers(facts: Facts, group: str, node: str) -> list[str]:
-    """Return the other nodes that may have held a copy: the configured ones, and all that joined or replaced one."""
-    configured = facts.history.meta.groups[group]
-    members = {*configured.nodes, *configured.voters}
-    for change in facts.observed.memberships:
-        if change.group == group:
-            members.update(change.voters)
-    members.update(status.node for status in facts.observed.statuses if status.group == group)
-    return sorted(members - {node})
-
-
-def _promised_copies(facts: Facts, group: str) -> int:
-    """Return how many copies an acknowledgement promises. If the members changed, the smallest quorum counts."""
-    configured = facts.history.meta.groups[group]
-    majority = configured.votes if facts.history.meta.abilities.commits_by_majority else 1
-    copies = max(configured.copies, majority)
-    changes = [change for change in facts.observed.memberships if change.group == group]
-    if any(change.voters for change in changes):
-        return min(copies, *(change.quorum for change in changes))
-    return copies
-
-
-def _lies_within_spans(spans: Sequence[tuple[int, int]], begin: Int, end: Int) -> Mask:
-    """Mark the intervals that lie wholly inside one of the (disjoint, sorted) spans."""
-    if not spans:
-        return np.zeros(len(begin), dtype=bool)
-    span_begins = np.array([span[0] for span in spans], dtype=np.int64)
-    span_ends = np.array([span[1] for span in spans], dtype=np.int64)
-    last_begun = np.searchsorted(span_begins, begin, side="right") - 1
-    inside: Mask = (last_begun >= 0) & (end <= span_ends[np.maximum(last_begun, 0)])
-    return inside
 
 
 def _measure_overlaps(facts: Facts, terms: Mapping[str, list[Term]], findings: Findings) -> None:
@@ -514,44 +426,42 @@ def _statuses_with_term_by_node(facts: Facts) -> dict[str, list[Status]]:
 def _overlap_s(facts: Facts, answers: Mapping[str, list[Status]], old: Term, new: Term) -> tuple[float, float] | None:
     """Return for how many seconds the leaders of two terms both called themselves leader, at least and at most. None
     if the same node led both, or if their times are not known."""
-    if (
-        old.leaders == new.leaders
-        or old.last_led_at is None
-        or new.first_led_at is None
-        or new.may_have_led_from is None
-    ):
+    if old.leaders == new.leaders or new.may_have_led_from is None:
+        return None
+    if old.last_led_at is None or new.first_led_at is None:
         return None
     proven_ns = max(0, old.last_led_at - new.first_led_at)
-    old_ended_by = _surely_deposed_at(facts, answers.get(old.leaders[0], []), old, old.last_led_at)
-    new_began_after = _surely_not_leading_at(answers.get(new.leaders[0], []), new, new.first_led_at)
-    if old_ended_by is None:
-        return round(proven_ns / 1e9, 3), inf
-    possible_ns = max(proven_ns, old_ended_by - new_began_after)
+    old_ended_by = _surely_deposed_at(facts, answers, old, since=old.last_led_at)
+    new_began_after = _surely_not_leading_at(answers, new, until=new.first_led_at)
+    possible_ns = inf if old_ended_by is None else max(proven_ns, old_ended_by - new_began_after)
     return round(proven_ns / 1e9, 3), round(possible_ns / 1e9, 3)
 
 
-def _surely_deposed_at(facts: Facts, answers: Sequence[Status], term: Term, after: int) -> int | None:
-    """Return the first time from `after` on at which the leader of a term had given it up or was killed; None if
-    nothing shows that. `answers` are those of this leader."""
-    times = []
-    for status in answers:
-        is_in_later_term = (status.term or 0) > term.number
-        if status.asked_at >= after and (status.role != "leader" or is_in_later_term):
-            times.append(status.time)
-    kills = [fault for fault in facts.windows if fault.only_kills and term.leaders[0] in fault.targets]
-    times += [kill.inject_end for kill in kills if kill.inject_end >= after]
-    return min(times, default=None)
+def _surely_deposed_at(
+    facts: Facts, statuses_by_node: Mapping[str, list[Status]], term: Term, since: int
+) -> int | None:
+    """Return the first time from `since` on by which a term's leader had stepped down or was killed, or None."""
+    (leader,) = term.leaders
+    stepped_down_at = _step_down_times(statuses_by_node.get(leader, []), term.number, since)
+    killed_at = [fault.inject_end for fault in facts.windows if fault.only_kills and leader in fault.targets]
+    return min([*stepped_down_at, *(time for time in killed_at if time >= since)], default=None)
 
 
-def _surely_not_leading_at(answers: Sequence[Status], term: Term, before: int) -> int:
-    """Return the last time until `before` at which the leader of a term did not lead it yet; 0 if no answer shows
-    that. `answers` are those of this leader."""
-    times = []
-    for status in answers:
-        is_in_earlier_term = (status.term or 0) < term.number
-        if status.time <= before and (status.role != "leader" or is_in_earlier_term):
-            times.append(status.asked_at)
-    return max(times, default=0)
+def _step_down_times(statuses: Sequence[Status], term: int, since: int) -> Iterator[int]:
+    """Yield the arrival of each status, requested from `since` on, in which a node no longer led a term."""
+    for status in statuses:
+        is_in_later_term = (status.term or 0) > term
+        if status.asked_at >= since and (status.role != "leader" or is_in_later_term):
+            yield status.time  # the latest instant that the status can describe
+
+
+def _surely_not_leading_at(statuses_by_node: Mapping[str, list[Status]], term: Term, until: int) -> int:
+    """Return the last time at which a term's leader did not lead it yet, by statuses that arrived by `until`; or 0."""
+    (leader,) = term.leaders
+    arrived = [status for status in statuses_by_node.get(leader, []) if status.time <= until]
+    not_leading = [status for status in arrived if status.role != "leader" or (status.term or 0) < term.number]
+    # The request is the earliest instant that a status can describe.
+    return max((status.asked_at for status in not_leading), default=0)
 
 
 def _has_terms(facts: Facts) -> bool:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -21,7 +21,7 @@ from checkers.checks.declaration import Checker
 from checkers.facts.facts import Facts
 from checkers.facts.observations import Status, status_gap_texts
 from checkers.facts.text import names_text, seconds_text, send_text
-from checkers.history.columns import Int
+from checkers.history.columns import Int, Mask
 from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.POSITIONS_GO_FORWARD
@@ -150,9 +150,15 @@ class _Maxima:
     """The highest positions that a node has reported since it started."""
 
     def __init__(self) -> None:
-        self.log_end = -1
-        self.of_fields: dict[str, _Maximum] = {}
-        self.of_queues: dict[str, _Maximum] = {}  # by "min <queue>" and "max <queue>"
+        self.log_end = -1  # -1 until reported. It may fall, and serves only to recognise a snapshot.
+        self.of_fields: dict[str, _Maximum] = {}  # for "term", "commit" and "begin" of a status
+        self.of_queues: dict[str, _Maximum] = {}  # a queue's first offset as "min <queue>", its end as "max <queue>"
+
+    def is_after_snapshot(self, status: Status) -> bool:
+        """Tell whether the node has installed a snapshot: its log now begins beyond every end that it had reported."""
+        first_offset = status.begin
+        has_reported_end = self.log_end >= 0
+        return has_reported_end and first_offset is not None and first_offset > self.log_end
 
     def add(self, status: Status) -> None:
         """Raise the maxima to the positions in a status answer."""
@@ -174,18 +180,22 @@ def _keep_maximum(maxima: dict[str, _Maximum], name: str, value: int | None, sta
 def _judge_incarnation(statuses: Sequence[Status], findings: Findings) -> None:
     """Report positions that went back in the status answers that a node gave between two restarts."""
     maxima = _Maxima()
-    for status, arrived in _with_earlier_answers(statuses):
-        for earlier in arrived:
-            maxima.add(earlier)
-        if status.begin is not None and status.begin > maxima.log_end >= 0:
-            # The node installed a snapshot that begins beyond all that it had: its queues begin anew with its log.
+    for status, older_answers in _with_earlier_answers(statuses):
+        for older in older_answers:
+            maxima.add(older)
+        if maxima.is_after_snapshot(status):  # the queues begin anew with the log
             maxima.of_queues.clear()
-        for name, kind in _MONOTONIC_FIELDS:
-            highest = maxima.of_fields.get(name)
-            value = getattr(status, name)
-            if highest is not None and value is not None and value < highest.value:
-                _report_decrease(findings, kind, f"{name} of", highest, value, status)
+        _report_field_decreases(findings, maxima, status)
         _report_queue_decreases(findings, maxima, status)
+
+
+def _report_field_decreases(findings: Findings, maxima: _Maxima, status: Status) -> None:
+    """Report a term, a commit position or a first log offset that is lower than the node had reported before."""
+    for field, finding in _MONOTONIC_FIELDS:
+        highest = maxima.of_fields.get(field)
+        value = getattr(status, field)
+        if highest is not None and value is not None and value < highest.value:
+            _report_decrease(findings, finding, subject=f"{field} of", old=highest, new=value, status=status)
 
 
 def _report_queue_decreases(findings: Findings, maxima: _Maxima, status: Status) -> None:
@@ -207,6 +217,32 @@ def _report_decrease(findings: Findings, kind: str, subject: str, old: _Maximum,
     _report(findings, kind, text, status, old.status.index, offsets=(old.value, new))
 
 
+class _Leader(NamedTuple):
+    """A node as the leader of a term."""
+
+    node: str
+    term: int
+
+
+class _HighestOffsets:
+    """Finds among some acknowledged sends to one queue the one with the highest offset before a time."""
+
+    def __init__(self, facts: Facts, send_rows: Int) -> None:
+        """Sort the sends by their acknowledgement, and keep those whose offset was the highest so far."""
+        sends = facts.history.sends
+        acknowledged_at = facts.history.events.time[sends.returned[send_rows]]
+        order = np.argsort(acknowledged_at, kind="stable")
+        offsets = sends.offset[send_rows[order]]
+        kept = order[offsets == np.maximum.accumulate(offsets)]
+        self._times = acknowledged_at[kept]
+        self._send_rows = send_rows[kept]
+
+    def send_before(self, time: int) -> int | None:
+        """Return the row of the send with the highest offset that was acknowledged before a time, or None."""
+        count_before = int(self._times.searchsorted(time))
+        return int(self._send_rows[count_before - 1]) if count_before else None
+
+
 class _AcknowledgedOffsets:
     """Up to which offset each queue had been promised at a certain time, in terms up to a certain one.
 
@@ -215,111 +251,114 @@ class _AcknowledgedOffsets:
     """
 
     def __init__(self, facts: Facts) -> None:
-        """Collect the acknowledged sends that have an offset, with the queue, the term and the node of each."""
         sends = facts.history.sends
         self._facts = facts
-        self._rows = np.flatnonzero(
-            facts.is_acknowledged_by_send & (sends.offset >= 0) & (sends.queue >= 0) & (sends.returned >= 0)
-        )
-        self._queue = sends.queue[self._rows]
-        self._term = facts.send_term[self._rows]
-        nodes = [facts.history.meta.node_at(name) for name in facts.history.nodes]
-        self._node_numbers = {name: number for number, name in enumerate(dict.fromkeys(nodes))}
-        node_of_address = [self._node_numbers[name] for name in nodes]
-        node_of_address.append(-1)  # an unknown address has the index -1
-        self._node = np.array(node_of_address, dtype=np.int64)[sends.node[self._rows]]
-        self._cached_maxima: dict[tuple[int, int | None, int], tuple[Int, Int]] = {}
+        self._is_acknowledged = facts.is_acknowledged_by_send & (sends.offset >= 0) & (sends.returned >= 0)
+        self._addresses_by_node = _address_numbers_by_node(facts)
+        self._index_by_queue_and_leader: dict[tuple[int, _Leader | None], _HighestOffsets] = {}
 
-    def before(self, queue: int, term: int, node: str, time: int) -> int:
-        """Return the row of the send with the largest offset in a queue that was acknowledged before `time`, and that
-        `node` must have as the leader of `term`; -1 if there is none."""
-        node_number = self._node_numbers.get(node, -2)  # -2 matches no send
-        index = self._largest(queue, term=None, node=node_number, time=time)
-        if index >= 0 and not self._must_have(index, term, node_number):  # seldom: a later leader has acknowledged more
-            index = self._largest(queue, term=term, node=node_number, time=time)
-        return int(self._rows[index]) if index >= 0 else -1
+    def highest_send(self, queue: int, leader: _Leader, before: int) -> int | None:
+        """Return the send with a queue's highest offset that was acknowledged before a time, and that a leader must
+        have; None if there is none."""
+        highest_of_all = self._index(queue, required_of=None).send_before(before)
+        if highest_of_all is None or self._must_have(leader, highest_of_all):
+            return highest_of_all
+        # Seldom, a later leader has acknowledged more. Only then is an index for this leader worth building.
+        return self._index(queue, required_of=leader).send_before(before)
 
-    def _must_have(self, index: int, term: int, node: int) -> bool:
-        """Tell whether the leader of a term must have an acknowledged message: one of this term or an earlier one, or
-        one of an unknown term that the same node acknowledged."""
-        if self._term[index] >= 0:
-            return bool(self._term[index] <= term)
-        return bool(self._node[index] == node)
+    def _must_have(self, leader: _Leader, send: int) -> bool:
+        """Tell whether a send was acknowledged up to a leader's term or, if its term is unknown, by that very node."""
+        term = int(self._facts.send_term[send])
+        if term >= 0:
+            return term <= leader.term
+        return int(self._facts.history.sends.node[send]) in self._addresses_by_node.get(leader.node, [])
 
-    def _largest(self, queue: int, term: int | None, node: int, time: int) -> int:
-        """Return the index in `_rows` of the largest offset that was acknowledged in a queue before `time`, or -1. With
-        a `term`, only the messages count that `node` must have as its leader."""
-        key = (queue, term, -1 if term is None else node)
-        if key not in self._cached_maxima:
-            self._cached_maxima[key] = self._new_maxima(queue, term, node)
-        times, indices = self._cached_maxima[key]
-        count_before = int(times.searchsorted(time))
-        return int(indices[count_before - 1]) if count_before else -1
+    def _required_sends(self, leader: _Leader, send_rows: Int) -> Int:
+        """Keep the sends that were acknowledged up to a leader's term or, with an unknown term, by that very node."""
+        terms = self._facts.send_term[send_rows]
+        is_own = np.isin(self._facts.history.sends.node[send_rows], self._addresses_by_node.get(leader.node, []))
+        is_required: Mask = np.where(terms >= 0, terms <= leader.term, is_own)
+        return send_rows[is_required]
 
-    def _new_maxima(self, queue: int, term: int | None, node: int) -> tuple[Int, Int]:
-        """Return the sorted times, and the indices in `_rows`, of the acknowledgements that had a queue's largest
-        offset so far. With a `term`, only those up to that term count, and those by `node` whose term is unknown."""
-        history = self._facts.history
-        is_counted = self._queue == queue
-        if term is not None:
-            is_counted &= np.where(self._term >= 0, self._term <= term, self._node == node)
-        indices = np.flatnonzero(is_counted)
-        send_rows = self._rows[indices]
-        times = history.events.time[history.sends.returned[send_rows]]
-        by_time = np.argsort(times, kind="stable")
-        offsets = history.sends.offset[send_rows[by_time]]
-        maxima = by_time[offsets == np.maximum.accumulate(offsets)]
-        return times[maxima], indices[maxima]
+    def _index(self, queue: int, required_of: _Leader | None) -> _HighestOffsets:
+        """Return a cached index of a queue's acknowledged sends: all of them, or those that a leader must have."""
+        key = (queue, required_of)
+        if key not in self._index_by_queue_and_leader:
+            send_rows = np.flatnonzero(self._is_acknowledged & (self._facts.history.sends.queue == queue))
+            if required_of is not None:
+                send_rows = self._required_sends(required_of, send_rows)
+            self._index_by_queue_and_leader[key] = _HighestOffsets(self._facts, send_rows)
+        return self._index_by_queue_and_leader[key]
 
 
-def _report_rollbacks(facts: Facts, leaders: Sequence[Status], findings: Findings) -> None:
-    """Report serving leaders whose queue ends before an acknowledged message, or before where an earlier term's leader
-    had shown it to end. Each node, term and queue is reported once."""
-    acknowledged = _AcknowledgedOffsets(facts)
-    earlier_ends = _ReportedQueueEnds()
-    reported: set[tuple[str, int, str]] = set()
-    for status, arrived in _with_earlier_answers(leaders):
-        for earlier in arrived:
-            earlier_ends.add(earlier)
+def _address_numbers_by_node(facts: Facts) -> dict[str | None, list[int]]:
+    """Return for each node's name the numbers by which the history refers to its addresses."""
+    by_node: dict[str | None, list[int]] = {}
+    for number, address in enumerate(facts.history.nodes):
+        by_node.setdefault(facts.history.meta.node_at(address), []).append(number)
+    return by_node
+
+
+def _report_rollbacks(facts: Facts, leader_statuses: Sequence[Status], findings: Findings) -> None:
+    """Report serving leaders whose queue lacks an acknowledged message, or is shorter than in an earlier term."""
+    judge = _RollbackJudge(facts, findings)
+    for status, older_answers in _with_earlier_answers(leader_statuses):
+        for older in older_answers:
+            judge.earlier_ends.add(older)
         for queue in sorted(status.queues):
-            key = (status.node, status.term or 0, queue)
-            if key in reported:
-                continue
-            if _report_if_rolled_back(facts, findings, status, queue, acknowledged, earlier_ends):
-                reported.add(key)
+            judge.check_queue(status, queue)
 
 
-def _report_if_rolled_back(
-    facts: Facts,
-    findings: Findings,
-    status: Status,
-    queue: str,
-    acknowledged: _AcknowledgedOffsets,
-    earlier_ends: _ReportedQueueEnds,
-) -> bool:
-    """Report a queue in a leader's status that lacks an acknowledged message, or is shorter than in an earlier term.
-    Returns whether it was reported."""
-    _, end = status.queues[queue]
-    term = status.term or 0
-    queue_number = facts.history.queue_numbers.get(queue, -1)
-    is_known_queue = queue_number >= 0
-    if is_known_queue:
-        highest_send = acknowledged.before(queue_number, term, status.node, time=status.asked_at)  # -1 if there is none
-        if highest_send >= 0 and end <= int(facts.history.sends.offset[highest_send]):
-            _report_end_before_send(facts, findings, status, queue, highest_send)
-            return True
-    earlier_end = earlier_ends.highest_before(status.group, queue, term)
-    if earlier_end is not None and end < earlier_end.value:
-        _report_shrunk_queue(findings, status, queue, earlier_end)
+class _RollbackJudge:
+    """Compares the ends of queues in leaders' statuses with what was acknowledged or shown before."""
+
+    def __init__(self, facts: Facts, findings: Findings) -> None:
+        self._facts = facts
+        self._findings = findings
+        self._acknowledged = _AcknowledgedOffsets(facts)
+        self._already_found: set[tuple[str, int, str]] = set()  # (node, term, queue)
+        self.earlier_ends = _ReportedQueueEnds()
+
+    def check_queue(self, status: Status, queue: str) -> None:
+        """Report a queue that is too short in a leader's status, at most once for each node and term."""
+        key = (status.node, status.term or 0, queue)
+        if key in self._already_found:
+            return
+        if self._report_if_send_missing(status, queue) or self._report_if_shrunk(status, queue):
+            self._already_found.add(key)
+
+    def _report_if_send_missing(self, status: Status, queue: str) -> bool:
+        """Report a queue that ends before the offset of an acknowledged send. Return whether it does."""
+        _, end = status.queues[queue]
+        send = self._highest_required_send(status, queue)
+        if send is None or int(self._facts.history.sends.offset[send]) < end:
+            return False
+        _report_end_before_send(self._facts, self._findings, status, queue, send)
         return True
-    return False
+
+    def _highest_required_send(self, status: Status, queue: str) -> int | None:
+        """Return the send with the highest offset that a leader's status must show in a queue, or None."""
+        queue_number = self._facts.history.queue_numbers.get(queue)
+        if queue_number is None:
+            return None
+        leader = _Leader(status.node, status.term or 0)
+        return self._acknowledged.highest_send(queue_number, leader, before=status.asked_at)
+
+    def _report_if_shrunk(self, status: Status, queue: str) -> bool:
+        """Report a queue that is shorter than in an earlier term. Return whether it is."""
+        _, end = status.queues[queue]
+        earlier_end = self.earlier_ends.highest_before(status.group, queue, status.term or 0)
+        if earlier_end is None or earlier_end.value <= end:
+            return False
+        _report_shrunk_queue(self._findings, status, queue, earlier_end)
+        return True
 
 
 class _ReportedQueueEnds:
     """The highest end that a leader has shown for each queue in each term."""
 
     def __init__(self) -> None:
-        self._by_queue: dict[tuple[str, str], dict[int, _Maximum]] = {}
+        self._by_queue: dict[tuple[str, str], dict[int, _Maximum]] = {}  # {(group, queue): {term: highest end}}
 
     def add(self, status: Status) -> None:
         """Remember the ends of queues in a leader's status, where they are the highest of its term."""

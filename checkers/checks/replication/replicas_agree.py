@@ -9,16 +9,16 @@ only list their messages are compared by `compare_messages`.
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from itertools import combinations, pairwise
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import AfterRestart, Checker
+from checkers.checks.replication.leader_acknowledgements import sends_with_level
 from checkers.checks.replication.log_pairs import compare_logs
 from checkers.checks.replication.replicas_match_clients import (
     compare_messages,
@@ -37,7 +37,8 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.observations import Status
 from checkers.facts.replica_dumps import Dump, Epoch
 from checkers.facts.text import names_text, value_text
-from checkers.history.columns import Int, Mask
+from checkers.facts.time_index import RunningMaximum
+from checkers.history.columns import Int, Mask, mask_of
 from checkers.history.meta import GroupMeta
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
 
@@ -51,7 +52,8 @@ def check_replicas_agree(facts: Facts) -> Record:
     groups = sorted(set(facts.history.meta.groups) | set(facts.replicas.final))
     read_whole = 0
     for group in groups:
-        if _was_read_whole(facts, group, findings):
+        _doubt_incomplete_dumps(facts, group, findings)
+        if _was_read_whole(facts, group):
             read_whole += 1
         _compare_final_dumps(facts, group, findings)
     if facts.history.meta.abilities.dumps_logs:
@@ -102,23 +104,38 @@ def _surviving_replicas(facts: Facts, group: str) -> set[str]:
     return nodes - facts.drain.excluded
 
 
-def _was_read_whole(facts: Facts, group: str, findings: Findings) -> bool:
-    """Tell whether every surviving replica of a group has a usable dump of its log. Whatever is missing in the dumps is
-    added to `findings` as a reason why the check cannot decide."""
+def _was_read_whole(facts: Facts, group: str) -> bool:
+    """Tell whether every surviving replica of a group has a usable dump of its log."""
     dumps = facts.replicas.final.get(group, ())
-    missing = sorted(_surviving_replicas(facts, group) - {dump.node for dump in dumps})
-    if missing or not dumps:
-        findings.doubt(f"{group}: there is no log dump of {names_text(missing) or 'any replica'}")
-    scopes = group_scopes(group)
-    if facts.drain.step(DrainRule.REPLICAS_READ, scopes) is False:  # an older dump may hide the one that failed
-        detail = facts.drain.detail(DrainRule.REPLICAS_READ, scopes)
-        findings.doubt(f"{group}: not all of its replicas could be read in the end (D7): {detail}")
+    return bool(dumps) and not _replicas_without_dump(facts, group) and all(dump.problem is None for dump in dumps)
+
+
+def _replicas_without_dump(facts: Facts, group: str) -> list[str]:
+    """Return the sorted names of a group's surviving replicas whose log was never dumped."""
+    dumped = {dump.node for dump in facts.replicas.final.get(group, ())}
+    return sorted(_surviving_replicas(facts, group) - dumped)
+
+
+def _doubt_incomplete_dumps(facts: Facts, group: str, findings: Findings) -> None:
+    """Make the check undecided for each log dump of a group that is missing, incomplete or unusable."""
+    dumps = facts.replicas.final.get(group, ())
+    _doubt_missing_dumps(facts, group, findings)
     if facts.history.meta.abilities.commits_by_majority:
         _doubt_incomplete_raft_dumps(group, dumps, findings)
-    broken = [dump for dump in dumps if dump.problem is not None]
-    for dump in broken:
-        findings.doubt(f"{group}: the dump of {dump.node} is not usable: {dump.problem}")
-    return bool(dumps) and not missing and not broken
+    for dump in dumps:
+        if dump.problem is not None:
+            findings.doubt(f"{group}: the dump of {dump.node} is not usable: {dump.problem}")
+
+
+def _doubt_missing_dumps(facts: Facts, group: str, findings: Findings) -> None:
+    """Make the check undecided if a replica's log was never dumped, or if its dump at the end of the run failed."""
+    missing = _replicas_without_dump(facts, group)
+    if missing or not facts.replicas.final.get(group):
+        findings.doubt(f"{group}: there is no log dump of {names_text(missing) or 'any replica'}")
+    has_last_dump_failed = facts.drain.step(DrainRule.REPLICAS_READ, group_scopes(group)) is False  # None: not recorded
+    if has_last_dump_failed:
+        reason = facts.drain.detail(DrainRule.REPLICAS_READ, group_scopes(group))
+        findings.doubt(f"{group}: not all of its replicas could be read in the end (D7): {reason}")
 
 
 def _doubt_incomplete_raft_dumps(group: str, dumps: Sequence[Dump], findings: Findings) -> None:
@@ -131,20 +148,37 @@ def _doubt_incomplete_raft_dumps(group: str, dumps: Sequence[Dump], findings: Fi
 
 
 def _report_truncated(facts: Facts, before: Dump, after: Dump, findings: Findings) -> None:
-    """Report records that a node once called confirmed and that are missing or changed when it is read again."""
-    store_losses = _store_losses(facts, after.node)
-    was_wiped = any(before.time <= fault.inject_end and fault.inject_begin <= after.time for fault in store_losses)
-    if before.commit is None or after.problem is not None or was_wiped:
+    """Report records that are committed in one dump of a node's log, and missing or changed in its next dump."""
+    if after.problem is not None or _was_wiped_between(facts, after.node, before.time, after.time):
         return
-    is_committed = before.offset + before.size <= before.commit
-    must_stay = np.flatnonzero(is_committed & (before.offset >= after.begin))
-    gone = must_stay[~_has_records(after, before.offset[must_stay], before.digest[must_stay])]
+    gone = _undone_commits(before, after)
     for row in gone[:KEPT_PER_TYPE].tolist():
         record = record_text(facts, before, row)
         text = f"{before.node} of {before.group} had confirmed {record} and no longer holds it when read again"
-        offsets = (int(before.offset[row]),)
-        report_in_dumps(findings, "truncated-commit", Severity.VIOLATION, text, before.group, offsets, before, after)
+        findings.found(
+            _truncation(before.group, text, offsets=(int(before.offset[row]),), events=(before.index, after.index))
+        )
     findings.count_beyond_kept("truncated-commit", Severity.VIOLATION, total=len(gone))
+
+
+def _truncation(group: str, text: str, *, offsets: tuple[int, ...], events: tuple[int, ...]) -> Anomaly:
+    """Return the violation for committed records that are gone, with the events that prove it."""
+    return Anomaly("truncated-commit", Severity.VIOLATION, text, scope=group, offsets=offsets, ops=events, core=events)
+
+
+def _was_wiped_between(facts: Facts, node: str, begin: int, end: int) -> bool:
+    """Tell whether a fault may have destroyed a node's data between two times."""
+    return any(begin <= fault.inject_end and fault.inject_begin <= end for fault in _store_losses(facts, node))
+
+
+def _undone_commits(before: Dump, after: Dump) -> Int:
+    """Return the rows of the committed records of `before` that `after` lacks, although it is not trimmed that far."""
+    if before.commit is None:
+        return np.zeros(0, dtype=np.int64)
+    record_ends = before.offset + before.size
+    must_stay = np.flatnonzero((record_ends <= before.commit) & (before.offset >= after.begin))
+    has_stayed = _has_records(after, before.offset[must_stay], before.digest[must_stay])
+    return must_stay[~has_stayed]
 
 
 def _store_losses(facts: Facts, node: str) -> list[Window]:
@@ -164,41 +198,49 @@ def _has_records(dump: Dump, offsets: Int, digests: npt.NDArray[Any]) -> Mask:
 
 def _report_lost_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
     """Report a log that ends below a position that its node had called committed."""
-    if dump.problem is not None:
+    commit = _highest_own_commit(facts, dump) if dump.problem is None else None
+    if commit is None or commit.position <= dump.end:
         return
+    was_wiped_since = any(fault.inject_end >= commit.status.asked_at for fault in _store_losses(facts, dump.node))
+    if not was_wiped_since:
+        text = f"{dump.node} of {dump.group} had called {commit.position} committed, and its log ends at {dump.end}"
+        events = (commit.status.index, dump.index)
+        findings.found(_truncation(dump.group, text, offsets=(commit.position, dump.end), events=events))
+
+
+class _Commit(NamedTuple):
+    """A commit position, and the status in which a node reported it."""
+
+    position: int
+    status: Status
+
+
+def _highest_own_commit(facts: Facts, dump: Dump) -> _Commit | None:
+    """Return the highest commit position that a node had reported before its log was dumped, or None."""
     until = min(dump.time, facts.span.load_end)  # after the load, the log may grow while it is being dumped
-    of_node = [status for status in facts.observed.statuses if status.node == dump.node]
-    statuses = [status for status in of_node if status.commit is not None and status.time <= until]
-    furthest = max(statuses, key=lambda status: status.commit or 0, default=None)
-    if furthest is None or furthest.commit is None or furthest.commit <= dump.end:
-        return
-    if any(fault.inject_end >= furthest.asked_at for fault in _store_losses(facts, dump.node)):
-        return
-    text = f"{dump.node} of {dump.group} had called {furthest.commit} committed, and its log ends at {dump.end}"
-    ops = (furthest.index, dump.index)
-    offsets = (furthest.commit, dump.end)
-    findings.found(
-        Anomaly("truncated-commit", Severity.VIOLATION, text, scope=dump.group, offsets=offsets, ops=ops, core=ops)
-    )
+    statuses = [status for status in facts.observed.statuses if status.node == dump.node and status.time <= until]
+    commits = (_Commit(status.commit, status) for status in statuses if status.commit is not None)
+    return max(commits, key=lambda commit: commit.position, default=None)
 
 
-def _furthest_commits(facts: Facts, dump: Dump) -> dict[int, Status]:
-    """Return for each term the status with the highest commit position of a dump's group. Only statuses between the
-    group's last loss of data and the dump count."""
-    group_windows = [window for window in facts.windows if window.touches(_target_names(facts, dump.group))]
-    lost_disk = [window for window in group_windows if window.has(*LOSES_DATA)]
-    since = max((window.inject_end for window in lost_disk), default=-1)
-    furthest: dict[int, Status] = {}
-    for status in facts.observed.statuses:
-        if (
-            status.group == dump.group
-            and status.term is not None
-            and since < status.asked_at <= status.time <= dump.time
-        ):
-            known = furthest.get(status.term)
-            if status.commit is not None and (known is None or status.commit > (known.commit or 0)):
-                furthest[status.term] = status
-    return furthest
+def _statuses_since_data_loss(facts: Facts, dump: Dump) -> list[Status]:
+    """Return the statuses of a dump's group that were asked and answered between its last loss of data and the dump."""
+    targets = _target_names(facts, dump.group)
+    losses = [fault.inject_end for fault in facts.windows if fault.touches(targets) and fault.has(*LOSES_DATA)]
+    last_loss = max(losses, default=-1)
+    of_group = [status for status in facts.observed.statuses if status.group == dump.group]
+    return [status for status in of_group if last_loss < status.asked_at <= status.time <= dump.time]
+
+
+def _highest_commit_by_term(statuses: Sequence[Status]) -> dict[int, _Commit]:
+    """Return for each term the highest commit position that any of the statuses reports in it."""
+    highest: dict[int, _Commit] = {}
+    for status in statuses:
+        if status.term is None or status.commit is None:
+            continue
+        if status.term not in highest or status.commit > highest[status.term].position:
+            highest[status.term] = _Commit(status.commit, status)
+    return highest
 
 
 def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> None:
@@ -209,34 +251,23 @@ def _report_replaced_commit(facts: Facts, dump: Dump, findings: Findings) -> Non
     """
     if dump.problem is not None or not facts.history.meta.abilities.commits_by_majority:
         return
-    for epoch, status in _epochs_with_earlier_commit(facts, dump):
-        if status.commit is None or not dump.begin <= epoch.start < status.commit:
-            continue
-        text = (
-            f"{status.node} of {dump.group} had called {status.commit} committed in term {status.term}, "
-            f"and in the log of {dump.node} term {epoch.number} begins at {epoch.start}: "
-            "what was committed above has been replaced"
-        )
-        ops = (status.index, dump.index)
-        offsets = (epoch.start, status.commit)
-        findings.found(
-            Anomaly("truncated-commit", Severity.VIOLATION, text, scope=dump.group, offsets=offsets, ops=ops, core=ops)
-        )
+    commit_by_term = _highest_commit_by_term(_statuses_since_data_loss(facts, dump))
+    highest_commit = RunningMaximum(commit_by_term.items(), rank=lambda commit: commit.position)
+    for term in sorted(dump.epochs, key=lambda term: term.number):
+        of_earlier_terms = highest_commit.before(term.number)
+        if of_earlier_terms is not None and dump.begin <= term.start < of_earlier_terms.position:
+            findings.found(_replacement_anomaly(dump, term, of_earlier_terms))
 
 
-def _epochs_with_earlier_commit(facts: Facts, dump: Dump) -> Iterator[tuple[Epoch, Status]]:
-    """Yield each epoch (term) of a log with the status that has the highest commit position of all earlier terms, if
-    there is one."""
-    status_by_term = _furthest_commits(facts, dump)
-    pending_terms = deque(sorted(status_by_term))
-    highest: Status | None = None
-    for epoch in sorted(dump.epochs, key=lambda entry: entry.number):
-        while pending_terms and pending_terms[0] < epoch.number:
-            status = status_by_term[pending_terms.popleft()]
-            if highest is None or (status.commit or 0) > (highest.commit or 0):
-                highest = status
-        if highest is not None:
-            yield epoch, highest
+def _replacement_anomaly(dump: Dump, term: Epoch, commit: _Commit) -> Anomaly:
+    """Return the violation for a term that begins in a log below the commit position of an earlier term."""
+    status = commit.status
+    text = (
+        f"{status.node} of {dump.group} had called {commit.position} committed in term {status.term}, "
+        f"and in the log of {dump.node} term {term.number} begins at {term.start}: "
+        "what was committed above has been replaced"
+    )
+    return _truncation(dump.group, text, offsets=(term.start, commit.position), events=(status.index, dump.index))
 
 
 def _target_names(facts: Facts, group: str) -> tuple[str, ...]:
@@ -248,26 +279,48 @@ def _target_names(facts: Facts, group: str) -> tuple[str, ...]:
 
 def _report_missing_copies(facts: Facts, findings: Findings) -> None:
     """Report acknowledged messages that are on fewer replicas than their acknowledgement promised."""
-    history = facts.history
-    sends = history.sends
     for group, dumps in facts.replicas.final.items():
-        meta = history.meta.groups.get(group)
-        if meta is None:
+        if group not in facts.history.meta.groups:
             continue
-        required = np.minimum(_required_copies(facts, meta), len(dumps))  # a destroyed node took its copy with it
-        copies = facts.replicas.holders(group, len(history.values))[sends.value]
-        under_replicated = np.flatnonzero(_must_be_stored(facts, group, dumps) & (copies < required))
-        is_proven = _show_all_records(dumps) and had_become_equal(facts, group)
+        copies = _count_copies(facts, group, replica_count=len(dumps))
+        under_replicated = np.flatnonzero(_must_be_stored(facts, group, dumps) & (copies.found < copies.required))
+        is_proven = _are_dumps_complete(dumps) and had_become_equal(facts, group)
         severity = Severity.VIOLATION if is_proven else Severity.UNDECIDED
-        for row in under_replicated[:KEPT_PER_TYPE].tolist():
-            value = value_text(history, int(sends.value[row]))
-            text = (
-                f"{value} was acknowledged as on {int(required[row])} replica(s) of {group} and "
-                f"is on {int(copies[row])} replica(s)"
-            )
-            ops = sends.events_of(row)
-            findings.found(Anomaly("under-replicated", severity, text, scope=group, values=(value,), ops=ops, core=ops))
-        findings.count_beyond_kept("under-replicated", severity, total=len(under_replicated))
+        _report_under_replicated(facts, copies, under_replicated, severity, findings)
+
+
+class _Copies(NamedTuple):
+    """For each send, how many replicas of a group must hold its message, and how many do."""
+
+    group: str
+    required: Int
+    found: Int
+
+
+def _count_copies(facts: Facts, group: str, replica_count: int) -> _Copies:
+    """Count for each send the copies that a group's dumps must have, and those that they have."""
+    history = facts.history
+    promised = _required_copies(facts, history.meta.groups[group])
+    required = np.minimum(promised, replica_count)  # a destroyed node took its copy with it
+    copies_by_message = facts.replicas.holders(group, len(history.values))
+    return _Copies(group, required, found=copies_by_message[history.sends.value])
+
+
+def _report_under_replicated(
+    facts: Facts, copies: _Copies, send_rows: Int, severity: Severity, findings: Findings
+) -> None:
+    """Report the first of these sends as having too few copies, and count the others."""
+    for send in send_rows[:KEPT_PER_TYPE].tolist():
+        message = value_text(facts.history, int(facts.history.sends.value[send]))
+        text = (
+            f"{message} was acknowledged as on {int(copies.required[send])} replica(s) of {copies.group} and "
+            f"is on {int(copies.found[send])} replica(s)"
+        )
+        events = facts.history.sends.events_of(send)
+        findings.found(
+            Anomaly("under-replicated", severity, text, scope=copies.group, values=(message,), ops=events, core=events)
+        )
+    findings.count_beyond_kept("under-replicated", severity, total=len(send_rows))
 
 
 def _required_copies(facts: Facts, group: GroupMeta) -> Int:
@@ -275,31 +328,45 @@ def _required_copies(facts: Facts, group: GroupMeta) -> Int:
 
     It is 0 for a lost message with only one promised copy, which the check acknowledged-survive reports.
     """
-    sends = facts.history.sends
+    send_count = len(facts.history.sends)
     if facts.history.meta.abilities.commits_by_majority:  # whatever level was recorded
-        return np.full(len(sends), max(group.copies, group.votes), dtype=np.int64)
-    required = np.ones(len(sends), dtype=np.int64)
-    required[np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])] = 0
-    levels = list(facts.history.acks)
-    if "replicated" in levels:
-        required[sends.ack == levels.index("replicated")] = group.copies
-    if group.copies >= 2:
-        required[sends.ack < 0] = group.copies  # an answer without a level has what its group guarantees
-    return required
+        majority = group.votes
+        return np.full(send_count, max(group.copies, majority), dtype=np.int64)
+    one_unless_lost = np.where(mask_of(_lost_sends(facts), send_count), 0, 1)
+    return np.where(_replicated_sends(facts, group), group.copies, one_unless_lost)
+
+
+def _replicated_sends(facts: Facts, group: GroupMeta) -> Mask:
+    """Mark the sends acknowledged as "replicated", and those without a level if the group guarantees several copies."""
+    has_no_level = facts.history.sends.ack < 0
+    marked: Mask = sends_with_level(facts, "replicated") | (has_no_level & (group.copies >= 2))
+    return marked
+
+
+def _lost_sends(facts: Facts) -> Int:
+    """Return the rows of the acknowledged sends whose messages cannot be read in the end."""
+    return np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
 
 
 def _must_be_stored(facts: Facts, group: str, dumps: Sequence[Dump]) -> Mask:
     """Mark the acknowledged sends to a group whose messages retention cannot have removed before the last dump."""
-    values = facts.history.sends.value
-    is_sent_to_group = (facts.send_queue >= 0) & queues_of_group(facts, group)[facts.send_queue]
-    last_dump_ns = max(dump.time for dump in dumps)
-    removable_from = facts.retention.due[values]
-    is_retained = (removable_from > last_dump_ns) & ~facts.retention.doubtful[values]
+    is_group_queue = queues_of_group(facts, group)
+    is_sent_to_group = (facts.send_queue >= 0) & is_group_queue[facts.send_queue]
+    is_retained = _surely_retained_sends(facts, at=max(dump.time for dump in dumps))
     marked: Mask = facts.is_acknowledged_by_send & is_sent_to_group & is_retained
     return marked
 
 
-def _show_all_records(dumps: Sequence[Dump]) -> bool:
+def _surely_retained_sends(facts: Facts, at: int) -> Mask:
+    """Mark the sends whose messages no retention limit can have removed by a time."""
+    messages = facts.history.sends.value
+    removable_from = facts.retention.due[messages]
+    is_removal_uncertain = facts.retention.doubtful[messages]
+    marked: Mask = (removable_from > at) & ~is_removal_uncertain
+    return marked
+
+
+def _are_dumps_complete(dumps: Sequence[Dump]) -> bool:
     """Tell whether every dump is usable, and at least one of the logs is not trimmed."""
     are_all_trimmed = all(dump.begin > 0 for dump in dumps)
     return all(dump.problem is None for dump in dumps) and not are_all_trimmed
@@ -307,18 +374,20 @@ def _show_all_records(dumps: Sequence[Dump]) -> bool:
 
 def _report_stranded(facts: Facts, findings: Findings) -> None:
     """Report acknowledged messages that cannot be read any more, although the log of some replica still has them."""
-    history = facts.history
-    sends = history.sends
-    lost_sends = np.concatenate([facts.lost.never_read_sends, facts.lost.read_then_lost_sends])
-    is_lost = np.zeros(len(history.values), dtype=bool)
-    is_lost[sends.value[lost_sends]] = True
-    for group, dumps in facts.replicas.final.items():
+    lost_messages = facts.history.sends.value[_lost_sends(facts)]
+    for dumps in facts.replicas.final.values():
         for dump in dumps:
-            rows = np.flatnonzero((dump.value >= 0) & is_lost[dump.value]) if len(is_lost) else np.zeros(0, np.int64)
-            for row in rows[:KEPT_PER_TYPE].tolist():
-                text = _stranded_text(facts, group, dump, row)
-                report_in_dumps(findings, "stranded", Severity.VIOLATION, text, group, (int(dump.offset[row]),), dump)
-            findings.count_beyond_kept("stranded", Severity.VIOLATION, total=len(rows))
+            rows = np.flatnonzero(np.isin(dump.value, lost_messages))
+            _report_stranded_records(facts, dump, rows, findings)
+
+
+def _report_stranded_records(facts: Facts, dump: Dump, rows: Int, findings: Findings) -> None:
+    """Report the first of these records as stored but unreadable, and count the others."""
+    for row in rows[:KEPT_PER_TYPE].tolist():
+        text = _stranded_text(facts, dump.group, dump, row)
+        offsets = (int(dump.offset[row]),)
+        report_in_dumps(findings, "stranded", Severity.VIOLATION, text, dump.group, offsets, dump)
+    findings.count_beyond_kept("stranded", Severity.VIOLATION, total=len(rows))
 
 
 def _stranded_text(facts: Facts, group: str, dump: Dump, row: int) -> str:

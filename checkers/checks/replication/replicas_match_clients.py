@@ -21,7 +21,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.queue_logs import rerouted
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import value_text
-from checkers.history.columns import NEVER, Int, Mask
+from checkers.history.columns import NEVER, Int, Mask, mask_of
 from checkers.history.event import DAMAGED
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
@@ -36,24 +36,50 @@ def compare_messages(facts: Facts, left: Dump, right: Dump, findings: Findings) 
     """
     if not _has_positions(facts):
         return _compare_unordered(facts, left, right, findings)
-    left, right = _without_trimmed(facts, left, right), _without_trimmed(facts, right, left)
-    common = min(len(left), len(right))
-    ops = (left.index, right.index)
-    differing = np.flatnonzero(left.digest[:common] != right.digest[:common])
-    agreed = int(differing[0]) if len(differing) else common
-    severity = Severity.VIOLATION if had_become_equal(facts, left.group) else Severity.UNDECIDED
-    if agreed < common:
-        text = _first_difference_text(facts, left, right, agreed)
-        findings.found(Anomaly("different-content", severity, text, scope=left.group, ops=ops, core=ops))
+    # Retention may have removed more from one replica than from the other.
+    left_retained = _without_trimmed(facts, left, other=right)
+    right_retained = _without_trimmed(facts, right, other=left)
+    return _compare_in_order(facts, left_retained, right_retained, findings)
+
+
+def _compare_in_order(facts: Facts, left: Dump, right: Dump, findings: Findings) -> dict[str, Any]:
+    """Report where two replicas' lists of messages first differ, or that one is shorter. Return the report's row."""
+    shorter_length = min(len(left), len(right))
+    equal_count = _count_leading_true(left.digest[:shorter_length] == right.digest[:shorter_length])
+    if equal_count < shorter_length:
+        findings.found(_difference_anomaly(facts, left, right, equal_count))
     elif len(left) != len(right):
-        shorter, longer = sorted((left, right), key=len)
-        text = (
-            f"{shorter.node} has only the first {common} of the {len(longer)} messages of {left.group} on {longer.node}"
-        )
-        if not _must_have_caught_up(facts, left.group, shorter, lacked_values=longer.value[common:]):
-            severity = Severity.NOTE
-        findings.found(Anomaly("unreconciled-tail", severity, text, scope=left.group, ops=ops, core=ops))
-    return _agreement_row(left, right, agreed)
+        findings.found(_missing_tail_anomaly(facts, left, right))
+    return _agreement_row(left, right, equal_count)
+
+
+def _count_leading_true(mask: Mask) -> int:
+    """Count the elements before the first False: [True, True, False, True] gives 2."""
+    return len(mask) if mask.all() else int(mask.argmin())
+
+
+def _violation_if_settled(facts: Facts, group: str) -> Severity:
+    """Return the severity of a difference between replicas: undecided unless the lab had seen them catch up."""
+    return Severity.VIOLATION if had_become_equal(facts, group) else Severity.UNDECIDED
+
+
+def _difference_anomaly(facts: Facts, left: Dump, right: Dump, equal_count: int) -> Anomaly:
+    """Return the finding for two replicas that hold different messages after `equal_count` equal ones."""
+    text = _first_difference_text(facts, left, right, equal_count)
+    severity = _violation_if_settled(facts, left.group)
+    events = (left.index, right.index)
+    return Anomaly("different-content", severity, text, scope=left.group, ops=events, core=events)
+
+
+def _missing_tail_anomaly(facts: Facts, left: Dump, right: Dump) -> Anomaly:
+    """Return the finding for a replica that lacks the other's last messages; a note if it is allowed to lag."""
+    shorter, longer = sorted((left, right), key=len)
+    group = left.group
+    text = f"{shorter.node} has only the first {len(shorter)} of the {len(longer)} messages of {group} on {longer.node}"
+    must_be_equal = _must_have_caught_up(facts, group, shorter, lacked_values=longer.value[len(shorter) :])
+    severity = _violation_if_settled(facts, group) if must_be_equal else Severity.NOTE
+    events = (left.index, right.index)
+    return Anomaly("unreconciled-tail", severity, text, scope=group, ops=events, core=events)
 
 
 def _first_difference_text(facts: Facts, left: Dump, right: Dump, equal_count: int) -> str:
@@ -84,20 +110,28 @@ def _waits_for_followers(facts: Facts, group: str) -> bool:
 
 def _agreement_row(left: Dump, right: Dump, agreed: int) -> dict[str, Any]:
     """Return the row of the report for two replicas that have `agreed` messages in common."""
-    nodes = [left.node, right.node]
-    ends = [left.end, right.end]
-    return {"nodes": nodes, "agreed records": agreed, "agreed to": agreed, "ends": ends, "committed": None}
+    return {
+        "nodes": [left.node, right.node],
+        "agreed records": agreed,
+        "agreed to": agreed,  # a list of messages has no byte offsets, so the count is also the position
+        "ends": [left.end, right.end],
+        "committed": None,  # nor does it have a commit position
+    }
 
 
 def _without_trimmed(facts: Facts, dump: Dump, other: Dump) -> Dump:
-    """Return a dump without its first messages that a limit of the topic may have removed from the other replica."""
-    other_begin = other.queue_offset.min(initial=NEVER)
-    is_before_other = (dump.queue_offset < other_begin) & (dump.value >= 0)
-    removable_from = facts.retention.due[dump.value[is_before_other]]
-    is_trimmed = np.zeros(len(is_before_other), dtype=bool)
-    is_trimmed[is_before_other] = removable_from <= other.time
-    first_kept = len(is_trimmed) if is_trimmed.all() else int(is_trimmed.argmin())
-    return _from_row_on(dump, first_kept)
+    """Drop a dump's first messages, as far as retention may have removed them from the other replica."""
+    is_before_other = dump.queue_offset < other.queue_offset.min(initial=NEVER)
+    is_known_message = dump.value >= 0
+    extra_messages = dump.value[: _count_leading_true(is_before_other & is_known_message)]
+    trimmed_count = _count_leading_true(_may_have_expired(facts, extra_messages, at=other.time))
+    return _from_row_on(dump, first_kept=trimmed_count)
+
+
+def _may_have_expired(facts: Facts, messages: Int, at: int) -> Mask:
+    """Mark the messages that a retention limit may have removed by a time."""
+    removable_from = facts.retention.due[messages]
+    return removable_from <= at
 
 
 def _from_row_on(dump: Dump, first_kept: int) -> Dump:
@@ -122,7 +156,7 @@ def _report_lacked(
 ) -> None:
     """Report the messages `lacked`, which the replica `other` has and `dump` does not. Only acknowledged ones count,
     since another one may have arrived between the two readings."""
-    is_retained = facts.retention.due[lacked] > dump.time
+    is_retained = ~_may_have_expired(facts, lacked, at=dump.time)
     acknowledged = lacked[facts.logs.is_acknowledged_by_value[lacked] & is_retained]
     if not len(acknowledged) or dump.problem:
         return
@@ -130,9 +164,8 @@ def _report_lacked(
         f"{dump.node} lacks {len(acknowledged)} acknowledged message(s) of {dump.group} that {other.node} has, such "
         f"as {value_text(facts.history, int(acknowledged[0]))}"
     )
-    severity = Severity.NOTE
-    if _waits_for_followers(facts, dump.group):
-        severity = Severity.VIOLATION if had_become_equal(facts, dump.group) else Severity.UNDECIDED
+    may_lag = not _waits_for_followers(facts, dump.group)
+    severity = Severity.NOTE if may_lag else _violation_if_settled(facts, dump.group)
     findings.found(Anomaly("different-content", severity, text, scope=dump.group, ops=ops, core=ops))
 
 
@@ -148,7 +181,7 @@ def report_misplaced(facts: Facts, findings: Findings) -> None:
     positions = _ReadPositions(facts, read)
     client_queues = _client_queues(facts)
     for group, dumps in facts.replicas.final.items():
-        severity = Severity.VIOLATION if had_become_equal(facts, group) else Severity.UNDECIDED
+        severity = _violation_if_settled(facts, group)
         for dump in dumps:
             misplaced = positions.misplaced(dump, _readable_records(facts, dump, client_queues))
             for row in misplaced[:KEPT_PER_TYPE].tolist():
@@ -160,54 +193,80 @@ class _ReadPositions:
     """Where the final read found each message. All arrays are indexed by the message's value."""
 
     def __init__(self, facts: Facts, log_rows: Int) -> None:
-        """Index by message the rows of `facts.logs` that the final read has found."""
+        """Store for each message where the final read (`log_rows`) found it, how often, and whether it was rerouted."""
         logs = facts.logs
-        message_count = len(facts.history.values)
-        read_values = logs.value[log_rows]
-        self._position = np.full(message_count, -1, dtype=np.int64)  # -1: not read
-        self._position[read_values] = _queue_key(logs.queue[log_rows], logs.offset[log_rows])
-        self._is_duplicate = np.bincount(read_values, minlength=message_count) > 1
-        self._is_rerouted = np.zeros(message_count, dtype=bool)
-        self._is_rerouted[facts.history.sends.value] = rerouted(facts.history)
+        read_messages = logs.value[log_rows]
+        self._queue = _by_message(facts, read_messages, logs.queue[log_rows], default=-1)
+        self._offset = _by_message(facts, read_messages, logs.offset[log_rows], default=-1)
+        self._read_count = np.bincount(read_messages, minlength=len(facts.history.values))
+        self._is_rerouted = _rerouted_messages(facts)
 
     def misplaced(self, dump: Dump, rows: Int) -> Int:
         """Return those `rows` of a dump whose message was read at another queue or offset than its record has.
 
         Left out are duplicates, which other checks report, and records from a send's attempt at another queue.
         """
-        values = dump.value[rows]
-        read_position = self._position[values]
-        read_queue = read_position // _KEYS_PER_QUEUE
-        stored_position = _queue_key(dump.queue[rows], dump.queue_offset[rows])
-        was_read_once = (read_position >= 0) & ~self._is_duplicate[values]
-        is_other_attempt = self._is_rerouted[values] & (read_queue != dump.queue[rows])
-        is_misplaced: Mask = was_read_once & (read_position != stored_position) & ~is_other_attempt
+        messages = dump.value[rows]
+        was_read_once = (self._read_count[messages] == 1) & (self._queue[messages] >= 0)
+        has_other_queue = self._queue[messages] != dump.queue[rows]
+        has_other_offset = self._offset[messages] != dump.queue_offset[rows]
+        is_other_attempt = self._is_rerouted[messages] & has_other_queue
+        is_misplaced: Mask = was_read_once & (has_other_queue | has_other_offset) & ~is_other_attempt
         return rows[is_misplaced]
+
+
+def _by_message(facts: Facts, messages: Int, numbers: Int, *, default: int) -> Int:
+    """Return a lookup table over all message ids of the run, with `numbers` at `messages` and `default` elsewhere."""
+    table = np.full(len(facts.history.values), default, dtype=np.int64)
+    table[messages] = numbers
+    return table
+
+
+def _rerouted_messages(facts: Facts) -> Mask:
+    """Mark, by message id, the messages whose send may have tried more than one queue."""
+    is_rerouted = np.zeros(len(facts.history.values), dtype=bool)
+    is_rerouted[facts.history.sends.value] = rerouted(facts.history)
+    return is_rerouted
+
+
+def _message_rows(dump: Dump) -> Int:
+    """Return the rows of a dump that hold a known message and name its queue. Others have -1 in these columns."""
+    return np.flatnonzero((dump.value >= 0) & (dump.queue >= 0))
 
 
 def _readable_records(facts: Facts, dump: Dump, queues: Mask) -> Int:
     """Return the rows of a dump that hold a message of the marked queues, up to the end marker at which the final read
     stops."""
-    rows = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0) & (dump.queue_offset >= 0))
-    rows = rows[queues[dump.queue[rows]]]
-    return rows[~_after_sentinel(facts, dump, rows)]
+    rows = _message_rows(dump)
+    has_offset = dump.queue_offset[rows] >= 0
+    is_in_marked_queue = queues[dump.queue[rows]]
+    is_readable: Mask = has_offset & is_in_marked_queue & ~_behind_end_marker(facts, dump, rows)
+    return rows[is_readable]
 
 
 def report_unheld(facts: Facts, findings: Findings) -> None:
     """Report messages that the final drain read in a queue, although no replica's log has a record of them there."""
-    logs = facts.logs
-    read_rows = _rows_of_final_read(facts)
-    end_marker_offsets = facts.drain.sentinel[logs.queue[read_rows]]
-    read_rows = read_rows[logs.offset[read_rows] <= end_marker_offsets]
+    read_rows = _up_to_end_markers(facts, _rows_of_final_read(facts))
     for group, dumps in facts.replicas.final.items():
-        if not _are_dumps_conclusive(facts, group, dumps):
-            continue
-        is_in_group = queues_of_group(facts, group)[logs.queue[read_rows]]
-        in_no_dump = _without_record(facts, read_rows[is_in_group], dumps)
-        unheld = _without_explained(facts, group, dumps, in_no_dump)
-        for row in unheld[:KEPT_PER_TYPE].tolist():
-            findings.found(_unheld_anomaly(facts, group, dumps, row))
-        findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(unheld))
+        if _are_dumps_conclusive(facts, group, dumps):
+            unheld = _missing_in_dumps(facts, group, dumps, read_rows)
+            for row in unheld[:KEPT_PER_TYPE].tolist():
+                findings.found(_unheld_anomaly(facts, group, dumps, row))
+            findings.count_beyond_kept("index-mismatch", Severity.VIOLATION, total=len(unheld))
+
+
+def _up_to_end_markers(facts: Facts, log_rows: Int) -> Int:
+    """Keep the rows of `facts.logs` up to the message with which the lab marked the end of their queue."""
+    marker_offset_by_queue = facts.drain.sentinel
+    is_kept: Mask = facts.logs.offset[log_rows] <= marker_offset_by_queue[facts.logs.queue[log_rows]]
+    return log_rows[is_kept]
+
+
+def _missing_in_dumps(facts: Facts, group: str, dumps: Sequence[Dump], log_rows: Int) -> Int:
+    """Keep the rows of `facts.logs` in a group's queues that are in none of its dumps, without another explanation."""
+    is_in_group = queues_of_group(facts, group)[facts.logs.queue[log_rows]]
+    missing = _rows_in_no_dump(facts, log_rows[is_in_group], dumps)
+    return missing[~_is_absence_explained(facts, group, dumps, missing)]
 
 
 def queues_of_group(facts: Facts, group: str) -> Mask:
@@ -226,7 +285,7 @@ def _are_dumps_conclusive(facts: Facts, group: str, dumps: Sequence[Dump]) -> bo
     return not undumped and not is_any_partial and had_become_equal(facts, group)
 
 
-def _without_record(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
+def _rows_in_no_dump(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
     """Return those rows of the log table for which no dump has a record with the same queue and value."""
     wanted = _queue_key(facts.logs.queue[rows], facts.logs.value[rows])
     is_held = np.zeros(len(rows), dtype=bool)
@@ -236,17 +295,23 @@ def _without_record(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Int:
     return rows[~is_held]
 
 
-def _without_explained(facts: Facts, group: str, dumps: Sequence[Dump], rows: Int) -> Int:
-    """Drop the rows of the log table whose record is damaged or may have expired. Also drop acknowledged messages that
-    no replica has in any queue, which are reported as under-replicated."""
-    values = facts.logs.value[rows]
-    is_explained = _is_stored_damaged(facts, rows, dumps)
-    is_explained |= facts.retention.due[values] <= min(dump.time for dump in dumps)
-    is_acknowledged = facts.logs.is_acknowledged_by_value[values]
-    if is_acknowledged.any():
-        copies = facts.replicas.holders(group, len(facts.history.values))[values]
-        is_explained |= is_acknowledged & (copies == 0)
-    return rows[~is_explained]
+def _is_absence_explained(facts: Facts, group: str, dumps: Sequence[Dump], log_rows: Int) -> Mask:
+    """Mark the messages (rows of `facts.logs`) that are damaged, may have expired, or count as under-replicated."""
+    messages = facts.logs.value[log_rows]
+    is_damaged = _is_stored_damaged(facts, log_rows, dumps)
+    is_expired = _may_have_expired(facts, messages, at=min(dump.time for dump in dumps))
+    marked: Mask = is_damaged | is_expired | _acknowledged_without_copy(facts, group, messages)
+    return marked
+
+
+def _acknowledged_without_copy(facts: Facts, group: str, messages: Int) -> Mask:
+    """Mark the messages that were acknowledged, and that no replica of a group has in any queue."""
+    is_acknowledged = facts.logs.is_acknowledged_by_value[messages]
+    if not is_acknowledged.any():  # saves counting the copies
+        return is_acknowledged
+    copies_by_message = facts.replicas.holders(group, len(facts.history.values))
+    marked: Mask = is_acknowledged & (copies_by_message[messages] == 0)
+    return marked
 
 
 def _unheld_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -> Anomaly:
@@ -265,47 +330,71 @@ def _unheld_anomaly(facts: Facts, group: str, dumps: Sequence[Dump], row: int) -
 
 
 def _is_stored_damaged(facts: Facts, rows: Int, dumps: Sequence[Dump]) -> Mask:
-    """Mark the rows of the log table that were read with a damaged body, and at whose position a replica has a record
-    without a value. A dump names no value for such a body."""
+    """Mark the rows of `facts.logs` that were read with a damaged body, where a replica has an unknown body, too."""
     logs = facts.logs
-    is_damaged = np.array([facts.history.values[value].endswith(DAMAGED) for value in logs.value[rows]], dtype=bool)
-    unnamed = np.concatenate([_queue_key(dump.queue, dump.queue_offset)[dump.value < 0] for dump in dumps])
-    is_stored: Mask = is_damaged & np.isin(_queue_key(logs.queue[rows], logs.offset[rows]), unnamed)
-    return is_stored
+    message_names = [facts.history.values[message] for message in logs.value[rows]]
+    was_read_damaged = np.array([name.endswith(DAMAGED) for name in message_names], dtype=bool)
+    positions = _queue_key(logs.queue[rows], logs.offset[rows])
+    unknown_positions = np.concatenate([_positions_of_unknown_bodies(dump) for dump in dumps])
+    marked: Mask = was_read_damaged & np.isin(positions, unknown_positions)
+    return marked
+
+
+def _positions_of_unknown_bodies(dump: Dump) -> Int:
+    """Return queue and offset, packed into one number, of each record whose body is no message that was sent."""
+    is_unknown = dump.value < 0
+    return _queue_key(dump.queue[is_unknown], dump.queue_offset[is_unknown])
 
 
 def report_early_answers(facts: Facts, findings: Findings) -> None:
-    """Report records of a Raft group that are of a later term than the one their message was acknowledged in."""
+    """Report messages that a Raft group acknowledged too early: in a term before the one that wrote their record."""
     if not facts.history.meta.abilities.commits_by_majority:
         return
-    sends = facts.history.sends
-    with_term = facts.is_acknowledged_by_send & (sends.epoch >= 0) & (sends.attempts <= 1)
-    ack_term_of_value = np.full(len(facts.history.values), np.iinfo(np.int64).max, dtype=np.int64)
-    ack_term_of_value[sends.value[with_term]] = sends.epoch[with_term]
-    queue_of_value = np.full(len(facts.history.values), -1, dtype=np.int64)
-    queue_of_value[sends.value] = facts.send_queue
-    for group, dumps in facts.replicas.final.items():
+    ack_term_by_message = _acknowledging_terms(facts)
+    queue_by_message = _by_message(facts, facts.history.sends.value, facts.send_queue, default=-1)
+    for dumps in facts.replicas.final.values():
         for dump in dumps:
-            rows = _original_records(facts, dump, queue_of_value)
-            too_new = rows[dump.epoch[rows] > ack_term_of_value[dump.value[rows]]]
-            for row in too_new[:KEPT_PER_TYPE].tolist():
-                ack_term = int(ack_term_of_value[dump.value[row]])
-                findings.found(_early_answer_anomaly(facts, group, dump, row, ack_term))
-            findings.count_beyond_kept("ack-before-record", Severity.VIOLATION, total=len(too_new))
+            rows = _original_records(facts, dump, queue_by_message)
+            _report_records_of_later_terms(facts, dump, rows, ack_term_by_message, findings)
+
+
+def _acknowledging_terms(facts: Facts) -> Int:
+    """Return for each message the term (epoch) in which it was acknowledged; the largest integer if that is unknown."""
+    sends = facts.history.sends
+    has_one_attempt = sends.attempts <= 1  # another attempt may have written a record in another term
+    is_known = facts.is_acknowledged_by_send & (sends.epoch >= 0) & has_one_attempt
+    return _by_message(facts, sends.value[is_known], sends.epoch[is_known], default=np.iinfo(np.int64).max)
+
+
+def _report_records_of_later_terms(
+    facts: Facts, dump: Dump, rows: Int, ack_term_by_message: Int, findings: Findings
+) -> None:
+    """Report those `rows` of a dump that were written in a later term than their message was acknowledged in."""
+    record_terms = dump.epoch[rows]
+    ack_terms = ack_term_by_message[dump.value[rows]]
+    too_new = np.flatnonzero(record_terms > ack_terms)
+    for index in too_new[:KEPT_PER_TYPE].tolist():
+        findings.found(_early_answer_anomaly(facts, dump.group, dump, int(rows[index]), int(ack_terms[index])))
+    findings.count_beyond_kept("ack-before-record", Severity.VIOLATION, total=len(too_new))
 
 
 def _original_records(facts: Facts, dump: Dump, queue_of_value: Int) -> Int:
     """Return the rows of a dump that sends have written, without the copies that a broker makes later, for example for
     a retry. `queue_of_value` has the queue to which each message was sent."""
-    rows = np.flatnonzero((dump.value >= 0) & (dump.queue >= 0))
-    if not facts.history.meta.brokers_enqueue_later:
-        is_in_own_queue: Mask = queue_of_value[dump.value[rows]] == dump.queue[rows]
-        return rows[is_in_own_queue]
-    # The original is a message's first record, in an internal topic. A trimmed log does not show which one that is.
+    if facts.history.meta.brokers_enqueue_later:  # then the record in the target queue is itself a copy
+        return _first_record_of_each_message(dump)
+    rows = _message_rows(dump)
+    is_in_target_queue: Mask = queue_of_value[dump.value[rows]] == dump.queue[rows]
+    return rows[is_in_target_queue]
+
+
+def _first_record_of_each_message(dump: Dump) -> Int:
+    """Return the row of each message's first record; none for a trimmed log, which may have lost the first ones."""
     if dump.begin != 0:
         return np.zeros(0, dtype=np.int64)
-    _, first_of_each_value = np.unique(dump.value[rows], return_index=True)
-    return rows[first_of_each_value]
+    rows = _message_rows(dump)
+    _, first_occurrences = np.unique(dump.value[rows], return_index=True)
+    return rows[first_occurrences]
 
 
 def _early_answer_anomaly(facts: Facts, group: str, dump: Dump, row: int, ack_term: int) -> Anomaly:
@@ -329,48 +418,60 @@ def had_become_equal(facts: Facts, group: str) -> bool:
 
 def _final_read_events(facts: Facts, row: int) -> tuple[int, int]:
     """Return the indices of the invocation and the completion of the final read that found a row of `facts.logs`."""
-    entries = facts.history.entries
     reads = facts.history.reads
-    entry = int(np.flatnonzero((facts.logs.row_by_entry == row) & facts.drain.is_final_by_read[entries.read])[0])
-    read = int(entries.read[entry])
-    return int(reads.invoked[read]), int(reads.returned[read])
+    read_by_entry = facts.history.entries.read  # an entry is one message that a read has returned
+    reads_of_row = read_by_entry[facts.logs.row_by_entry == row]
+    final_reads = reads_of_row[facts.drain.is_final_by_read[reads_of_row]]
+    first = final_reads[0]
+    return int(reads.invoked[first]), int(reads.returned[first])
 
 
 def _rows_of_final_read(facts: Facts) -> Int:
     """Return the rows of `facts.logs` whose messages the final read found, in the queues where it is conclusive."""
-    history = facts.history
-    logs = facts.logs
-    drain = facts.drain
-    entries = history.entries
-    if not len(entries):
+    if not len(facts.history.entries):
         return np.zeros(0, dtype=np.int64)
-    queue_of_entry = history.reads.queue[entries.read]  # an entry is one message that a read has returned
-    is_conclusive = drain.is_conclusive_by_queue[queue_of_entry]
-    is_final_entry = drain.is_final_by_read[entries.read] & (logs.row_by_entry >= 0) & is_conclusive
-    is_row_found = np.zeros(len(logs.queue), dtype=bool)
-    is_row_found[logs.row_by_entry[is_final_entry]] = True
-    return np.flatnonzero(is_row_found & (logs.value >= 0))
+    logs = facts.logs
+    found_rows = logs.row_by_entry[_entries_of_final_read(facts)]  # -1 for an entry without a row
+    is_found = mask_of(found_rows[found_rows >= 0], len(logs.value))
+    is_known_message = logs.value >= 0
+    return np.flatnonzero(is_found & is_known_message)
+
+
+def _entries_of_final_read(facts: Facts) -> Mask:
+    """Mark the entries (messages that reads returned) of the final read, in the queues where it is conclusive."""
+    read_by_entry = facts.history.entries.read
+    queue_by_entry = facts.history.reads.queue[read_by_entry]
+    marked: Mask = facts.drain.is_final_by_read[read_by_entry] & facts.drain.is_conclusive_by_queue[queue_by_entry]
+    return marked
 
 
 def _client_queues(facts: Facts) -> Mask:
-    """Mark the queues whose topics clients use themselves. Queues that occur only in dumps may be among them."""
-    history = facts.history
-    topics = {
-        split_queue(name).topic
-        for name, alias in zip(history.queues, facts.logs.holds_duplicates_by_queue, strict=True)
-        if not alias
-    }
+    """Mark, among all queues that the replicas' dumps can name, those of the topics that clients use."""
+    topics = _client_topics(facts)
     is_used = [split_queue(name).topic in topics for name in facts.replicas.queue_names]
     return np.array(is_used or [False], dtype=bool)  # never empty, so that it can be indexed
 
 
-def _after_sentinel(facts: Facts, dump: Dump, rows: Int) -> Mask:
-    """Mark those `rows` of a dump that lie behind the end marker (sentinel) of their queue, if it has one."""
-    marker_of_queue = np.full(len(facts.replicas.queue_names) + 1, -1, dtype=np.int64)  # -1: no end marker
-    marker_of_queue[: len(facts.drain.sentinel)] = facts.drain.sentinel
-    marker_offset = marker_of_queue[dump.queue[rows]]
-    is_behind: Mask = (marker_offset >= 0) & (dump.queue_offset[rows] > marker_offset)
+def _client_topics(facts: Facts) -> set[str]:
+    """Return the topics in the clients' history, without those that hold a broker's copies, such as retry topics."""
+    queues = zip(facts.history.queues, facts.logs.holds_duplicates_by_queue, strict=True)
+    return {split_queue(name).topic for name, holds_copies in queues if not holds_copies}
+
+
+def _behind_end_marker(facts: Facts, dump: Dump, rows: Int) -> Mask:
+    """Mark those `rows` of a dump that lie behind the end marker of their queue, if it has one."""
+    marker_offsets = _end_marker_offset_by_queue(facts)[dump.queue[rows]]
+    has_marker = marker_offsets >= 0
+    is_behind: Mask = has_marker & (dump.queue_offset[rows] > marker_offsets)
     return is_behind
+
+
+def _end_marker_offset_by_queue(facts: Facts) -> Int:
+    """Return the offset of each queue's end marker, or -1. Queues that only dumps know come last, and have none."""
+    offsets_in_client_queues = facts.drain.sentinel
+    offsets = np.full(len(facts.replicas.queue_names) + 1, -1, dtype=np.int64)  # one more for the queue -1, "none"
+    offsets[: len(offsets_in_client_queues)] = offsets_in_client_queues
+    return offsets
 
 
 def _queue_key(queue: Int, offset: Int) -> Int:
@@ -378,17 +479,20 @@ def _queue_key(queue: Int, offset: Int) -> Int:
     return queue.astype(np.int64) * _KEYS_PER_QUEUE + offset
 
 
-def _misplaced_anomaly(facts: Facts, dump: Dump, row: int, read: Int, severity: Severity) -> Anomaly:
-    """Return the finding for a record whose message the final drain found elsewhere, in one of the log rows `read`."""
-    logs = facts.logs
-    value = int(dump.value[row])
-    read_row = int(read[np.flatnonzero(logs.value[read] == value)[0]])
-    text = (
-        f"the record of {value_text(facts.history, value)} at {int(dump.offset[row])} on {dump.node} is entry "
-        f"{int(dump.queue_offset[row])} of {facts.queue_name(int(dump.queue[row]))}, but readers found it at "
-        f"{int(logs.offset[read_row])} of {facts.queue_name(int(logs.queue[read_row]))}"
-    )
-    ops = tuple(sorted({dump.index, *_final_read_events(facts, read_row)}))
-    return Anomaly(
-        "index-mismatch", severity, text, scope=dump.group, offsets=(int(dump.offset[row]),), ops=ops, core=ops
-    )
+def _misplaced_anomaly(facts: Facts, dump: Dump, dump_row: int, read_rows: Int, severity: Severity) -> Anomaly:
+    """Return the finding for a record whose message the final read (`read_rows` of `facts.logs`) found elsewhere."""
+    is_same_message = facts.logs.value[read_rows] == dump.value[dump_row]
+    read_row = int(read_rows[is_same_message][0])
+    text = _misplaced_text(facts, dump, dump_row, read_row)
+    events = tuple(sorted({dump.index, *_final_read_events(facts, read_row)}))
+    log_offset = int(dump.offset[dump_row])
+    return Anomaly("index-mismatch", severity, text, scope=dump.group, offsets=(log_offset,), ops=events, core=events)
+
+
+def _misplaced_text(facts: Facts, dump: Dump, dump_row: int, read_row: int) -> str:
+    """Return a sentence with the queue position that a record carries, and the one at which readers found it."""
+    message = value_text(facts.history, int(dump.value[dump_row]))
+    record = f"the record of {message} at {int(dump.offset[dump_row])} on {dump.node}"
+    stored_position = f"{int(dump.queue_offset[dump_row])} of {facts.queue_name(int(dump.queue[dump_row]))}"
+    read_position = f"{int(facts.logs.offset[read_row])} of {facts.queue_name(int(facts.logs.queue[read_row]))}"
+    return f"{record} is entry {stored_position}, but readers found it at {read_position}"

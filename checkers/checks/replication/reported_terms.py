@@ -8,7 +8,6 @@ answers in a row say so, and its log has grown between them. Term 0 stands for a
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
 from itertools import pairwise
 
 from checkers.facts.facts import Facts
@@ -28,20 +27,42 @@ def confirmed_leaders(facts: Facts) -> list[Claim]:
 
     The proof is two successive statuses as the leader of that term, between which its log grew (if it reports that).
     """
-    answers: dict[tuple[str, str], list[Status]] = {}
+    proven: list[Claim] = []
+    for statuses in _statuses_by_replica(facts).values():
+        proven += _claims_of_replica(statuses)
+    return sorted(proven, key=lambda claim: (claim.group, claim.term, claim.first))
+
+
+def _statuses_by_replica(facts: Facts) -> dict[tuple[str, str], list[Status]]:
+    """Group all statuses by (group, node)."""
+    by_replica: dict[tuple[str, str], list[Status]] = {}
     for status in facts.observed.statuses:
-        answers.setdefault((status.group, status.node), []).append(status)
-    evidence: dict[tuple[str, int, str], Claim] = {}
-    for (group, node), statuses in answers.items():
-        for term, earlier, later in _pairs_that_prove_leadership(statuses):
-            key = (group, term, node)
-            first = (earlier.asked_at, earlier.time)
-            last = (later.asked_at, later.time)
-            if key in evidence:
-                evidence[key] = replace(evidence[key], last=last, count=evidence[key].count + 1)
-            else:
-                evidence[key] = Claim(group, term, node, STATUS, first, last, count=1, ops=(earlier.index, later.index))
-    return sorted(evidence.values(), key=lambda claim: (claim.group, claim.term, claim.first))
+        by_replica.setdefault((status.group, status.node), []).append(status)
+    return by_replica
+
+
+def _claims_of_replica(statuses: Sequence[Status]) -> list[Claim]:
+    """Return one claim for each term that one node's statuses prove it to have led."""
+    proofs_by_term: dict[int, list[tuple[Status, Status]]] = {}
+    for term, earlier, later in _pairs_that_prove_leadership(statuses):
+        proofs_by_term.setdefault(term, []).append((earlier, later))
+    return [_claim_from(term, proofs) for term, proofs in proofs_by_term.items()]
+
+
+def _claim_from(term: int, status_pairs: Sequence[tuple[Status, Status]]) -> Claim:
+    """Return the claim that a node led a term from the first to the last status, each dated as (request, answer)."""
+    first, second = status_pairs[0]
+    _, last = status_pairs[-1]
+    return Claim(
+        first.group,
+        term,
+        first.node,
+        kind=STATUS,
+        first=(first.asked_at, first.time),
+        last=(last.asked_at, last.time),
+        count=len(status_pairs),
+        ops=(first.index, second.index),
+    )
 
 
 def _pairs_that_prove_leadership(statuses: Sequence[Status]) -> Iterator[tuple[int, Status, Status]]:
@@ -58,8 +79,19 @@ def _pairs_that_prove_leadership(statuses: Sequence[Status]) -> Iterator[tuple[i
 def without_forgotten_terms(facts: Facts, evidence: Sequence[Claim]) -> list[Claim]:
     """Return the evidence from before the first fault that may have made nodes forget their terms and votes. After
     that fault, the number of a term may be used again."""
-    forgotten_at = min((w.inject_begin for w in facts.windows if _may_lose_terms(facts, w)), default=None)
-    return [claim for claim in evidence if forgotten_at is None or (claim.first and claim.first[1] < forgotten_at)]
+    fault_times = [fault.inject_begin for fault in facts.windows if _may_lose_terms(facts, fault)]
+    if not fault_times:
+        return list(evidence)
+    first_fault_at = min(fault_times)
+    return [claim for claim in evidence if _is_proven_before(claim, first_fault_at)]
+
+
+def _is_proven_before(claim: Claim, time: int) -> bool:
+    """Tell whether the first evidence of a claim had arrived before a time. Undated evidence may be later."""
+    if claim.first is None:
+        return False
+    _asked_at, answered_at = claim.first
+    return answered_at < time
 
 
 def _may_lose_terms(facts: Facts, window: Window) -> bool:

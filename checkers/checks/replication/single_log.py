@@ -12,7 +12,7 @@ from checkers.checks.replication.replicas_match_clients import (
 from checkers.facts.facts import Facts
 from checkers.facts.replica_dumps import Dump
 from checkers.facts.text import term_text, value_text
-from checkers.history.columns import Mask, equals_next
+from checkers.history.columns import Int, Mask, equals_next
 from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Severity
 
 
@@ -85,49 +85,75 @@ def _report_wrong_epochs(facts: Facts, dump: Dump, replica: str, findings: Findi
     """Report records that carry another epoch than the replica's table of epochs gives for their offset."""
     if not dump.epochs or not len(dump):
         return
-    starts = np.array([epoch.start for epoch in dump.epochs], dtype=np.int64)
-    numbers = np.array([epoch.number for epoch in dump.epochs], dtype=np.int64)
-    table_row = np.searchsorted(starts, dump.offset, side="right") - 1
-    table_epoch = np.where(table_row >= 0, numbers[np.maximum(table_row, 0)], -1)
-    # A trimmed log may begin in a term whose start is not known; a whole one begins with its first term.
-    is_covered = (table_row >= 0) | (facts.history.meta.abilities.commits_by_majority and dump.begin == 0)
-    mismatches = np.flatnonzero(is_covered & (table_epoch != dump.epoch))
+    expected = _expected_epochs(facts, dump)
+    mismatches = np.flatnonzero(expected != dump.epoch)
     for row in mismatches[:KEPT_PER_TYPE].tolist():
-        text = f"{replica}: the record at {int(dump.offset[row])} carries epoch {term_text(int(dump.epoch[row]))}, "
-        text += f"its table says {term_text(int(table_epoch[row]))}"
-        report_in_dumps(
-            findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (int(dump.offset[row]),), dump
-        )
+        _report_wrong_epoch(dump, row, int(expected[row]), replica, findings)
     findings.count_beyond_kept("term-table-mismatch", Severity.VIOLATION, total=len(mismatches))
 
 
+def _expected_epochs(facts: Facts, dump: Dump) -> Int:
+    """Return for each record the epoch that the replica's table of epochs gives for its offset."""
+    starts = np.array([epoch.start for epoch in dump.epochs], dtype=np.int64)
+    numbers = np.array([epoch.number for epoch in dump.epochs], dtype=np.int64)
+    table_row = np.searchsorted(starts, dump.offset, side="right") - 1
+    is_whole_raft_log = facts.history.meta.abilities.commits_by_majority and dump.begin == 0
+    # Before the table's first entry, a whole Raft log has no epoch (-1). In other logs, any epoch is accepted there.
+    before_table = np.full(len(dump), -1) if is_whole_raft_log else dump.epoch
+    return np.where(table_row >= 0, numbers[table_row], before_table)
+
+
+def _report_wrong_epoch(dump: Dump, row: int, expected: int, replica: str, findings: Findings) -> None:
+    """Report one record that carries another epoch than the expected one."""
+    offset = int(dump.offset[row])
+    text = f"{replica}: the record at {offset} carries epoch {term_text(int(dump.epoch[row]))}, "
+    text += f"its table says {term_text(expected)}"
+    report_in_dumps(findings, "term-table-mismatch", Severity.VIOLATION, text, replica, (offset,), dump)
+
+
 def _must_be_indexed(facts: Facts, dump: Dump) -> Mask:
-    """Mark the records that belong to a queue. Those that a command has deleted stay in the log without an index."""
-    deleted_values = np.flatnonzero(facts.retention.by_commands.command >= 0)
-    marked: Mask = (dump.queue >= 0) & ~np.isin(dump.value, deleted_values)
+    """Mark the records that a queue's index must point to: those with a queue, unless a command has deleted them."""
+    deleting_command_by_message = facts.retention.by_commands.command  # negative if there is none
+    deleted_messages = np.flatnonzero(deleting_command_by_message >= 0)
+    has_queue = dump.queue >= 0
+    marked: Mask = has_queue & ~np.isin(dump.value, deleted_messages)
     return marked
 
 
 def _report_unindexed(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:
-    """Report records that the index of their queue does not point to.
+    """Report records that the index of their queue does not point to; as undecided if it may still do so later."""
+    _doubt_unknown_indexing(dump, replica, findings)
+    is_missing = must_be_indexed & (dump.indexed == 0)  # 1 is indexed, and negative is unknown
+    is_overdue = _indexing_is_due(facts, dump)
+    _report_index_misses(facts, dump, np.flatnonzero(is_missing & is_overdue), Severity.VIOLATION, findings)
+    _report_index_misses(facts, dump, np.flatnonzero(is_missing & ~is_overdue), Severity.UNDECIDED, findings)
 
-    That is a violation if the record is committed, or if the replicas of a group without Raft had become equal.
-    Otherwise the record may still be indexed later, and the finding is undecided.
-    """
-    # `dump.indexed` is 1 for a record that the index points to, 0 for one that it misses, and negative if unknown.
-    unreported = int(np.count_nonzero((dump.indexed < 0) & (dump.queue >= 0)))
-    if unreported:
-        findings.doubt(f"{replica}: {unreported} records do not tell whether their queue's index points to them")
-    unindexed = np.flatnonzero((dump.indexed == 0) & must_be_indexed)
-    committed = dump.commit if dump.commit is not None else -1
-    has_indexed_all = not facts.history.meta.abilities.commits_by_majority and had_become_equal(facts, dump.group)
-    is_proven = (dump.offset[unindexed] < committed) | has_indexed_all
-    for severity, rows in ((Severity.VIOLATION, unindexed[is_proven]), (Severity.UNDECIDED, unindexed[~is_proven])):
-        for row in rows[:KEPT_PER_TYPE].tolist():
-            offset = int(dump.offset[row])
-            text = f"{replica}: {_index_entry_text(facts, dump, row)} does not point at its record at {offset}"
-            report_in_dumps(findings, "index-mismatch", severity, text, replica, (offset,), dump)
-        findings.count_beyond_kept("index-mismatch", severity, total=len(rows))
+
+def _doubt_unknown_indexing(dump: Dump, replica: str, findings: Findings) -> None:
+    """Make the check undecided if a dump does not tell for every record of a queue whether it is indexed."""
+    is_unknown = dump.indexed < 0
+    has_queue = dump.queue >= 0
+    if count := int(np.count_nonzero(is_unknown & has_queue)):
+        findings.doubt(f"{replica}: {count} records do not tell whether their queue's index points to them")
+
+
+def _indexing_is_due(facts: Facts, dump: Dump) -> Mask:
+    """Mark the records that must be indexed by now: the committed ones, or all if a group without Raft had settled."""
+    is_raft = facts.history.meta.abilities.commits_by_majority
+    if not is_raft and had_become_equal(facts, dump.group):
+        return np.ones(len(dump), dtype=bool)
+    committed_until = dump.commit if dump.commit is not None else -1
+    return dump.offset < committed_until
+
+
+def _report_index_misses(facts: Facts, dump: Dump, rows: Int, severity: Severity, findings: Findings) -> None:
+    """Report the first of these records as missing from their queue's index, and count the others."""
+    replica = f"{dump.group}/{dump.node}"
+    for row in rows[:KEPT_PER_TYPE].tolist():
+        offset = int(dump.offset[row])
+        text = f"{replica}: {_index_entry_text(facts, dump, row)} does not point at its record at {offset}"
+        report_in_dumps(findings, "index-mismatch", severity, text, replica, (offset,), dump)
+    findings.count_beyond_kept("index-mismatch", severity, total=len(rows))
 
 
 def _report_shared_entries(facts: Facts, dump: Dump, must_be_indexed: Mask, replica: str, findings: Findings) -> None:

@@ -22,23 +22,35 @@ def classify_downtime(
     `rows` has the outages of single groups and queues after any fault, since another fault may have stopped other
     groups at the same time. `by_group` has the sends to each group.
     """
-    begin, end = outage.certain_span
-    length_ns = all_sends.idle.non_idle_ns(begin, end)
-    if not outage.has_outage or length_ns < MIN_OUTAGE_NS:
+    span = outage.certain_span
+    if not outage.has_outage or all_sends.idle.non_idle_ns(*span) < MIN_OUTAGE_NS:
         return None
-    longest_silence = all_sends.longest_gap(begin, end, end, is_cut=True)
-    failing_groups = {row.group for row in rows if _overlap_ns(row.certain_span, outage.certain_span) >= MIN_OUTAGE_NS}
-    sends_to_others = [sends for group, sends in by_group.items() if group not in failing_groups]
-    has_serving_group = any(_serves_during(sends, outage.certain_span) for sends in sends_to_others)
-    groups: tuple[str, ...] = ()
-    if failing_groups and has_serving_group:
-        affected = Affected.GROUPS
-        groups = tuple(sorted(failing_groups))
-    elif all_sends.idle.non_idle_ns(*longest_silence) >= CLUSTER_SHARE * length_ns:
-        affected = Affected.TOPIC
-    else:
-        affected = Affected.SOME_SENDS
-    return Downtime(affected, _seconds(outage.certain_span), _seconds(longest_silence), groups, max(1, len(by_group)))
+    silence = _longest_silence(all_sends, span)
+    groups = _groups_down_alone(span, rows, by_group)
+    affected = Affected.GROUPS if groups else _topic_or_some_sends(all_sends, span, silence)
+    return Downtime(affected, _seconds(span), _seconds(silence), groups, group_count=max(1, len(by_group)))
+
+
+def _longest_silence(sends: ScopeOperations, span: Span) -> Span:
+    """Return the longest part of a span in which no send was acknowledged."""
+    begin, end = span
+    return sends.longest_gap(since=begin, until=end, last_send=end, is_cut=True)
+
+
+def _groups_down_alone(
+    span: Span, outages: Sequence[Recovery], sends_by_group: Mapping[str, ScopeOperations]
+) -> tuple[str, ...]:
+    """Return the groups that had an outage during a span, provided that some other group served; else none."""
+    down = {outage.group for outage in outages if _overlap_ns(outage.certain_span, span) >= MIN_OUTAGE_NS}
+    has_other_served = any(_serves_during(sends, span) for group, sends in sends_by_group.items() if group not in down)
+    return tuple(sorted(down)) if has_other_served else ()
+
+
+def _topic_or_some_sends(sends: ScopeOperations, outage: Span, silence: Span) -> Affected:
+    """Count the whole topic as down if the `silence`, in which no send succeeded, is a large share of the outage."""
+    silence_ns = sends.idle.non_idle_ns(*silence)
+    outage_ns = sends.idle.non_idle_ns(*outage)
+    return Affected.TOPIC if silence_ns >= CLUSTER_SHARE * outage_ns else Affected.SOME_SENDS
 
 
 def _overlap_ns(first: Span, second: Span) -> int:

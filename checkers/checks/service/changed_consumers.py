@@ -12,19 +12,28 @@ from checkers.facts.serving_conditions import Span, merge_spans
 
 
 def vacancy_excuse(facts: Facts, group: str, consumer_group: str, stall: Span) -> Excuse | None:
-    """Return an excuse if a replica group delivered nothing because steps had stopped all members that read a queue."""
-    vacant = _vacancies_during(facts, group, consumer_group, stall)
-    if not _spans_explain_stall(facts, [(vacancy.begin, vacancy.end) for vacancy in vacant], stall):
+    """Excuse a stall of deliveries from the brokers `group` if deployments had left a queue without a consumer."""
+    unread_periods = _periods_without_consumer(facts, group, consumer_group, stall)
+    if not _spans_explain_stall(facts, _spans_of(unread_periods), stall):
         return None
-    steps = [step for step in deployments(facts.windows) if any(step.covers(vacancy.begin) for vacancy in vacant)]
+    events = sorted({period.event for period in unread_periods})
     return Excuse(
         kind=ExcuseKind.NO_CONSUMER,
         source="the step deploy",
         harm=f"that {group} delivered nothing to {consumer_group}",
-        evidence=tuple(sorted({vacancy.event for vacancy in vacant})[:LISTED]),
-        steps=tuple(step.id for step in steps),
+        evidence=tuple(events[:LISTED]),
+        steps=_causing_deployments(facts, unread_periods),
         span_s=span_s(*stall),
     )
+
+
+def _spans_of(periods: list[Vacancy]) -> list[Span]:
+    return [(period.begin, period.end) for period in periods]
+
+
+def _causing_deployments(facts: Facts, periods: list[Vacancy]) -> tuple[str, ...]:
+    """Return the ids of the deploy steps during which one of these periods without a consumer began."""
+    return tuple(step.id for step in deployments(facts.windows) if any(step.covers(period.begin) for period in periods))
 
 
 def rebalance_text(facts: Facts, group: str, consumer_group: str, stall: Span) -> str:
@@ -32,18 +41,30 @@ def rebalance_text(facts: Facts, group: str, consumer_group: str, stall: Span) -
 
     No event shows a rebalance, so one is assumed for a grace period after partitions were added or members changed.
     """
+    after_new_partitions = _spans_after_new_partitions(facts)
+    after_deployments = _spans_after_deployments(facts, group, consumer_group, stall)
+    if not consumer_group or not _spans_explain_stall(facts, after_new_partitions + after_deployments, stall):
+        return ""
+    do_partitions_suffice = _spans_explain_stall(facts, after_new_partitions, stall)
+    step = "alter:partitions" if do_partitions_suffice else "deploy"
+    return f"; but the consumers may have rebalanced after {step}: run again without that step"
+
+
+def _spans_after_new_partitions(facts: Facts) -> list[Span]:
+    """Return the span of each step that added partitions, extended by the grace period."""
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     additions = [step for step in facts.windows if step.has(Effect.ADDS_PARTITIONS)]
-    after_additions = [(step.inject_begin, step.inject_end + grace_ns) for step in additions]
+    return [(step.inject_begin, step.inject_end + grace_ns) for step in additions]
+
+
+def _spans_after_deployments(facts: Facts, replica_group: str, consumer_group: str, stall: Span) -> list[Span]:
+    """Return the grace period after each change of consumers, and the spans in which a queue had no consumer."""
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     after_changes = [(change.time, change.time + grace_ns) for change in member_changes(facts.history, consumer_group)]
-    without_consumer = [(one.begin, one.end) for one in _vacancies_during(facts, group, consumer_group, stall)]
-    if not consumer_group or not _spans_explain_stall(facts, after_additions + after_changes + without_consumer, stall):
-        return ""
-    cause = "alter:partitions" if _spans_explain_stall(facts, after_additions, stall) else "deploy"
-    return f"; but the consumers may have rebalanced after {cause}: run again without that step"
+    return after_changes + _spans_of(_periods_without_consumer(facts, replica_group, consumer_group, stall))
 
 
-def _vacancies_during(facts: Facts, group: str, consumer_group: str, stall: Span) -> list[Vacancy]:
+def _periods_without_consumer(facts: Facts, group: str, consumer_group: str, stall: Span) -> list[Vacancy]:
     """Return the periods that overlap a stall, and in which a queue of the replica group had no running consumer."""
     return [
         vacancy

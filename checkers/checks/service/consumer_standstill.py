@@ -48,24 +48,26 @@ not begin with that fault."""
 
 BUSY: Final = 0.9
 """A member that handles messages for this share of a time works off a backlog."""
+_MIN_SPARE_SHARE: Final = 1 - BUSY
 
 
 class Standstills:
     """Tells the outages of consumers that began with a fault from the others, and from the waits behind a backlog."""
 
     def __init__(self, facts: Facts, threads: frozenset[int] | None = None) -> None:
+        """Consider only the consumers with these thread numbers, or all of them if `threads` is None."""
         self._facts = facts
         self._threads = threads
-        self._by_threads = {threads: self}
-        self.excuses: list[Excuse] = []  # those that `of` has used
+        self._instance_by_threads = {threads: self}  # the cache of `for_scope`, which may also return this instance
+        self.excuses: list[Excuse] = []  # for the apparent outages that were not counted
 
     def for_scope(self, scope: ScopeOperations) -> Standstills:
         """Return a cached instance that considers only the consumer threads that serve a scope, such as one queue. It
         appends to the same list of `excuses`."""
-        if scope.members not in self._by_threads:
-            narrowed = self._by_threads[scope.members] = Standstills(self._facts, scope.members)
+        if scope.members not in self._instance_by_threads:
+            narrowed = self._instance_by_threads[scope.members] = Standstills(self._facts, scope.members)
             narrowed.excuses = self.excuses
-        return self._by_threads[scope.members]
+        return self._instance_by_threads[scope.members]
 
     @cached_property
     def _members(self) -> Members:
@@ -90,8 +92,7 @@ class Standstills:
         load = (self._facts.span.load_begin, self._facts.span.load_end)
         counted = []
         for outage in outages(scope, self._facts.windows, load):
-            were_busy = not scope.may_wait and self._not_busy_ns(*outage.certain_span) < _least_asking_ns(outage)
-            if were_busy:
+            if self._is_only_backlog(scope, outage):
                 continue
             excuse = self._last_wait_excuse(scope, outage)
             if excuse is None:
@@ -101,26 +102,11 @@ class Standstills:
         return counted
 
     def _last_wait_excuse(self, scope: ScopeOperations, outage: Outage) -> Excuse | None:
-        """Return an excuse for an apparent outage of consumers in the last second of the load; None if it is a real
-        one.
-
-        It is excused if all faults were over, the newest message was handled, and the waiting ones had been delivered
-        before. Those wait for a redelivery, which looks like an outage only because no newer message follows.
-        """
-        if scope.due is None:
+        """Return an excuse if messages only waited for their redelivery when the load ended; else None. That looks like
+        an outage, because no newer message follows."""
+        if not self._is_at_quiet_end(outage):
             return None
-        facts = self._facts
-        begin = outage.certain_begin
-        load_end = facts.span.load_end
-        ready_at = scope.due  # for each message
-        handled_at = scope.end
-        is_in_last_second = load_end - STALL_THRESHOLD_NS < begin and load_end < outage.possible_end
-        was_newest_handled = int(handled_at[ready_at == ready_at.max()].max()) <= begin
-        if not (is_in_last_second and was_newest_handled and all(fault.end < begin for fault in self._periods)):
-            return None
-        is_waiting = np.isin(ready_times(facts.history), ready_at[handled_at > begin])
-        waiting_sends = np.flatnonzero(facts.is_acknowledged_by_send & is_waiting)
-        evidence = _first_deliveries(facts, waiting_sends, until=begin)
+        evidence = _redelivery_evidence(self._facts, scope, at=outage.certain_begin)
         if not evidence:
             return None
         return Excuse(
@@ -128,8 +114,19 @@ class Standstills:
             source="the end of the load",
             harm="a last wait for a redelivery",
             evidence=tuple(evidence[:LISTED]),
-            span_s=span_s(begin, load_end),
+            span_s=span_s(outage.certain_begin, self._facts.span.load_end),
         )
+
+    def _is_at_quiet_end(self, outage: Outage) -> bool:
+        """Tell whether an outage began after all faults, in the last second of the load, and may have outlasted it."""
+        load_end = self._facts.span.load_end
+        is_at_end = load_end - STALL_THRESHOLD_NS < outage.certain_begin and load_end < outage.possible_end
+        return is_at_end and all(fault.end < outage.certain_begin for fault in self._periods)
+
+    def _is_only_backlog(self, scope: ScopeOperations, outage: Outage) -> bool:
+        """Tell whether messages waited only because every consumer was busy with other messages."""
+        is_measured_from_reads = scope.may_wait  # no backlog explains a read that failed
+        return not is_measured_from_reads and self._not_busy_ns(*outage.certain_span) < _min_spare_ns(outage)
 
     def _not_busy_ns(self, begin: int, end: int) -> int:
         """Return the longest time within a span that any one consumer did not spend on handling messages: it was asking
@@ -140,21 +137,26 @@ class Standstills:
     def began_before(self, outage: Outage, window: Window) -> bool:
         """Tell whether consumers had already stalled when the fault `window` was injected. This is never said of the
         promotion of a replica, which belongs to the recovery from an earlier fault and shares its outage."""
-        normal_wait_ns = STALL_THRESHOLD_NS + (self._facts.history.meta.handling_ns or 0)
-        return window.inject_begin - outage.certain_begin >= normal_wait_ns and not window.has_only(Effect.PROMOTES)
+        handling_ns = self._facts.history.meta.handling_ns or 0
+        normal_wait_ns = STALL_THRESHOLD_NS + handling_ns  # a message also waits while the previous one is handled
+        waited_before_fault_ns = window.inject_begin - outage.certain_begin
+        return waited_before_fault_ns >= normal_wait_ns and not window.has_only(Effect.PROMOTES)
 
     def began_with(self, outage: Outage, window: Window, period: FaultPeriod) -> bool:
-        """Tell whether an outage began during a fault, or while the system may still have recovered from it."""
-        last_delivery, _ = outage.possible_span
-        stall_begin, _ = outage.certain_span
-        latest_onset = period.end + self._allowed_recovery_ns()
-        if last_delivery <= period.end:  # while the load is idle, no message can show the stall
-            latest_onset += self._facts.idle.idle_ns(period.end, stall_begin)
-        began_too_late = outage.noticed - MIN_OUTAGE_NS > latest_onset
-        if began_too_late or self.began_before(outage, window):
+        """Tell whether an outage began during the `period` of the fault `window`, or during the recovery from it."""
+        if self._began_after_recovery(outage, fault_end=period.end) or self.began_before(outage, window):
             return False
-        began_during_fault = stall_begin <= period.end
+        began_during_fault = outage.certain_begin <= period.end
         return began_during_fault or self._may_be_late_effect(outage)
+
+    def _began_after_recovery(self, outage: Outage, fault_end: int) -> bool:
+        """Tell whether an outage began only when the time allowed for the recovery from a fault was over."""
+        deadline = fault_end + self._allowed_recovery_ns()
+        last_delivery = outage.possible_begin
+        if last_delivery <= fault_end:  # a pause of the load may have hidden the outage since then
+            deadline += self._facts.idle.idle_ns(fault_end, outage.certain_begin)
+        onset = outage.noticed - MIN_OUTAGE_NS  # a wait is noticed once it has lasted that long
+        return onset > deadline
 
     def _allowed_recovery_ns(self) -> int:
         """Return how long after a fault the system may need to recover and to redeliver interrupted messages."""
@@ -164,161 +166,237 @@ class Standstills:
         return recovery_ns + redelivery_ns
 
     def _may_be_late_effect(self, outage: Outage) -> bool:
-        """Tell whether an outage may be a late effect of a healed fault: it did not begin with another fault, and until
-        the next fault the members were not merely busy with a backlog."""
-        begin, end = outage.certain_span
+        """Tell whether neither a new fault nor a backlog explains an outage, so that an earlier fault may."""
+        end = self._end_of_fault_free_part(outage)
+        return end is not None and self._had_spare_time(outage.certain_begin, end)
+
+    def _end_of_fault_free_part(self, outage: Outage) -> int | None:
+        """Return until when an outage overlaps no harmful fault; None if it began with such a fault."""
+        end = outage.certain_end
         for fault, period in zip(self._facts.windows, self._periods, strict=True):
-            overlaps = begin <= period.end and period.begin < end
-            if not overlaps or not fault.may_disturb_service(ignoring=[Effect.PROMOTES]):  # such faults cause no outage
-                continue
-            if not self.began_before(outage, fault):
-                return False
-            end = period.begin  # judge only the part before that fault
+            overlaps = outage.certain_begin <= period.end and period.begin < end
+            if overlaps and fault.may_disturb_service(ignoring=[Effect.PROMOTES]):
+                if not self.began_before(outage, fault):
+                    return None
+                end = period.begin
+        return end
+
+    def _had_spare_time(self, begin: int, end: int) -> bool:
+        """Tell whether some consumer handled no message for a notable time and a notable share of a span."""
         length_ns = end - begin
-        least_free_ns = max(min(MIN_OUTAGE_NS, length_ns), (1 - BUSY) * length_ns)
-        return self._not_busy_ns(begin, end) >= least_free_ns
+        spare_ns = self._not_busy_ns(begin, end)
+        is_notable_time = spare_ns >= min(MIN_OUTAGE_NS, length_ns)
+        is_notable_share = spare_ns >= _MIN_SPARE_SHARE * length_ns
+        return is_notable_time and is_notable_share
 
     def without_fault(self, scopes: Sequence[ScopeOperations]) -> Outage | None:
         """Return the longest stall of consumers in these scopes that neither a fault nor a busy member explains."""
         stalls: list[Outage] = []
         for scope in scopes:
-            stalls += self.for_scope(scope)._unexplained(scope)
+            classifier = self.for_scope(scope)  # considers only the consumers of this scope
+            stalls += classifier._unexplained_stalls(scope)
         return max(stalls, key=lambda outage: outage.certain_end - outage.certain_begin, default=None)
 
-    def _unexplained(self, scope: ScopeOperations) -> list[Outage]:
+    def _unexplained_stalls(self, scope: ScopeOperations) -> list[Outage]:
         """Return the outages of a scope that began with no fault, and during which all members asked for messages."""
-        found = self.of(scope)
-        of_faults: set[Outage] = set()
+        stalls = self.of(scope)
+        explained = self._caused_by_faults(stalls)
+        return [stall for stall in stalls if stall not in explained and self._have_all_polled(stall)]
+
+    def _caused_by_faults(self, stalls: list[Outage]) -> set[Outage]:
+        """Return the stalls that began with some fault."""
+        caused: set[Outage] = set()
         for fault, period in zip(self._facts.windows, self._periods, strict=True):
-            if not fault.has_only(Effect.PROMOTES):
-                nearby = outages_of(period, found)
-                of_faults.update(outage for outage in nearby if self.began_with(outage, fault, period))
-        return [outage for outage in found if outage not in of_faults and self._have_all_asked(outage)]
+            if not fault.has_only(Effect.PROMOTES):  # a promotion is a repair, and causes no stall
+                nearby = outages_of(period, stalls)
+                caused.update(stall for stall in nearby if self.began_with(stall, fault, period))
+        return caused
 
-    def _have_all_asked(self, outage: Outage) -> bool:
-        """Tell whether no member was too busy to ask during an outage. A queue may wait for any one of them."""
-        shortest_ns = min(self._members.asking_ns(*outage.certain_span))
-        return shortest_ns >= max(STALL_THRESHOLD_NS, _least_asking_ns(outage))
+    def _have_all_polled(self, outage: Outage) -> bool:
+        """Tell whether every consumer polled in vain during an outage. Otherwise a queue may wait for a busy one."""
+        shortest_polling_ns = min(self._members.asking_ns(*outage.certain_span))
+        is_long_enough_for_stall = shortest_polling_ns >= STALL_THRESHOLD_NS
+        return is_long_enough_for_stall and shortest_polling_ns >= _min_spare_ns(outage)
 
 
-def _first_deliveries(facts: Facts, send_rows: Int, until: int) -> list[int]:
-    """Return the indices of events which prove that each of these sends was delivered by the time `until`; empty
-    if one was not.
+def _redelivery_evidence(facts: Facts, waits: ScopeOperations, at: int) -> list[int]:
+    """Return events which prove that the messages that waited at a time had been delivered before. Empty if one had
+    not, or if the newest message was still waiting."""
+    ready_at = waits.due  # for each message
+    if ready_at is None:
+        return []
+    is_waiting = waits.end > at
+    is_newest = ready_at == ready_at.max()
+    if (is_waiting & is_newest).any():
+        return []
+    return _delivery_evidence(facts, _sends_ready_at(facts, ready_at[is_waiting]), until=at)
 
-    The proof is a recorded delivery, or a fault that may have interrupted the delivery before a consumer recorded it.
-    """
-    history = facts.history
-    values = history.sends.value[send_rows]
+
+def _sends_ready_at(facts: Facts, times: Int) -> Int:
+    """Return the rows of the acknowledged sends whose messages became deliverable at exactly one of these times."""
+    return np.flatnonzero(facts.is_acknowledged_by_send & np.isin(ready_times(facts.history), times))
+
+
+def _delivery_evidence(facts: Facts, send_rows: Int, until: int) -> list[int]:
+    """Return events which show that each of these sends was delivered by the time `until`; empty if one was not."""
+    proofs = [*_recorded_deliveries(facts, send_rows, until), *_interrupted_deliveries(facts, send_rows)]
     is_delivered = np.zeros(len(send_rows), dtype=bool)
     events: list[int] = []
-    for group in [RECEIVERS] if history.lab("receive") else history.meta.consumer_groups:
-        deliveries = deliveries_to(history, group)
-        is_earlier = np.isin(deliveries.value, values) & (history.events.time[deliveries.event] <= until)
-        is_delivered |= np.isin(values, deliveries.value[is_earlier])
-        events += deliveries.event[is_earlier].tolist()
-    faults = [fault for fault in facts.windows if fault in facts.cluster_windows or hits_consumer(history, fault)]
-    for fault, was_in_flight in zip(faults, under_way(history, faults, facts.send_queue, send_rows), strict=True):
-        if was_in_flight.any() and not fault.is_command:
-            is_delivered |= was_in_flight
-            events += fault.ops
+    for proof in proofs:
+        is_delivered |= proof.covers_send
+        events += proof.events
     return events if is_delivered.all() else []
 
 
-def _least_asking_ns(outage: Outage) -> float:
-    """Return for how long a member must have asked for messages during an outage in order not to count as busy."""
-    return (1 - BUSY) * (outage.certain_end - outage.certain_begin)
+class _DeliveryProof(NamedTuple):
+    """Events that show the delivery of the marked sends."""
+
+    covers_send: Mask
+    events: Sequence[int]
+
+
+def _recorded_deliveries(facts: Facts, send_rows: Int, until: int) -> Iterator[_DeliveryProof]:
+    """Yield for each consumer group which of these sends it had received by the time `until`."""
+    history = facts.history
+    messages = history.sends.value[send_rows]
+    for group in _consumer_groups(facts):
+        deliveries = deliveries_to(history, group)
+        is_relevant = np.isin(deliveries.value, messages) & (history.events.time[deliveries.event] <= until)
+        received = deliveries.value[is_relevant]
+        yield _DeliveryProof(covers_send=np.isin(messages, received), events=deliveries.event[is_relevant].tolist())
+
+
+def _interrupted_deliveries(facts: Facts, send_rows: Int) -> Iterator[_DeliveryProof]:
+    """Yield for each fault of brokers or consumers which of these sends it may have hit on their way to a consumer.
+    A user's command does not count as such a fault."""
+    history = facts.history
+    faults = [fault for fault in facts.windows if fault in facts.cluster_windows or hits_consumer(history, fault)]
+    for fault, was_in_flight in zip(faults, under_way(history, faults, facts.send_queue, send_rows), strict=True):
+        if was_in_flight.any() and not fault.is_command:
+            yield _DeliveryProof(covers_send=was_in_flight, events=fault.ops)
+
+
+def _uses_grpc(facts: Facts) -> bool:
+    """Tell whether the consumers use gRPC. Only those record the event `receive`."""
+    return bool(facts.history.lab("receive"))
+
+
+def _consumer_groups(facts: Facts) -> Sequence[str]:
+    """Return the names of the consumer groups. All gRPC consumers count as the one group `RECEIVERS`."""
+    return [RECEIVERS] if _uses_grpc(facts) else facts.history.meta.consumer_groups
+
+
+def _min_spare_ns(outage: Outage) -> float:
+    """Return for how much of an outage a consumer must have handled no message, so as not to count as busy."""
+    return _MIN_SPARE_SHARE * (outage.certain_end - outage.certain_begin)
 
 
 def reads_show_outages(facts: Facts) -> bool:
-    """Tell whether the outages of consumers can be measured from their failed reads, instead of from waiting messages.
-
-    That needs at most one consumer group, whose members read in order, do not use gRPC (the event `receive`), need no
-    time to handle a message, and are never stopped.
-    """
-    history = facts.history
+    """Tell whether outages of consumers can be measured from their failed reads, instead of from waiting messages."""
     meta = facts.history.meta
-    if history.lab("receive") or len(meta.consumer_groups) > 1:  # one group's reads would hide another's outage
+    if _uses_grpc(facts) or len(meta.consumer_groups) > 1:  # one group's reads would hide another's outage
         return False
-    are_ever_stopped = any(
-        absent_hosts(history, fault) or fault.has(Effect.CHANGES_CONSUMERS) for fault in facts.windows
-    )
     if not meta.consumer_groups:
         return True
-    return meta.abilities.consumers_read_in_order and meta.handling_ns is None and not are_ever_stopped
+    # A consumer that is busy or stopped does not read, and so records no failure.
+    always_reads = meta.handling_ns is None and not _are_clients_ever_stopped(facts)
+    return meta.abilities.consumers_read_in_order and always_reads
+
+
+def _are_clients_ever_stopped(facts: Facts) -> bool:
+    """Tell whether any fault takes a client's host away, or changes which consumers run."""
+    return any(absent_hosts(facts.history, fault) or fault.has(Effect.CHANGES_CONSUMERS) for fault in facts.windows)
 
 
 def waiting_scopes(facts: Facts) -> list[ScopeOperations]:
-    """Return how long messages waited for consumers, as `ScopeOperations`s in which outages can be searched.
-
-    Each consumer group has one scope for all its messages and one for each queue. gRPC consumers know no queues.
-    """
-    history = facts.history
-    is_grpc = bool(history.lab("receive"))
-    groups = [RECEIVERS] if is_grpc else list(dict.fromkeys(history.meta.consumer_groups))
+    """Return from when until when messages waited for each consumer group: all together, and those of each queue."""
+    groups = list(dict.fromkeys(_consumer_groups(facts)))
     if not groups:
         return []
-    ready_at = ready_times(history)
-    scopes: list[ScopeOperations] = []
-    for group in groups:
-        scopes += _scopes_of_group(facts, group, ready_at, is_grpc=is_grpc)
-    idle = idle_without_backlog(facts, [scope for scope in scopes if scope.name == DELIVERY])
-    return [replace(scope, idle=idle) for scope in scopes]
+    ready_at = ready_times(facts.history)
+    waits = [scope for group in groups for scope in _scopes_of_group(facts, group, ready_at)]
+    return _with_common_idle_time(facts, waits)
 
 
-def _scopes_of_group(facts: Facts, group: str, ready_at: Int, *, is_grpc: bool) -> Iterator[ScopeOperations]:
+def _with_common_idle_time(facts: Facts, waits: Sequence[ScopeOperations]) -> list[ScopeOperations]:
+    """Give all scopes the same idle time: the pauses of the load in which no message waited for any consumer group."""
+    of_whole_groups = [scope for scope in waits if scope.name == DELIVERY]
+    idle = idle_without_backlog(facts, of_whole_groups)
+    return [replace(scope, idle=idle) for scope in waits]
+
+
+def _scopes_of_group(facts: Facts, group: str, ready_at: Int) -> Iterator[ScopeOperations]:
     """Yield how long acknowledged messages waited for one consumer group: all together, and then by queue. `ready_at`
     has for each send the time from which its message could be delivered."""
+    queue_by_send = delivering_queues(facts.history, facts.send_queue, group)
+    consumption = _consumption(facts, group, ready_at)
+    for name, is_in_scope in _expected_sends(facts, group, queue_by_send, ready_at).items():
+        waits = _waits_in_scope(facts, consumption, name, is_in_scope)
+        topics = _topics_of(facts, queue_by_send[is_in_scope])
+        yield replace(waits, members=member_threads(facts.history.meta, group, topics))
+
+
+def _topics_of(facts: Facts, queues: Int) -> set[str]:
+    """Return the names of the topics that these queues belong to."""
+    return {split_queue(facts.queue_name(queue)).topic for queue in _known_queues(queues)}
+
+
+def _expected_sends(facts: Facts, group: str, queue_by_send: Int, ready_at: Int) -> dict[str, Mask]:
+    """Mark the sends that a consumer group should get during the load: all under "delivery", and those per queue."""
     history = facts.history
     is_expected = facts.is_acknowledged_by_send & history.sends.is_from_workload & (ready_at <= facts.span.load_end)
-    queue_of_send = delivering_queues(history, facts.send_queue, group)
-    if is_grpc:
-        sends_by_scope = {DELIVERY: is_expected}
-    else:
-        sends_by_scope = _sends_by_scope(facts, queue_of_send, is_expected & subscribed_sends(history, group))
-    consumption = _consumption(facts, group, is_grpc=is_grpc)
-    for name, is_in_scope in sends_by_scope.items():
-        waits = _waits_in_scope(facts, group, name, is_in_scope, ready_at, consumption)
-        topics = {split_queue(facts.queue_name(queue)).topic for queue in _known_queues(queue_of_send[is_in_scope])}
-        yield replace(waits, members=member_threads(history.meta, group, topics))
+    if _uses_grpc(facts):  # such consumers know no queues
+        return {DELIVERY: is_expected}
+    return _sends_by_scope(facts, queue_by_send, is_expected & subscribed_sends(history, group))
 
 
 class _Consumption(NamedTuple):
-    """For each send: when a consumer group first took its message (or NEVER), whether this or the final read proves
-    that the message exists, and whether it has expired instead."""
+    """What a consumer group did with the messages. Each array has an element for each send."""
 
-    taken_at: Int
-    exists: Mask
+    group: str
+    ready_at: Int  # from when the message could be delivered
+    taken_at: Int  # when the group first accepted or rejected it, or NEVER
+    is_stored: Mask  # the group or the final read has got it
     is_expired: Mask
 
+    def wait_ends(self, is_in_scope: Mask) -> Int:
+        """Return when each message was taken. An expired one has waited until the next in the scope was taken."""
+        next_taken_at = _next_times(self.taken_at[is_in_scope & self.is_stored], starts=self.ready_at)
+        return np.where(self.is_expired, next_taken_at, self.taken_at)
 
-def _consumption(facts: Facts, group: str, *, is_grpc: bool) -> _Consumption:
-    """Find when a consumer group first took the message of each send, and which messages expired unread. A rejected
-    message counts as taken, since the wait for its retry is no stall."""
+
+def _consumption(facts: Facts, group: str, ready_at: Int) -> _Consumption:
+    """Find when a consumer group first took the message of each send, and which messages expired unread."""
+    messages = facts.history.sends.value
+    taken_at = _first_taken_times(facts, group)[messages]
+    is_stored = (taken_at < NEVER) | facts.logs.in_final_read_by_value[messages]
+    is_past_retention = facts.retention.too_late[messages]
+    return _Consumption(group, ready_at, taken_at, is_stored, is_expired=is_past_retention & ~is_stored)
+
+
+def _first_taken_times(facts: Facts, group: str) -> Int:
+    """Return for each message when a consumer group first handled it (with gRPC: received it), or NEVER."""
     history = facts.history
-    sent_values = history.sends.value
-    accepted = deliveries_to(history, group) if is_grpc else occurrences(history, group, HANDLE)
-    rejected = occurrences(history, group, HANDLE, FAIL)
-    taken_at = np.minimum(accepted.first_times(history), rejected.first_times(history))[sent_values]
-    is_in_final_read = facts.logs.in_final_read_by_value[sent_values]
-    exists = (taken_at < NEVER) | is_in_final_read
-    return _Consumption(taken_at, exists, is_expired=~exists & facts.retention.too_late[sent_values])
+    accepted = deliveries_to(history, group) if _uses_grpc(facts) else occurrences(history, group, HANDLE)
+    rejected = occurrences(history, group, HANDLE, FAIL)  # these count, since the wait for a retry is no stall
+    taken_at: Int = np.minimum(accepted.first_times(history), rejected.first_times(history))
+    return taken_at
 
 
-def _waits_in_scope(
-    facts: Facts, group: str, name: str, is_in_scope: Mask, ready_at: Int, consumption: _Consumption
-) -> ScopeOperations:
-    """Return from when until when the messages of the marked sends waited for a consumer group. One that expired has
-    waited until the group took the next message. All arrays have an element for each send."""
-    history = facts.history
-    taken_at, exists, is_expired = consumption
-    next_taken_at = _next_times(taken_at[is_in_scope & exists], ready_at)
-    wait_end = np.where(is_expired, next_taken_at, taken_at)
+def _waits_in_scope(facts: Facts, consumption: _Consumption, name: str, is_in_scope: Mask) -> ScopeOperations:
+    """Return from when until when the messages of the marked sends waited for a consumer group."""
+    wait_end = consumption.wait_ends(is_in_scope)
     _, _, queue_name = name.partition(" ")  # "delivery lab/broker-a/0"
-    if is_nearly_idle(history.meta, queue_name):  # a single message that is being handled is no stall
-        delivered_at = deliveries_to(history, group).first_times(history)[history.sends.value]
-        wait_end = np.minimum(wait_end, delivered_at)
-    has_waited = is_in_scope & (exists | is_expired)
-    return message_waits(name, ready_at[has_waited], wait_end[has_waited])
+    if is_nearly_idle(facts.history.meta, queue_name):  # there, the handling of one message would look like a stall
+        wait_end = np.minimum(wait_end, _delivery_time_by_send(facts, consumption.group))
+    has_waited = is_in_scope & (consumption.is_stored | consumption.is_expired)
+    return message_waits(name, ready=consumption.ready_at[has_waited], done=wait_end[has_waited])
+
+
+def _delivery_time_by_send(facts: Facts, group: str) -> Int:
+    """Return for each send when its message was first delivered to a consumer group, or NEVER."""
+    time_by_message = deliveries_to(facts.history, group).first_times(facts.history)
+    return time_by_message[facts.history.sends.value]
 
 
 def _next_times(times: Int, starts: Int) -> Int:
@@ -344,7 +422,10 @@ def _sends_by_scope(facts: Facts, queues: Int, owed: Mask) -> dict[str, Mask]:
 
 
 def idle_without_backlog(facts: Facts, waits: Sequence[ScopeOperations]) -> IdleTime:
-    """Return the idle time in which no message waited for a consumer. The scopes are from `message_waits`."""
+    """Return the planned pauses of the load, without the times in which a message waited for a consumer.
+
+    Each of `waits` has the arrays `begin` and `end`, with the times between which each of its messages waited.
+    """
     idle = facts.idle
     for scope in waits:
         idle = idle.subtract_waits(scope.begin, scope.end)
@@ -352,18 +433,36 @@ def idle_without_backlog(facts: Facts, waits: Sequence[ScopeOperations]) -> Idle
 
 
 def message_waits(name: str, ready: Int, done: Int) -> ScopeOperations:
-    """Describe the waiting of messages as a scope of operations, in which outages are found as they are in sends.
+    """Describe each message's wait as a successful operation, so that outages are found as they are in sends.
 
-    A wait ends when the message is served (`done`). It begins when the previous one ended, or later when a message was
-    `ready`. A message that was never served waits only if it became ready after the last delivery.
+    `ready` has the time from which each message could be delivered, and `done` when it was (or NEVER).
     """
-    is_served = done < NEVER
-    last_delivery = done[is_served].max(initial=-1)
-    counted = np.flatnonzero(is_served | (ready > last_delivery))
-    order = counted[np.argsort(done[counted], kind="stable")]
-    ready = ready[order]
-    done = done[order]
-    oldest_waiting = np.minimum.accumulate(ready[::-1])[::-1]  # among this message and those served after it
-    previous_done = np.concatenate([[0], done])[: len(done)]
-    begin = np.where(done < NEVER, np.clip(oldest_waiting, previous_done, done), ready)
-    return ScopeOperations(name, begin, done, np.full(len(done), PROMISED), is_complete=True, due=ready)
+    order = _in_delivery_order(ready, done)
+    ready_at = ready[order]
+    done_at = done[order]
+    all_successful = np.full(len(order), PROMISED)
+    return ScopeOperations(
+        name, begin=_wait_begins(ready_at, done_at), end=done_at, answer=all_successful, is_complete=True, due=ready_at
+    )
+
+
+def _in_delivery_order(ready_at: Int, delivered_at: Int) -> Int:
+    """Return the indices of messages by their delivery. An undelivered one is kept only if no delivery followed it."""
+    is_delivered = delivered_at < NEVER
+    last_delivery = delivered_at[is_delivered].max(initial=-1)
+    kept = np.flatnonzero(is_delivered | (ready_at > last_delivery))
+    return kept[np.argsort(delivered_at[kept], kind="stable")]
+
+
+def _wait_begins(ready_at: Int, delivered_at: Int) -> Int:
+    """Return when the wait for each delivery began: once the previous one was done and some message was ready. The
+    messages are in the order of their delivery. One that was never delivered waits from when it was ready."""
+    previous_delivery = np.concatenate([[0], delivered_at])[:-1]
+    oldest_ready = _suffix_minimum(ready_at)  # among this message and those delivered later
+    begin = np.minimum(np.maximum(oldest_ready, previous_delivery), delivered_at)
+    return np.where(delivered_at < NEVER, begin, ready_at)
+
+
+def _suffix_minimum(values: Int) -> Int:
+    """Return for each element the minimum of it and all later ones: [3, 1, 4, 2] gives [1, 1, 2, 2]."""
+    return np.minimum.accumulate(values[::-1])[::-1]

@@ -20,27 +20,46 @@ from checkers.facts.outages import (
 from checkers.facts.send_answers import (
     answers_of,
 )
-from checkers.history.columns import INFO, NEVER, OK, Mask, mask_of
+from checkers.history.columns import INFO, NEVER, OK, Int, Mask, mask_of
 
 
 def delivery_scope(facts: Facts) -> ScopeOperations:
-    """Return the consumers' reads as a scope. A read with a new message is a success, and an empty one is left out.
-
-    A failure is left out if the lab broke the read off, or if the load was idle and no message waited.
-    """
-    reads = facts.history.reads
-    time = facts.history.events.time
-    of_consumers = _reads_of_consumers(facts)
-    deliveries = (facts.logs.row_by_entry >= 0) & of_consumers[facts.history.entries.read]
+    """Return the times and outcomes of the consumers' reads, to search them for outages."""
+    is_consumer_read = _reads_of_consumers(facts)
+    deliveries = _entries_of(facts, is_consumer_read)
     idle = _idle_time_of_readers(facts, deliveries)
-    is_excused = _is_broken_off(facts) | idle.is_idle_at(time[reads.invoked])
-    is_counted = np.where(reads.type == OK, _has_new_message(facts, deliveries), ~is_excused)
-    rows = np.flatnonzero(of_consumers & is_counted)
-    _, first_of_each_call = np.unique(reads.invoked[rows], return_index=True)  # a call has a row for each queue
-    rows = rows[np.sort(first_of_each_call)]
-    begin = time[reads.invoked[rows]]
-    end = time[reads.returned[rows]]
-    return ScopeOperations(DELIVERY, begin, end, answers_of(reads.type[rows]), may_wait=True, idle=idle)
+    rows = np.flatnonzero(is_consumer_read & _shows_availability(facts, deliveries, idle))
+    return _as_operations(facts, _one_row_per_call(facts, rows), idle)
+
+
+def _entries_of(facts: Facts, is_selected_read: Mask) -> Mask:
+    """Mark the entries (messages that reads returned) of the selected reads, if their place in a queue is known."""
+    has_known_place = facts.logs.row_by_entry >= 0
+    marked: Mask = has_known_place & is_selected_read[facts.history.entries.read]
+    return marked
+
+
+def _shows_availability(facts: Facts, deliveries: Mask, idle: IdleTime) -> Mask:
+    """Mark the reads that got a new message, and those that failed, unless the lab broke them off or had no load."""
+    reads = facts.history.reads
+    is_ok = reads.type == OK
+    is_excused = _is_broken_off(facts) | idle.is_idle_at(facts.history.events.time[reads.invoked])
+    marked: Mask = (is_ok & _has_new_message(facts, deliveries)) | (~is_ok & ~is_excused)
+    return marked
+
+
+def _one_row_per_call(facts: Facts, read_rows: Int) -> Int:
+    """Keep only the first row of each read call. A call has a row for each queue that it read."""
+    _, first_of_each_call = np.unique(facts.history.reads.invoked[read_rows], return_index=True)
+    return read_rows[np.sort(first_of_each_call)]
+
+
+def _as_operations(facts: Facts, read_rows: Int, idle: IdleTime) -> ScopeOperations:
+    """Return the times and outcomes of these reads. A read may wait for a message without that being an outage."""
+    reads = facts.history.reads
+    begin = facts.history.events.time[reads.invoked[read_rows]]
+    end = facts.history.events.time[reads.returned[read_rows]]
+    return ScopeOperations(DELIVERY, begin, end, answers_of(reads.type[read_rows]), may_wait=True, idle=idle)
 
 
 def _reads_of_consumers(facts: Facts) -> Mask:
@@ -63,12 +82,19 @@ def _is_broken_off(facts: Facts) -> Mask:
 def _has_new_message(facts: Facts, deliveries: Mask) -> Mask:
     """Mark the reads that were the first to return some message, among the entries that `deliveries` marks."""
     history = facts.history
-    message_of_delivery = facts.logs.row_by_entry[deliveries]
+    message_of_delivery = facts.logs.row_by_entry[deliveries]  # `facts.logs` has a row for each stored message
     read_of_delivery = history.entries.read[deliveries]
-    returned_at = history.events.position[history.reads.returned[read_of_delivery]]
-    earliest_by_message = np.full(len(facts.logs.queue), NEVER, dtype=np.int64)
-    np.minimum.at(earliest_by_message, message_of_delivery, returned_at)
-    return mask_of(read_of_delivery[returned_at == earliest_by_message[message_of_delivery]], len(history.reads))
+    completion_order = history.events.position[history.reads.returned[read_of_delivery]]
+    is_first_delivery = _is_smallest_of_key(completion_order, keys=message_of_delivery)
+    return mask_of(read_of_delivery[is_first_delivery], len(history.reads))
+
+
+def _is_smallest_of_key(values: Int, keys: Int) -> Mask:
+    """Mark each value that is the minimum of those with the same key. Keys must not be negative."""
+    minimum_by_key = np.full(int(keys.max(initial=0)) + 1, NEVER, dtype=np.int64)
+    np.minimum.at(minimum_by_key, keys, values)
+    marked: Mask = values == minimum_by_key[keys]
+    return marked
 
 
 def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
@@ -77,11 +103,14 @@ def _idle_time_of_readers(facts: Facts, deliveries: Mask) -> IdleTime:
     if not facts.idle.steps:
         return facts.idle
     history = facts.history
-    sends = history.sends
     first_delivery_by_value = first_delivery_times(history, deliveries & (history.entries.value >= 0))
-    delivered_at = first_delivery_by_value[sends.value]
-    is_acknowledged_load = facts.is_acknowledged_by_send & sends.is_from_workload
-    is_in_final_read = facts.logs.in_final_read_by_value[sends.value]
-    has_waited = is_acknowledged_load & ((delivered_at < NEVER) | is_in_final_read)
-    waits = message_waits(DELIVERY, ready_times(history)[has_waited], delivered_at[has_waited])
+    waits = _waits_for_delivery(facts, delivered_at=first_delivery_by_value[history.sends.value])
     return idle_without_backlog(facts, [waits])
+
+
+def _waits_for_delivery(facts: Facts, delivered_at: Int) -> ScopeOperations:
+    """Return from when until when the load's acknowledged messages waited. `delivered_at` has a time for each send."""
+    sends = facts.history.sends
+    is_stored = (delivered_at < NEVER) | facts.logs.in_final_read_by_value[sends.value]  # a lost one does not wait
+    has_waited = facts.is_acknowledged_by_send & sends.is_from_workload & is_stored
+    return message_waits(DELIVERY, ready=ready_times(facts.history)[has_waited], done=delivered_at[has_waited])

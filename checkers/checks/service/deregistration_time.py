@@ -95,24 +95,30 @@ def _measure_listing_time(
     during = _answers_during(fault, answers)
     if before is None or not _has_broker(before, node) or not during:
         return None
-    first_without = next((route for route in during if not _has_broker(route, node)), None)
+    return Deregistration(fault.id, node, name_server, *_listed_seconds(fault, node, during))
+
+
+def _listed_seconds(fault: Window, node: str, answers: Sequence[Route]) -> tuple[float, float | None]:
+    """Return the least and the most seconds for which answers listed a node after a fault. The most is None if all
+    of them did, and otherwise runs from the start of the injection to the arrival of the first that did not."""
+    first_without = next((answer for answer in answers if not _has_broker(answer, node)), None)
     if first_without is None:
-        stale = during
-        most_s = None
-    else:
-        stale = [route for route in during if route.asked_at < first_without.asked_at]
-        most_s = (first_without.time - fault.inject_begin) / 1e9
-    least_s = max(0.0, (stale[-1].asked_at - fault.inject_end) / 1e9) if stale else 0.0
-    return Deregistration(fault.id, node, name_server, least_s, most_s)
+        return _seconds_to_last_request(fault, answers), None
+    stale = [answer for answer in answers if answer.asked_at < first_without.asked_at]
+    return _seconds_to_last_request(fault, stale), (first_without.time - fault.inject_begin) / 1e9
+
+
+def _seconds_to_last_request(fault: Window, answers: Sequence[Route]) -> float:
+    """Return the time from the end of a fault's injection until the last answer was requested; at least 0."""
+    return max(0.0, (answers[-1].asked_at - fault.inject_end) / 1e9) if answers else 0.0
 
 
 def _last_answer_before(fault: Window, answers: Sequence[Route]) -> Route | None:
     """Return the last answer that had arrived when a fault was injected. `answers` are in the order of the requests."""
-    first_during = bisect_left(answers, fault.inject_begin, key=attrgetter("asked_at"))
-    for index in reversed(range(min(first_during + 1, len(answers)))):
-        if answers[index].time <= fault.inject_begin:
-            return answers[index]
-    return None
+    requested_before = bisect_left(answers, fault.inject_begin, key=attrgetter("asked_at"))
+    candidate_count = min(requested_before + 1, len(answers))  # the next may be from the instant of the injection
+    newest_first = (answers[index] for index in reversed(range(candidate_count)))
+    return next((answer for answer in newest_first if answer.time <= fault.inject_begin), None)
 
 
 def _answers_during(fault: Window, answers: Sequence[Route]) -> Sequence[Route]:

@@ -3,45 +3,63 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from checkers.checks.service.owed_progress import Obligation
 from checkers.excuses import Excuse, ExcuseKind, span_s
 from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
 from checkers.facts.machine_pauses import clip_spans
 from checkers.facts.serving_conditions import Span
 
+_META_EVENT: Final = 0
+"""The index of the event with the settings of a run."""
+
 
 def grace_excuses(facts: Facts, owed: Sequence[Obligation], silences: Sequence[Span], window: int) -> Iterator[Excuse]:
-    """Yield an excuse for each of the `silences` (times without an acknowledgement) that a grace period makes
-    acceptable.
+    """Yield an excuse for each silence (span without an acknowledgement) that only a grace period makes acceptable.
 
-    Such a silence is longer than the allowed `window`, but its part within a span in which the group had to serve
-    (`owed`) is not.
+    A grace period precedes each span in which the group had to serve (`owed`). `window` is the allowed silence in ns.
     """
-    grace_s = facts.history.meta.progress.grace_s
-    loaded_ns = facts.idle.non_idle_ns
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     for obligation in owed:
-        grace_begin = obligation.begin - round(grace_s * 1e9)
-        for begin, end in clip_spans(silences, grace_begin, obligation.end):
-            silence_ns = loaded_ns(begin, end)  # without pauses of the load
-            after_grace_ns = loaded_ns(max(begin, obligation.begin), end) if end > obligation.begin else 0
-            if after_grace_ns <= window < silence_ns:
-                yield Excuse(
-                    kind=ExcuseKind.GRACE_PERIOD,
-                    source=f"the grace period of {grace_s:g} s",
-                    harm=f"{silence_ns / 1e9:.1f} s without an acknowledgement from {obligation.group}",
-                    evidence=_last_change(facts, grace_begin),
-                    span_s=span_s(begin, end),
-                )
+        grace_begin = obligation.begin - grace_ns
+        for silence in clip_spans(silences, grace_begin, obligation.end):
+            is_too_long = facts.idle.non_idle_ns(*silence) > window
+            if is_too_long and _length_after_ns(facts, silence, obligation.begin) <= window:
+                yield _grace_excuse(facts, obligation.group, silence, grace_begin)
 
 
-def _last_change(facts: Facts, time: int) -> tuple[int, ...]:
-    """Return the events of the fault that was last injected or healed by a time, or else the meta event, which declares
-    the grace period."""
+def _length_after_ns(facts: Facts, span: Span, time: int) -> int:
+    """Return how much of a span lies after a time, without pauses of the load."""
+    begin, end = span
+    return facts.idle.non_idle_ns(max(begin, time), end) if end > time else 0
+
+
+def _grace_excuse(facts: Facts, group: str, silence: Span, grace_begin: int) -> Excuse:
+    """Return the excuse for a group that acknowledged nothing during a grace period."""
+    silence_s = facts.idle.non_idle_ns(*silence) / 1e9
+    return Excuse(
+        kind=ExcuseKind.GRACE_PERIOD,
+        source=f"the grace period of {facts.history.meta.progress.grace_s:g} s",
+        harm=f"{silence_s:.1f} s without an acknowledgement from {group}",
+        evidence=_events_of_latest_fault(facts, grace_begin),
+        span_s=span_s(*silence),
+    )
+
+
+def _events_of_latest_fault(facts: Facts, time: int) -> tuple[int, ...]:
+    """Return the events of the fault that was last injected or healed by a time; without one, the run's meta event."""
     begun = [fault for fault in facts.windows if fault.inject_begin <= time]
     if not begun:
-        return (0,)
-    return max(begun, key=lambda fault: fault.heal_begin if fault.heal_begin <= time else fault.inject_begin).ops
+        return (_META_EVENT,)
+    latest = max(begun, key=lambda fault: _last_action_at(fault, until=time))
+    return latest.ops
+
+
+def _last_action_at(fault: Window, until: int) -> int:
+    """Return when a fault's healing began if that was by `until`, and otherwise when its injection began."""
+    return fault.heal_begin if fault.heal_begin <= until else fault.inject_begin
 
 
 def idle_excuses(facts: Facts) -> Iterator[Excuse]:

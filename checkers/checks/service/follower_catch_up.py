@@ -12,7 +12,7 @@ goes on committing.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Final
 
@@ -31,24 +31,42 @@ def catch_up_text(facts: Facts, group: str, deadline: int) -> str:
     Returns "" if the last statuses do not show that: there was no stable leader that all name servers listed and that
     had committed its whole log, or a follower made no progress.
     """
-    begin = max(deadline - LAST_NS, facts.drain.time(DrainRule.ALL_RUNNING, group_scopes(group)))
-    voters = [node for node in facts.history.meta.groups[group].electors if node not in facts.drain.excluded]
-    recent = [
-        status for status in facts.observed.of_group(group) if begin <= status.asked_at and status.time <= deadline
-    ]
-    statuses = [status for status in recent if status.node in voters]
-    answered = [status for status in statuses if status.answered]
-    answers_by_node = {node: [status for status in answered if status.node == node] for node in voters}
+    all_running_at = facts.drain.time(DrainRule.ALL_RUNNING, group_scopes(group))
+    begin = max(deadline - LAST_NS, all_running_at)
+    statuses, answers_by_node = _statuses_of_voters(facts, group, begin, deadline)
     leader = _only_leader(statuses, answers_by_node)
     if leader is None or not _is_named_everywhere(facts, group, begin, deadline, leader):
         return ""
-    leader_end = _committed_end(answers_by_node.pop(leader))
-    follower_texts = None if leader_end is None else _follower_texts(answers_by_node, leader, leader_end)
-    if follower_texts is None:
+    return _followers_text(answers_by_node, leader, were_all_answered=all(status.answered for status in statuses))
+
+
+def _statuses_of_voters(facts: Facts, group: str, begin: int, end: int) -> tuple[list[Status], dict[str, list[Status]]]:
+    """Return all status requests to a group's surviving voters between two times, and the answered ones by node."""
+    voters = [node for node in facts.history.meta.groups[group].electors if node not in facts.drain.excluded]
+    statuses = [
+        status
+        for status in facts.observed.of_group(group)
+        if status.node in voters and begin <= status.asked_at and status.time <= end
+    ]
+    answered = [status for status in statuses if status.answered]
+    return statuses, {node: [status for status in answered if status.node == node] for node in voters}
+
+
+def _followers_text(answers_by_node: Mapping[str, Sequence[Status]], leader: str, *, were_all_answered: bool) -> str:
+    """Describe why followers were merely late. Empty if one hung, or if the leader had not committed its whole log."""
+    leader_end = _committed_end(answers_by_node[leader])
+    followers = {node: answers for node, answers in answers_by_node.items() if node != leader}
+    if leader_end is None or not all(_follows_steadily(answers, leader) for answers in followers.values()):
         return ""
-    if follower_texts or all(status.answered for status in statuses):
-        return ", ".join(follower_texts)  # empty if all were equal and answered: the wait failed for another reason
-    return "all replicas were equal in their last answers, but some came too late to see it hold"
+    lagging = {node: answers for node, answers in followers.items() if not _has_caught_up(answers[-1], leader_end)}
+    if not lagging and not were_all_answered:
+        return "all replicas were equal in their last answers, but some came too late to see it hold"
+    return _lagging_text(lagging, leader_end)
+
+
+def _has_caught_up(status: Status, leader_end: int) -> bool:
+    """Tell whether a follower has stored and committed its leader's whole log."""
+    return status.commit == status.end == leader_end
 
 
 def _only_leader(statuses: Sequence[Status], answers_by_node: Mapping[str, Sequence[Status]]) -> str | None:
@@ -64,16 +82,15 @@ def _committed_end(answers: Sequence[Status]) -> int | None:
     return last.end if last.commit == last.end and all(s.leads and s.serving for s in answers) else None
 
 
-def _follower_texts(answers_by_follower: Mapping[str, Sequence[Status]], leader: str, goal: int) -> list[str] | None:
-    """Return a text for each follower that was still catching up; None if one of them hung."""
+def _lagging_text(answers_by_follower: Mapping[str, Sequence[Status]], leader_end: int) -> str:
+    """Describe the progress of each follower; empty if one of them made none."""
     texts = []
     for node, answers in answers_by_follower.items():
-        progress = _progress_text(answers, leader, goal)
-        if progress is None:
-            return None
-        if progress:
-            texts.append(f"{node} {progress}")
-    return texts
+        progress = _progress_text(answers[0], answers[-1], leader_end)
+        if not progress:
+            return ""
+        texts.append(f"{node} {progress}")
+    return ", ".join(texts)
 
 
 def longest_without_commit(facts: Facts, group: str, voters: Sequence[str], quorum: int, span: tuple[int, int]) -> int:
@@ -99,43 +116,62 @@ def _longest_standstill(positions: Sequence[tuple[Status, int]], outside_quorum:
 
     More than `outside_quorum` nodes must confirm that, since a node that is cut off does not know of later commits.
     """
-    highest = -1
-    last_rise = span[0]
+    begin, end = span
     longest = 0
-    unchanged_at_by_node: dict[str, int] = {}
-    for status, position in positions:
-        if position > highest:
-            highest = position
-            last_rise = max(status.time, span[0])
-            unchanged_at_by_node = {}
-        elif status.time <= span[1]:
-            unchanged_at_by_node[status.node] = status.asked_at
-            if len(unchanged_at_by_node) > outside_quorum:
-                newest_first = sorted(unchanged_at_by_node.values(), reverse=True)
-                confirmed_until = newest_first[outside_quorum]
-                longest = max(longest, confirmed_until - last_rise)
+    for rose_at, unchanged in _plateaus(positions, begin):
+        in_span = [status for status in unchanged if status.time <= end]
+        for confirmed_until in _confirmed_times(in_span, node_count=outside_quorum + 1):
+            longest = max(longest, confirmed_until - rose_at)
     return longest
 
 
-def _progress_text(answers: Sequence[Status], leader: str, leader_end: int) -> str | None:
-    """Describe a follower's progress towards the end of its leader's log. Returns "" if it has everything,
-    and None if it made no progress, fell back or follows another leader."""
+def _plateaus(positions: Sequence[tuple[Status, int]], begin: int) -> Iterator[tuple[int, list[Status]]]:
+    """Yield when the highest position rose (at the earliest `begin`), with the statuses until its next rise."""
+    highest = -1
+    rose_at = begin
+    unchanged: list[Status] = []
+    for status, position in positions:
+        if position > highest:
+            yield rose_at, unchanged
+            highest = position
+            rose_at = max(status.time, begin)
+            unchanged = []
+        else:
+            unchanged.append(status)
+    yield rose_at, unchanged
+
+
+def _confirmed_times(statuses: Sequence[Status], node_count: int) -> Iterator[int]:
+    """Yield after each status the latest time from which on `node_count` different nodes have been asked."""
+    asked_at_by_node: dict[str, int] = {}
+    for status in statuses:
+        asked_at_by_node[status.node] = status.asked_at
+        if len(asked_at_by_node) >= node_count:
+            newest_first = sorted(asked_at_by_node.values(), reverse=True)
+            yield newest_first[node_count - 1]
+
+
+def _follows_steadily(answers: Sequence[Status], leader: str) -> bool:
+    """Tell whether a node always followed this leader, and reported a log end and a commit position that never fell."""
     if any(status.role != "follower" or status.leader != leader for status in answers):
-        return None
+        return False
     ends = [status.end for status in answers if status.end is not None]
     commits = [status.commit for status in answers if status.commit is not None]
-    is_complete = len(ends) == len(commits) == len(answers)
-    if not is_complete or _ever_falls(ends) or _ever_falls(commits):
-        return None
-    end = ends[-1]
-    commit = commits[-1]
-    if commit == end == leader_end:
-        return ""
-    if commit <= end < leader_end and end > ends[0]:
-        return f"lacked {leader_end - end} bytes and had got {end - ends[0]} of them"
-    if commit < end == leader_end and commit > commits[0]:
+    are_all_reported = len(ends) == len(commits) == len(answers)
+    return are_all_reported and not _ever_falls(ends) and not _ever_falls(commits)
+
+
+def _progress_text(first: Status, last: Status, leader_end: int) -> str:
+    """Describe how a follower was still copying or committing its leader's log between two statuses; else ""."""
+    end = last.end or 0
+    commit = last.commit or 0
+    copied_bytes = end - (first.end or 0)
+    committed_bytes = commit - (first.commit or 0)
+    if end < leader_end and commit <= end and copied_bytes > 0:
+        return f"lacked {leader_end - end} bytes and had got {copied_bytes} of them"
+    if end == leader_end and commit < end and committed_bytes > 0:
         return f"had committed {commit} of {leader_end} bytes and went on"
-    return None
+    return ""
 
 
 def _ever_falls(positions: Sequence[int]) -> bool:
@@ -144,9 +180,17 @@ def _ever_falls(positions: Sequence[int]) -> bool:
 
 def _is_named_everywhere(facts: Facts, group: str, begin: int, deadline: int, leader: str) -> bool:
     """Tell whether every name server listed this leader in its last answer to the lab between the two times."""
-    last: dict[str, str | None] = {}
-    for route in facts.observed.routes:
-        if route.source == SIDE_CHANNEL and route.answered and begin <= route.asked_at and route.time <= deadline:
-            listing = route.groups.get(group)
-            last[route.name_server] = None if listing is None else listing.leader
-    return set(facts.history.meta.name_servers) <= set(last) and set(last.values()) == {leader}
+    leader_by_server = _last_listed_leaders(facts, group, begin, deadline)
+    have_all_answered = set(facts.history.meta.name_servers) <= set(leader_by_server)
+    return have_all_answered and set(leader_by_server.values()) == {leader}
+
+
+def _last_listed_leaders(facts: Facts, group: str, begin: int, end: int) -> dict[str, str | None]:
+    """Return for each name server the leader of a group in its last answer to the lab between two times."""
+    answers_to_lab = [route for route in facts.observed.routes if route.source == SIDE_CHANNEL and route.answered]
+    leader_by_server: dict[str, str | None] = {}
+    for answer in answers_to_lab:
+        if begin <= answer.asked_at and answer.time <= end:
+            listing = answer.groups.get(group)
+            leader_by_server[answer.name_server] = None if listing is None else listing.leader
+    return leader_by_server

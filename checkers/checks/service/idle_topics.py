@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from checkers.checks.service.recovery import Recovery
-from checkers.facts.outages import MIN_OUTAGE_NS, STABLE_SERVICE_NS
+from checkers.checks.service.recovery import Recovery, with_unseen_margins
+from checkers.facts.outages import STABLE_SERVICE_NS
 from checkers.facts.subscriptions import is_nearly_idle
 from checkers.history.meta import Meta
 from checkers.summary import RecoveryState
@@ -28,18 +28,19 @@ def without_pauses_of_idle_topics(meta: Meta, rows: Sequence[Recovery]) -> list[
 
 
 def _observed_part(meta: Meta, row: Recovery) -> Recovery:
-    """Return an outage whose upper bound (`possible`) is cut to about the time in which operations failed (`certain`).
-
-    It stays unchanged if operations still failed long after the fault, and the topic never recovered.
-    """
-    begin, end = row.certain_span
-    fault = row.window
-    fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
-    if row.state == RecoveryState.NEVER_BACK and end > fault_end + max(meta.recovery_ns, STABLE_SERVICE_NS):
+    """Cut an outage to about the time in which operations failed, and count it as recovered, unless it never ended."""
+    if _is_permanent(meta, row):
         return row
-    outlasts_fault = fault.heal_seen and begin < fault.heal_begin < end
+    fault = row.window
+    outlasts_fault = fault.heal_seen and row.certain_begin < fault.heal_begin < row.certain_end
     state = RecoveryState.AFTER_HEAL if outlasts_fault else RecoveryState.RECOVERED
-    possible = (begin - MIN_OUTAGE_NS, end + MIN_OUTAGE_NS)
-    if row.possible_begin <= begin and end <= row.possible_end:  # else the two spans are of different outages
-        possible = (max(row.possible_begin, possible[0]), min(row.possible_end, possible[1]))
-    return replace(row, state=state, possible_span=possible, gap=possible)
+    span = with_unseen_margins(row.certain_span, limit=row.possible_span)
+    return replace(row, state=state, possible_span=span, gap=span)
+
+
+def _is_permanent(meta: Meta, outage: Recovery) -> bool:
+    """Tell whether the service never came back, and operations still failed when it should have recovered."""
+    fault = outage.window
+    fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
+    deadline = fault_end + max(meta.recovery_ns, STABLE_SERVICE_NS)
+    return outage.state == RecoveryState.NEVER_BACK and outage.certain_end > deadline

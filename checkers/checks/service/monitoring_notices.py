@@ -10,6 +10,7 @@ from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.facts.alerts import Notice, alerts, notices
 from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
 from checkers.facts.machine_pauses import machine_pauses, pause_excuse
 from checkers.facts.serving_conditions import Span
 from checkers.facts.text import seconds_text
@@ -60,8 +61,9 @@ def _report_detection(facts: Facts, notice: Notice, pauses: Sequence[Span], find
     delay_s = notice.after_s
     if delay_s is not None:
         findings.metrics[f"noticed {fault.id} after s"] = (round(delay_s[0], 3), round(delay_s[1], 3))
-    text, severity = _detection_problem(notice, facts.history.meta.bounds.detect_s, pauses, facts.span.load_begin)
-    if text:
+    problem = _detection_problem(notice, facts.history.meta.bounds.detect_s, pauses, facts.span.load_begin)
+    if problem is not None:
+        text, severity = problem
         kind = "unnoticed" if delay_s is None else "noticed-late"
         findings.found(Anomaly(kind, severity, text, ops=fault.ops, core=fault.ops, fault=fault.id))
 
@@ -81,27 +83,32 @@ def _report_monitor_problems(facts: Facts, fault_notices: Sequence[Notice], find
 
 def _detection_problem(
     notice: Notice, allowed_s: float | None, pauses: Sequence[Span], load_begin: int
-) -> tuple[str, Severity]:
-    """Return what is wrong with how a fault was noticed, as text (empty if nothing is), and the severity. The
-    monitoring watches from `load_begin` on."""
+) -> tuple[str, Severity] | None:
+    """Return a text and a severity if the alert for a fault is missing, late or ambiguous; else None."""
     if notice.after_s is None:
         return _missing_alert_problem(notice, allowed_s, pauses)
-    fault = notice.window
-    fault_name = f"{fault.title} ({fault.id})"
-    least_s, most_s = notice.after_s
     if allowed_s is None:
-        return "", Severity.NOTE
-    if most_s <= allowed_s:
-        if notice.doubt:
-            return f"{fault_name} may not have been noticed: {notice.doubt}", Severity.UNDECIDED
-        return "", Severity.NOTE
-    text = f"{fault_name} was noticed after {least_s:.1f}–{most_s:.1f} s, allowed are {allowed_s:g} s"
-    may_be_in_time = least_s <= allowed_s
-    began_before_monitoring = fault.inject_end < load_begin
-    if may_be_in_time or began_before_monitoring:
+        return None
+    fault = notice.window
+    _, longest_delay_s = notice.after_s
+    if longest_delay_s > allowed_s:
+        return _late_alert_problem(fault, notice.after_s, allowed_s, pauses, monitored_from=load_begin)
+    if notice.doubt:
+        return f"{fault.title} ({fault.id}) may not have been noticed: {notice.doubt}", Severity.UNDECIDED
+    return None
+
+
+def _late_alert_problem(
+    fault: Window, delay_s: tuple[float, float], allowed_s: float, pauses: Sequence[Span], monitored_from: int
+) -> tuple[str, Severity]:
+    """Return the text and severity for a late alert. It is undecided if the alert may have been in time, the fault
+    began before the monitoring, or pauses of the machine explain the delay."""
+    least_s, most_s = delay_s
+    text = f"{fault.title} ({fault.id}) was noticed after {least_s:.1f}–{most_s:.1f} s, allowed are {allowed_s:g} s"
+    if least_s <= allowed_s or fault.inject_end < monitored_from:
         return text, Severity.UNDECIDED
     alert_time = fault.inject_begin + round(most_s * 1e9)
-    return _exceeded(text, pause_excuse(pauses, fault.inject_begin, alert_time, least_s - allowed_s))
+    return _exceeded(text, pause_excuse(pauses, fault.inject_begin, alert_time, excess_s=least_s - allowed_s))
 
 
 def _missing_alert_problem(notice: Notice, bound: float | None, pauses: Sequence[Span]) -> tuple[str, Severity]:

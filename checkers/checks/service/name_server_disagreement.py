@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import combinations
+from itertools import combinations, groupby
 from typing import Any
 
 from checkers.facts.observations import Listing, Route
@@ -37,32 +37,47 @@ def listing_text(listing: Listing | None) -> str:
 def steady_answers(routes: Sequence[Route], group: str) -> list[SteadyAnswer]:
     """Merge consecutive equal answers of one name server about a group, and return each with the time for which it
     held. `routes` are the answers about one topic, in the order of the requests."""
-    result: list[SteadyAnswer] = []
-    for route in routes:
-        text = listing_text(route.groups.get(group))
-        possible_since = 0
-        if result:
-            previous = result[-1]
-            if previous.text == text:  # unchanged, so it held at least until this request
-                result[-1] = replace(previous, last=max(previous.last, route.asked_at))
-                continue
-            result[-1] = replace(previous, until=route.time)  # changed, at the latest when this answer arrived
-            possible_since = previous.last
-        result.append(SteadyAnswer(text, possible_since, first=route.time, last=route.time, until=int(NEVER)))
-    return result
+    answers = list(_proven_answers(routes, group))
+    # An answer may have begun when the previous one was last proven, and lasted until the next one was first proven.
+    earliest_begins = [0, *(answer.last for answer in answers)][:-1]
+    latest_ends = [*(answer.first for answer in answers), int(NEVER)][1:]
+    return [
+        replace(answer, since=since, until=until)
+        for answer, since, until in zip(answers, earliest_begins, latest_ends, strict=True)
+    ]
+
+
+def _proven_answers(routes: Sequence[Route], group: str) -> Iterator[SteadyAnswer]:
+    """Merge consecutive equal answers about a group. They held from the first's arrival to the last's request."""
+    for text, equal_answers in groupby(routes, key=lambda route: listing_text(route.groups.get(group))):
+        first, *repeats = equal_answers
+        begin = first.time
+        end = max([begin, *(repeat.asked_at for repeat in repeats)])
+        yield SteadyAnswer(text, since=begin, first=begin, last=end, until=end)
 
 
 def disagreements(routes: Sequence[Route], group: str) -> list[dict[str, Any]]:
     """Return a table row for each span in which two name servers certainly gave one host different answers about a
     group, the longest first."""
     rows: list[dict[str, Any]] = []
-    for (source, topic), by_server in sorted(_by_question_and_server(routes).items()):
-        answers = {server: steady_answers(of_server, group) for server, of_server in by_server.items()}
-        for one, other in combinations(sorted(answers), 2):
-            for difference in _differences(answers[one], answers[other]):
-                subject = {"group": group, "topic": topic, "from": source, "name servers": [one, other]}
-                rows.append(subject | difference)
-    return sorted(rows, key=lambda row: (-row["lasted"][0], row["since"]))
+    for (source, topic), answers_by_server in sorted(_by_question_and_server(routes).items()):
+        subject = {"group": group, "topic": topic, "from": source}
+        rows += [subject | difference for difference in _pairwise_differences(answers_by_server, group)]
+    return sorted(rows, key=_longest_then_earliest)
+
+
+def _longest_then_earliest(row: dict[str, Any]) -> tuple[float, float]:
+    """Return the key that sorts disagreements by their proven duration, descending, and then by their beginning."""
+    least_s, _most_s = row["lasted"]
+    return -least_s, row["since"]
+
+
+def _pairwise_differences(answers_by_server: dict[str, list[Route]], group: str) -> Iterator[dict[str, Any]]:
+    """Yield as JSON each span in which two of the name servers gave different answers about a group."""
+    timelines = {server: steady_answers(answers, group) for server, answers in answers_by_server.items()}
+    for one, other in combinations(sorted(timelines), 2):
+        for difference in _differences(timelines[one], timelines[other]):
+            yield {"name servers": [one, other], **difference}
 
 
 def _by_question_and_server(routes: Sequence[Route]) -> dict[tuple[str, str], dict[str, list[Route]]]:

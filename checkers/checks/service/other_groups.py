@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Callable, Iterator, Mapping, Sequence, Set
 from dataclasses import replace
 
 from checkers.checks.service.consumer_standstill import DELIVERY
@@ -21,38 +21,43 @@ def drop_outages_of_other_groups(facts: Facts, measured: list[Recovery]) -> list
     meta = facts.history.meta
     if not has_independent_groups(meta):
         return measured
-    groups_by_fault = {window.id: groups_hit(meta, window) for window in facts.windows}
-    by_scope: dict[str, list[Recovery]] = {}
-    by_fault: dict[str, list[Recovery]] = {}
-    for row in measured:
-        by_scope.setdefault(row.scope, []).append(row)
-        by_fault.setdefault(row.window.id, []).append(row)
+    groups_by_fault = {fault.id: groups_hit(meta, fault) for fault in facts.windows}
+    return list(_own_outages(measured, groups_by_fault))
 
-    kept = []
-    for row in measured:
-        is_cluster_wide = not row.group
-        if not _is_caused_in_other_group(row, by_scope[row.scope], groups_by_fault):
-            kept.append(row)
-        elif is_cluster_wide:
-            own_scopes = {f"{row.scope} {group}" for group in groups_by_fault[row.window.id]}
-            own_group_rows = [other for other in by_fault[row.window.id] if other.scope in own_scopes]
-            kept.append(_limit_to_own_groups(row, own_group_rows))
-    return kept
+
+def _own_outages(outages: Sequence[Recovery], groups_by_fault: Mapping[str, Set[str]]) -> Iterator[Recovery]:
+    """Yield the outages that no fault in another group explains. A cluster-wide one is reduced instead of dropped."""
+    by_scope = _grouped(outages, key=lambda outage: outage.scope)
+    by_fault = _grouped(outages, key=lambda outage: outage.window.id)
+    for outage in outages:
+        fault_id = outage.window.id
+        if not _is_caused_in_other_group(outage, by_scope[outage.scope], groups_by_fault):
+            yield outage
+        elif outage.scope == DELIVERY:
+            yield _without_older_stall(outage)
+        elif not outage.group:  # of all sends
+            yield _limit_to_own_groups(outage, by_fault[fault_id], groups_by_fault[fault_id])
+
+
+def _grouped(outages: Sequence[Recovery], key: Callable[[Recovery], str]) -> dict[str, list[Recovery]]:
+    by_key: dict[str, list[Recovery]] = {}
+    for outage in outages:
+        by_key.setdefault(key(outage), []).append(outage)
+    return by_key
 
 
 def _is_caused_in_other_group(
-    row: Recovery, same_scope: Sequence[Recovery], groups_by_fault: Mapping[str, Set[str]]
+    outage: Recovery, of_all_faults: Sequence[Recovery], groups_by_fault: Mapping[str, Set[str]]
 ) -> bool:
-    """Tell whether the outage measured for one fault (`row`) is explained by another fault, which hit a replica group
-    that this one did not. `same_scope` has the outages of all faults among the same operations."""
-    hit_by_own_fault = groups_by_fault[row.window.id]
-    if row.group in hit_by_own_fault:
+    """Tell whether an outage that was measured for one fault is covered by that of a fault in other replica groups."""
+    own_targets = groups_by_fault[outage.window.id]
+    if outage.group in own_targets:
         return False
-    covering_faults = (other.window for other in same_scope if _covers_outage(other, row))
-    if row.group:
-        return any(row.group in groups_by_fault[fault.id] for fault in covering_faults)
-    # The row is about the whole cluster.
-    return any(hit_by_own_fault.isdisjoint(groups_by_fault[fault.id]) for fault in covering_faults)
+    other_targets = (groups_by_fault[other.window.id] for other in of_all_faults if _covers_outage(other, outage))
+    is_cluster_wide = not outage.group
+    if is_cluster_wide:  # then the two faults must have no group in common
+        return any(own_targets.isdisjoint(groups) for groups in other_targets)
+    return any(outage.group in groups for groups in other_targets)
 
 
 def _covers_outage(outer: Recovery, row: Recovery) -> bool:
@@ -62,27 +67,25 @@ def _covers_outage(outer: Recovery, row: Recovery) -> bool:
     return outer.has_outage and overlaps and outer.lower >= row.lower and outer.upper >= row.upper
 
 
-def _limit_to_own_groups(whole: Recovery, own_group_rows: Sequence[Recovery]) -> Recovery:
-    """Return a fault's cluster-wide recovery time (`whole`), reduced to the part that this fault can have caused.
+def _limit_to_own_groups(cluster_wide: Recovery, of_same_fault: Sequence[Recovery], hit_groups: Set[str]) -> Recovery:
+    """Limit a fault's cluster-wide outage to the longest in the groups that it hit, compared by their upper bounds."""
+    own_scopes = {f"{cluster_wide.scope} {group}" for group in hit_groups}  # such as "send broker-a"
+    own_outages = [outage for outage in of_same_fault if outage.scope in own_scopes]
+    longest = max(own_outages, key=lambda outage: outage.upper, default=cluster_wide)
+    return replace(longest, scope=cluster_wide.scope) if longest.upper < cluster_wide.upper else cluster_wide
 
-    It is used when a fault in another replica group shares the outage. The time for sends is limited to the longest in
-    `own_group_rows`, those of the groups that this fault hit. Consumers get no figure if they had stalled before the
-    fault.
-    """
-    injected_at = whole.window.inject_begin
-    if whole.scope != DELIVERY:
-        longest = max(own_group_rows, key=lambda row: row.upper, default=whole)
-        return replace(longest, scope=whole.scope) if longest.upper < whole.upper else whole
-    stalled_before_fault = whole.has_outage and whole.certain_begin < injected_at
-    if not stalled_before_fault:
-        return whole
+
+def _without_older_stall(recovery: Recovery) -> Recovery:
+    """Mark the consumers' recovery time as not measurable if they had stalled before the fault was injected."""
+    injected_at = recovery.window.inject_begin
+    if not recovery.has_outage or recovery.certain_begin >= injected_at:
+        return recovery
     empty_span = (injected_at, injected_at)
-    since_fault = (injected_at, whole.possible_end)
     return replace(
-        whole,
+        recovery,
         state=RecoveryState.NO_DATA,
         certain_span=empty_span,
-        possible_span=since_fault,
+        possible_span=(injected_at, recovery.possible_end),
         gap=empty_span,
         began_before=True,
     )

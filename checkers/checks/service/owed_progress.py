@@ -61,32 +61,38 @@ def participants(facts: Facts, group: str, at: int) -> Participants:
 
 def _voters_needed(meta: Meta, group: str, voter_count: int, election_quorum: int) -> int:
     """Return how many of a group's current voters must be up for a send to be acknowledged."""
+    declared = _declared_minimum(meta, group, voter_count)
+    if declared is not None:
+        return min(declared, voter_count)
+    if meta.abilities.commits_by_majority:
+        return election_quorum
+    copies_per_message = meta.groups[group].copies  # an acknowledgement may need more nodes than an election
+    return min(max(election_quorum, copies_per_message), voter_count)
+
+
+def _declared_minimum(meta: Meta, group: str, voter_count: int) -> int | None:
+    """Return the replicas that a group declares to need, plus the voters added since; None if its quorum decides."""
     configured = meta.groups[group]
-    declared_minimum = configured.needed_replicas
+    if configured.needed_replicas is None:
+        return None
     added_voters = max(0, voter_count - len(configured.electors))
+    is_just_initial_quorum = configured.needed_replicas == configured.votes
     has_grown_in_sync_set = meta.elects(group) == "in-sync" and added_voters > 0
-    differs_from_election_quorum = declared_minimum != configured.votes
-    if declared_minimum is not None and (differs_from_election_quorum or has_grown_in_sync_set):
-        return min(declared_minimum + added_voters, voter_count)  # more members need not tolerate more failures
-    if not meta.abilities.commits_by_majority:  # acknowledgements may wait for more nodes than elections
-        return min(max(election_quorum, configured.copies), voter_count)
-    return election_quorum
+    if is_just_initial_quorum and not has_grown_in_sync_set:
+        return None
+    return configured.needed_replicas + added_voters  # more members need not tolerate more failures
 
 
 def obligations(facts: Facts, group: str, *, every_client: bool = False) -> list[Obligation]:
-    """Return the time spans in which a replica group must acknowledge sends, because enough of its nodes are reachable.
-    With `every_client`, return those in which it must deliver messages.
+    """Return the time spans in which a replica group must serve, because enough of its nodes are reachable.
 
-    Where faults take clients away, each host that sends is judged by itself, so that the absence of another one starts
-    no grace period. Deliveries may wait until the group has given the messages of an absent consumer to another one.
+    Sends are owed as soon as one client can reach it. Pass `every_client` for deliveries, which need all to reach it.
     """
-    history = facts.history
-    clients = tuple(facts.history.meta.clients)
-    absences = [window for window in facts.windows if absent_hosts(history, window)]
-    if not absences:
-        return _obligations_to_hosts(facts, group, clients, every_client=every_client)
+    client_faults = [fault for fault in facts.windows if absent_hosts(facts.history, fault)]
+    if not client_faults:
+        return _obligations_to_hosts(facts, group, tuple(facts.history.meta.clients), for_deliveries=every_client)
     if every_client:
-        spans = _delivery_spans_outside_absences(facts, group, absences)
+        spans = _delivery_spans_outside_absences(facts, group, client_faults)
     else:
         spans = _spans_owed_to_any_producer(facts, group)
     return [Obligation(group, *span) for span in spans]
@@ -99,21 +105,25 @@ def _delivery_spans_outside_absences(facts: Facts, group: str, absences: list[Wi
     redelivery_ns = round((meta.claims.redelivery_s or 0) * 1e9)
     excused = merge_spans((fault.inject_begin, fault.heal_end + redelivery_ns) for fault in absences)
     spans: list[tuple[int, int]] = []
-    for obligation in _obligations_to_hosts(facts, group, tuple(meta.clients), every_client=True):
+    for obligation in _obligations_to_hosts(facts, group, tuple(meta.clients), for_deliveries=True):
         spans += subtract_spans(excused, obligation.begin, obligation.end)
     return spans
 
 
 def _spans_owed_to_any_producer(facts: Facts, group: str) -> list[tuple[int, int]]:
     """Return the merged spans in which a group must serve at least one of the client hosts that send the load."""
-    history = facts.history
-    clients = tuple(history.meta.clients)
-    producers = history.sends.process[history.sends.is_from_workload]
-    producer_hosts = [host for host in clients if runs_on(history, producers, [host]).any()]
     spans: list[tuple[int, int]] = []
-    for host in producer_hosts or clients:
+    for host in _producer_hosts(facts):  # each by itself, so that the absence of another starts no grace period
         spans += [(obligation.begin, obligation.end) for obligation in _obligations_to_hosts(facts, group, (host,))]
     return merge_spans(spans)
+
+
+def _producer_hosts(facts: Facts) -> list[str]:
+    """Return the client hosts that send the load; all client hosts if the history does not show which do."""
+    history = facts.history
+    producers = history.sends.process[history.sends.is_from_workload]
+    hosts = [host for host in history.meta.clients if runs_on(history, producers, [host]).any()]
+    return hosts or list(history.meta.clients)
 
 
 def send_obligations(facts: Facts, group: str) -> list[Obligation]:
@@ -129,54 +139,73 @@ def send_obligations(facts: Facts, group: str) -> list[Obligation]:
 
 
 def _obligations_to_hosts(
-    facts: Facts, group: str, clients: tuple[str, ...], *, every_client: bool = False
+    facts: Facts, group: str, clients: tuple[str, ...], *, for_deliveries: bool = False
 ) -> list[Obligation]:
-    """Return the spans in which a group must serve one of these client hosts, or every one. Each change that concerns
-    the group or these hosts starts a new grace period.
-
-    Producers may learn of a change only by sending, so their grace period counts under load. Consumers go on in idle
-    time, also after the last send.
-    """
-    idle = facts.idle
-    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
+    """Return the spans in which a group is able to serve these client hosts, each without its grace period."""
     result = []
-    for since, until in _spans_able_to_serve(facts, group, clients, every_client=every_client):
-        if every_client:
-            grace_end = max(since, idle.first_load) + grace_ns
-        else:
-            grace_end = idle.after_load(since, grace_ns)
+    for since, until in _spans_able_to_serve(facts, group, clients, for_deliveries=for_deliveries):
+        grace_end = _end_of_grace(facts, since, for_deliveries=for_deliveries)
         if grace_end < until:
             result.append(Obligation(group, grace_end, until))
     return result
 
 
+def _end_of_grace(facts: Facts, changed_at: int, *, for_deliveries: bool) -> int:
+    """Return when the grace period after a change ends, for deliveries or else for sends."""
+    grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
+    if for_deliveries:  # once the load has begun, consumers poll also during its pauses
+        return max(changed_at, facts.idle.first_load) + grace_ns
+    # Producers may learn of a change only by sending, so pauses of the load extend their grace period.
+    return facts.idle.after_load(changed_at, grace_ns)
+
+
 def _spans_able_to_serve(
-    facts: Facts, group: str, clients: tuple[str, ...], *, every_client: bool
+    facts: Facts, group: str, clients: tuple[str, ...], *, for_deliveries: bool
 ) -> Iterator[tuple[int, int]]:
-    """Yield the spans with unchanged members and faults in which a group has all that it needs to serve these client
-    hosts: enough reachable nodes that have finished starting, and a leader that works."""
+    """Yield the spans with unchanged members and faults in which a group has a quorum and a healthy leader."""
     node_restarts = restarts(facts)
-    for begin, end in _membership_periods(facts, group, every_client=every_client):
-        roles = replace(participants(facts, group, begin), clients=clients)
-        for state in fault_states(facts, roles.names, begin, end):
-            if must_serve(facts, state, roles, every_client=every_client):
-                once_started = after_restarts(facts, state, roles, node_restarts, every_client=every_client)
-                yield from _spans_with_healthy_leader(facts, group, once_started, roles)
+    for period in _membership_periods(facts, group, for_deliveries=for_deliveries):
+        begin, _ = period
+        members = replace(participants(facts, group, at=begin), clients=clients)
+        for state in _states_with_quorum(facts, members, period, node_restarts, every_client=for_deliveries):
+            yield from _spans_with_healthy_leader(facts, group, state, members)
 
 
-def _membership_periods(facts: Facts, group: str, *, every_client: bool) -> list[tuple[int, int]]:
-    """Return the time of the load as (begin, end) periods, split at each change of a group's members.
+def _states_with_quorum(
+    facts: Facts,
+    members: Participants,
+    period: tuple[int, int],
+    node_restarts: list[tuple[str, int, int]],
+    *,
+    every_client: bool,
+) -> Iterator[FaultState]:
+    """Yield the parts of a period with unchanged faults in which one client, or every client, reaches enough nodes.
+    Each part begins only when restarted nodes have finished starting."""
+    for state in fault_states(facts, members.names, *period):
+        if must_serve(facts, state, members, every_client=every_client):
+            yield after_restarts(facts, state, members, node_restarts, every_client=every_client)
 
-    They end with the last send. For consumers (`every_client`) they include idle time at the end of the load.
-    """
-    load_end = facts.span.load_end
+
+def _membership_periods(facts: Facts, group: str, *, for_deliveries: bool) -> list[tuple[int, int]]:
+    """Return the time of the load as (begin, end) periods, split at each change of a group's members."""
     begin = facts.span.load_begin
-    end = load_end if every_client and facts.idle.covers(load_end - 1) else last_send(facts)
-    if participants(facts, group, begin).quorum > 1:  # after a promotion, the old leader need not become a follower
-        end = min([end, *(window.inject_begin for window in promotions(facts, group))])
+    end = min([_end_of_requests(facts, for_deliveries=for_deliveries), *_promotions_that_risk_quorum(facts, group)])
     memberships = facts.observed.memberships
     changes = sorted({change.time for change in memberships if change.group == group and begin < change.time < end})
     return list(pairwise([begin, *changes, end]))
+
+
+def _end_of_requests(facts: Facts, *, for_deliveries: bool) -> int:
+    """Return the time of the last send. Deliveries go on until the end of the load if that ends with a pause."""
+    load_end = facts.span.load_end
+    ends_with_pause = facts.idle.covers(load_end - 1)
+    return load_end if for_deliveries and ends_with_pause else last_send(facts)
+
+
+def _promotions_that_risk_quorum(facts: Facts, group: str) -> list[int]:
+    """Return the times of promotions in a group that needs a follower, since the old leader need not become one."""
+    needs_follower = participants(facts, group, at=facts.span.load_begin).quorum > 1
+    return [promotion.inject_begin for promotion in promotions(facts, group)] if needs_follower else []
 
 
 def _spans_with_healthy_leader(
@@ -203,7 +232,7 @@ def promotions(facts: Facts, group: str) -> list[Window]:
 def last_send(facts: Facts) -> int:
     """Return when the load sent its last message. After that it only waits for the last answers."""
     sends = facts.history.sends
-    time = facts.history.events.time
-    begun = time[sends.invoked[sends.is_from_workload]]
-    begun = begun[begun <= facts.span.load_end]
-    return int(begun.max()) if len(begun) else facts.span.load_end
+    send_events = sends.invoked[sends.is_from_workload]
+    sent_at = facts.history.events.time[send_events]
+    during_load = sent_at[sent_at <= facts.span.load_end]
+    return int(during_load.max()) if len(during_load) else facts.span.load_end

@@ -53,39 +53,59 @@ def check_programs(facts: Facts) -> Record:
     """Check that the user's own programs went on after the faults, and handled every message."""
     findings = Findings(NAME, TITLE)
     result = _result_of(facts)
+    _copy_verdict(findings, result)
+    _add_message_counts(findings, result, is_beside_load=_has_lab_load(facts))
+    _add_findings_of_older_release(findings, facts)
+    return findings.record()
+
+
+def _has_lab_load(facts: Facts) -> bool:
+    """Tell whether the lab's own clients sent messages, and not only the user's programs."""
+    return not facts.history.meta.traits.from_programs
+
+
+def _copy_verdict(findings: Findings, result: ProgramsResult) -> None:
+    """Add the findings about the programs. The check is undecided if they interfered with the lab's own topic."""
     findings.details = msgspec.to_builtins(result)
     for finding in result.findings:
         findings.found(Anomaly(finding.kind, finding.severity, finding.text))
-    if result.shared_topic:
-        findings.doubt(result.shared_topic)
-    counted = [flow for flow in result.flows if flow.acknowledged is not None]
-    is_beside_load = not facts.history.meta.traits.from_programs
-    if counted and is_beside_load:
-        _add_losses(findings, counted)
-    if consumed := [flow for flow in counted if flow.has_consumers]:
-        _add_figures(findings, _handling_of(consumed, is_beside_load=is_beside_load))
-    _add_stored_findings(findings, facts)
-    return findings.record()
+    if interference_text := result.shared_topic:
+        findings.doubt(interference_text)
+
+
+def _add_message_counts(findings: Findings, result: ProgramsResult, *, is_beside_load: bool) -> None:
+    """Add how many of the programs' messages were lost or not handled, in the topics with known acknowledgements."""
+    topics = [flow for flow in result.flows if flow.acknowledged is not None]
+    if topics and is_beside_load:  # without a load of the lab, the check acknowledged-survive reports these losses
+        _add_losses(findings, topics)
+    consumed_topics = [topic for topic in topics if topic.has_consumers]
+    if consumed_topics:
+        _add_consumer_figures(findings, _handling_of(consumed_topics, is_beside_load=is_beside_load))
 
 
 def _result_of(facts: Facts) -> ProgramsResult:
     """Judge the user's programs from their recorded events. If the lab's own load ran beside them, the result also says
     whether they interfered with its topic."""
-    history = facts.history
-    events = sorted((event for name in EVENTS.values() for event in history.lab(name)), key=lambda event: event.index)
-    recording = Recording(parse_observation(event.f, event.time, event.value) for event in events)
-    meta = history.meta
-    result = judge_programs(recording, meta.gates.get("faults_with_risk", 1))
-    if meta.traits.from_programs:
+    meta = facts.history.meta
+    recording = _recording_of(facts)
+    result = judge_programs(recording, faults_with_risk=meta.gates.get("faults_with_risk", 1))
+    if not _has_lab_load(facts):
         return result
-    shared = shared_topic_text(
+    interference_text = shared_topic_text(
         recording,
-        history.values,
+        facts.history.values,
         meta.run,
         consuming_removes=meta.claims.consuming_removes,
         has_commands=_has_commands(facts),
     )
-    return msgspec.structs.replace(result, shared_topic=shared)
+    return msgspec.structs.replace(result, shared_topic=interference_text)
+
+
+def _recording_of(facts: Facts) -> Recording:
+    """Parse all events about the user's programs, in the order of the history."""
+    events = [event for name in EVENTS.values() for event in facts.history.lab(name)]
+    events.sort(key=lambda event: event.index)
+    return Recording(parse_observation(event.f, event.time, event.value) for event in events)
 
 
 def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
@@ -98,19 +118,19 @@ def _add_losses(findings: Findings, flows: list[FlowFigures]) -> None:
         findings.found(Anomaly(LOST, Severity.VIOLATION, f"{text}: {keys_text(flow.lost)}", scope=flow.topic))
 
 
-def _handling_of(flows: list[FlowFigures], *, is_beside_load: bool) -> _Handling:
+def _handling_of(flows: list[FlowFigures], *, is_beside_load: bool) -> _ConsumerFigures:
     """Add up the figures of the programs' flows. Their stalls are left out if the lab's own load ran beside them, since
     the summary then shows the downtime of the lab's consumers."""
     redelivered = [flow.redelivered for flow in flows if flow.redelivered is not None]
     stalls_s = [flow.stall_s for flow in flows if flow.stall_s is not None and not is_beside_load]
-    return _Handling(
+    return _ConsumerFigures(
         never_handled=sum(len(flow.never_handled) + len(flow.skipped_at_start) for flow in flows),
         redelivered=sum(redelivered) if redelivered else None,
         stall_s=max(stalls_s, default=None),
     )
 
 
-def _add_stored_findings(findings: Findings, facts: Facts) -> None:
+def _add_findings_of_older_release(findings: Findings, facts: Facts) -> None:
     """Add the findings and figures about programs that an earlier release has stored as events in the history. A
     finding with an unknown severity is undecided."""
     severities = {severity.value: severity for severity in Severity}
@@ -122,21 +142,22 @@ def _add_stored_findings(findings: Findings, facts: Facts) -> None:
         findings.found(Anomaly(kind, severity, str(value.get("text")), ops=ops, core=ops))
     for event in facts.history.lab(PROGRAM_HANDLING):
         with contextlib.suppress(msgspec.ValidationError):  # no verdict depends on the figures
-            _add_figures(findings, msgspec.convert(event.value, _Handling))
+            _add_consumer_figures(findings, msgspec.convert(event.value, _ConsumerFigures))
 
 
-class _Handling(msgspec.Struct):
+class _ConsumerFigures(msgspec.Struct):
     never_handled: int
     redelivered: int | None = None
     stall_s: float | None = None
 
 
-def _add_figures(findings: Findings, handling: _Handling) -> None:
+def _add_consumer_figures(findings: Findings, handling: _ConsumerFigures) -> None:
+    """Record how many messages the consumers never handled or got again, and their longest stall."""
     findings.counts["never handled"] = handling.never_handled
     if handling.redelivered is not None:
         findings.counts["redelivered"] = handling.redelivered
     if handling.stall_s is not None:
-        findings.metrics["consumer stall s"] = (handling.stall_s, handling.stall_s)
+        findings.metrics["consumer stall s"] = (handling.stall_s, handling.stall_s)  # lower and upper bound
 
 
 CHECKER: Final = Checker(

@@ -11,7 +11,7 @@ operations, plus the number of changes of conditions.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -19,15 +19,22 @@ import numpy as np
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.service.changed_consumers import rebalance_text, vacancy_excuse
-from checkers.checks.service.excused_silences import grace_excuses, idle_excuses
+from checkers.checks.service.excused_silences import idle_excuses
 from checkers.checks.service.follower_catch_up import catch_up_text
 from checkers.checks.service.owed_progress import (
     Obligation,
     last_send,
-    obligations,
     participants,
     promotions,
-    send_obligations,
+)
+from checkers.checks.service.stall_search import (
+    GroupSends,
+    acknowledgement_and_send_times,
+    end_of_fault,
+    gaps_under_load,
+    last_before,
+    queues_of,
+    stalls_of_all_readers,
 )
 from checkers.checks.service.stalls import (
     Stall,
@@ -37,25 +44,20 @@ from checkers.checks.service.stalls import (
     stall_text,
     starvation_excuse,
 )
-from checkers.checks.service.waiting_consumers import Readers, readers_of
 from checkers.drain_rules import EARLY_END, DrainRule
-from checkers.facts.client_absences import disturbed
-from checkers.facts.drain import group_scopes, split_queue
+from checkers.facts.drain import Step, group_scopes, split_queue
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
-from checkers.facts.idle_time import IdleTime
-from checkers.facts.machine_pauses import clip_spans, machine_pauses, subtract_spans
-from checkers.facts.send_answers import groups_without_promises, has_slave
-from checkers.facts.served_writes import served_writes
+from checkers.facts.fault_windows import Window
+from checkers.facts.machine_pauses import machine_pauses
+from checkers.facts.send_answers import groups_without_promises
 from checkers.facts.serving_conditions import (
     MAX_VOTERS,
     Span,
-    merge_spans,
     restarts,
 )
-from checkers.facts.subscriptions import is_nearly_idle
 from checkers.facts.text import seconds_text
-from checkers.history.columns import NEVER, Int, Mask
+from checkers.history.columns import NEVER
 from checkers.history.meta import GRACE_MOST_S, Meta
 from checkers.summary import ENDLESS_STALLS
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -72,37 +74,47 @@ IDLE_MOST: Final = 0.1
 """Share of the time in which a group must serve that may pass without any request; more leaves too much unseen."""
 
 
-PERIODS: Final = 3
-"""A window is at least this many periods of the load long."""
-
-
 def check_progress(facts: Facts) -> Record:
     """Check that each group served whenever a quorum was reachable, and that it recovered after the faults."""
     findings = Findings(NAME, TITLE)
-    meta = facts.history.meta
-    if not _check_settings(meta, findings):
-        return findings.record()
-    for doubt in _recording_doubts(facts):
-        findings.doubt(doubt)
-    has_recovered = _check_recovery(facts, findings)
+    if _check_settings(facts.history.meta, findings):
+        _add_doubts(_recording_doubts(facts), findings)
+        recovered_by_group = _check_recovery(facts, findings)
+        _check_stalls(facts, recovered_by_group, findings)
+        _add_doubts(_fault_doubts(facts), findings)
+    return findings.record()
+
+
+def _add_doubts(reasons: Iterable[str], findings: Findings) -> None:
+    """Make the check undecided for each of these reasons."""
+    for reason in reasons:
+        findings.doubt(reason)
+
+
+def _check_stalls(facts: Facts, recovered_by_group: Mapping[str, bool], findings: Findings) -> None:
+    """Report the stalls of all groups, and record when they had to serve (obligations) and when they were excused."""
+    all_obligations, stalls = _judge_groups(facts, recovered_by_group, findings)
+    _record_obligations(all_obligations, stalls, findings)
+    if not all_obligations and all(recovered_by_group.values()):
+        findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
+    _record_excused_outages(facts, findings)
+    _report_shares(facts, all_obligations, stalls, findings)
+
+
+def _judge_groups(
+    facts: Facts, recovered_by_group: Mapping[str, bool], findings: Findings
+) -> tuple[list[Obligation], list[Stall]]:
+    """Report each group's stalls. Return the spans in which the groups had to serve, and all stalls."""
     all_obligations: list[Obligation] = []
     all_stalls: list[Stall] = []
-    for group in sorted(meta.groups):
-        for doubt in _voter_doubts(facts, group):
-            findings.doubt(doubt)
+    for group in sorted(facts.history.meta.groups):
+        _add_doubts(_voter_doubts(facts, group), findings)
         group_obligations, stalls = _report_group_stalls(facts, group, findings)
         all_obligations += group_obligations
         all_stalls += stalls
-        if not group_obligations and not has_recovered.get(group):
+        if not group_obligations and not recovered_by_group.get(group):
             findings.doubt(f"{group} never owed progress for as long as a window, and nothing shows that it recovered")
-    _record_obligations(all_obligations, all_stalls, findings)
-    if not all_obligations and all(has_recovered.values()):
-        findings.judged_nothing = "progress was never owed for longer than the grace period and a window"
-    _record_excused_outages(facts, findings)
-    _report_shares(facts, all_obligations, all_stalls, findings)
-    for doubt in _fault_doubts(facts):
-        findings.doubt(doubt)
-    return findings.record()
+    return all_obligations, all_stalls
 
 
 def _record_obligations(all_obligations: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings) -> None:
@@ -116,7 +128,7 @@ def _record_obligations(all_obligations: Sequence[Obligation], stalls: Sequence[
 
 def _record_excused_outages(facts: Facts, findings: Findings) -> None:
     """Store when groups did not have to serve: restarted nodes waited for a stopped one, or the load was paused."""
-    texts = [_awaited_leader_text(facts, group) for group in sorted(facts.history.meta.groups)]
+    texts = [_blocked_restart_text(facts, group) for group in sorted(facts.history.meta.groups)]
     if any(texts):
         findings.details["not owed"] = [text for text in texts if text]
     findings.excuses += idle_excuses(facts)
@@ -148,30 +160,50 @@ def check_no_hang(facts: Facts) -> Record:
     return findings.record()
 
 
-def _awaited_leader_text(facts: Facts, group: str) -> str:
+def _blocked_restart_text(facts: Facts, group: str) -> str:
     """Return a sentence about an outage that is excused because restarted nodes had to catch up from a node that was
     still down; empty if the group had no such outage."""
-    meta = facts.history.meta
-    if not meta.claims.restarted_need_leader:
+    if not facts.history.meta.claims.restarted_need_leader:
         return ""
-    voters = meta.groups[group].electors
-    ack_times, _ = _acknowledgement_and_send_times(facts, group)
-    startups = [(node, since, until) for node, since, until in restarts(facts) if node in voters]
+    blocked_restarts = _BlockedRestarts(facts, group)
     for fault in facts.cluster_windows:
-        end = min(fault.heal_begin, last_send(facts))
-        restarted_at = {node: since for node, since, until in startups if fault.inject_begin <= since < end <= until}
-        still_down = [node for node in fault.targets if node in voters and node not in restarted_at]
-        allowed_silence_ns = round(meta.progress.window_s * 1e9)
-        if not restarted_at or not still_down:
-            continue
-        last_restart = max(restarted_at.values())
-        silences = _gaps_under_load(facts.idle, ack_times, (last_restart, end), allowed_silence_ns)
-        if silences:
-            return (
-                f"For {facts.idle.non_idle_seconds(silences[-1]):.0f} s {group} owed no progress: "
-                f"{' and '.join(sorted(restarted_at))} had restarted, and needed {' or '.join(still_down)} to catch up."
-            )
+        if text := blocked_restarts.outage_text(fault):
+            return text
     return ""
+
+
+class _BlockedRestarts:
+    """Finds the outages in which a group's restarted voters could not catch up, because another one was still down."""
+
+    def __init__(self, facts: Facts, group: str) -> None:
+        self._facts = facts
+        self._group = group
+        self._voters = facts.history.meta.groups[group].electors
+        self._ack_times, _ = acknowledgement_and_send_times(facts, group)
+        self._startups = [(node, begin, end) for node, begin, end in restarts(facts) if node in self._voters]
+
+    def outage_text(self, fault: Window) -> str:
+        """Describe an outage in which restarted voters waited for a target of this fault; empty if there was none."""
+        fault_end = min(fault.heal_begin, last_send(self._facts))
+        restarted_at = self._unfinished_restarts(fault.inject_begin, fault_end)
+        still_down = [node for node in fault.targets if node in self._voters and node not in restarted_at]
+        if not restarted_at or not still_down:
+            return ""
+        reason = f"{' and '.join(sorted(restarted_at))} had restarted, and needed {' or '.join(still_down)} to catch up"
+        return self._silence_text((max(restarted_at.values()), fault_end), reason)
+
+    def _unfinished_restarts(self, since: int, until: int) -> dict[str, int]:
+        """Return {voter: time of its restart} for the restarts between two times that were not finished by then."""
+        return {node: begin for node, begin, end in self._startups if since <= begin < until and end >= until}
+
+    def _silence_text(self, span: Span, reason: str) -> str:
+        """Return a sentence that excuses a span's last long time without an acknowledgement; empty if it has none."""
+        idle = self._facts.idle
+        allowed_ns = round(self._facts.history.meta.progress.window_s * 1e9)
+        silences = gaps_under_load(idle, self._ack_times, span, allowed_ns)
+        if not silences:
+            return ""
+        return f"For {idle.non_idle_seconds(silences[-1]):.0f} s {self._group} owed no progress: {reason}."
 
 
 def _recording_doubts(facts: Facts) -> Iterator[str]:
@@ -222,17 +254,35 @@ def _obligation_row(obligation: Obligation, stalls: Sequence[Stall]) -> dict[str
     }
 
 
-def _report_shares(facts: Facts, owed_in: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings) -> None:
-    """Record for which share of the load the groups had to serve, and for which share of that they did. The check is
-    undecided if clients sent nothing for too much of that time."""
-    loaded_ns = facts.idle.non_idle_ns
-    owed_ns = sum(loaded_ns(obligation.begin, obligation.end) for obligation in owed_in)
-    stalled_ns = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "send")
-    idle_ns = sum(loaded_ns(stall.begin, stall.end) for stall in stalls if stall.what == "idle")
-    load_ns = max(1, loaded_ns(facts.span.load_begin, facts.span.load_end) * max(1, len(facts.history.meta.groups)))
-    findings.metrics["load under obligation"] = round(owed_ns / load_ns, 4)
+def _report_shares(
+    facts: Facts, all_obligations: Sequence[Obligation], stalls: Sequence[Stall], findings: Findings
+) -> None:
+    """Record for which share of the load the groups had to serve, and for which share of that they did."""
+    owed_ns = _total_ns(facts, all_obligations)
+    stalled_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "send"])
+    findings.metrics["load under obligation"] = _share_of_load(facts, owed_ns)
     if owed_ns:
         findings.metrics["satisfied"] = round((owed_ns - stalled_ns) / owed_ns, 4)
+    _report_time_without_sends(facts, stalls, owed_ns, findings)
+
+
+def _total_ns(facts: Facts, spans: Iterable[Obligation | Stall]) -> int:
+    """Add up the lengths of spans, without the planned pauses of the load."""
+    return sum(facts.idle.non_idle_ns(span.begin, span.end) for span in spans)
+
+
+def _share_of_load(facts: Facts, sum_over_groups_ns: int) -> float:
+    """Return a time that was summed over all groups as a share of the load's duration for each group."""
+    load_ns = facts.idle.non_idle_ns(facts.span.load_begin, facts.span.load_end)
+    group_count = max(1, len(facts.history.meta.groups))
+    return round(sum_over_groups_ns / max(1, load_ns * group_count), 4)
+
+
+def _report_time_without_sends(facts: Facts, stalls: Sequence[Stall], owed_ns: int, findings: Findings) -> None:
+    """Record for how long clients sent nothing while groups had to serve. Too large a share of the time in which they
+    had to (`owed_ns`) makes the check undecided."""
+    idle_ns = _total_ns(facts, [stall for stall in stalls if stall.what == "idle"])
+    if owed_ns:
         findings.metrics["idle s"] = round(idle_ns / 1e9, 3)
     if idle_ns > IDLE_MOST * owed_ns:
         findings.doubt(
@@ -243,37 +293,12 @@ def _report_shares(facts: Facts, owed_in: Sequence[Obligation], stalls: Sequence
 def _report_group_stalls(facts: Facts, group: str, findings: Findings) -> tuple[list[Obligation], list[Stall]]:
     """Report the stalls of a group's sends and deliveries. Returns the spans in which it had to serve, and the
     stalls."""
-    ack_times, send_times = _acknowledgement_and_send_times(facts, group)
-    allowed_ns = _allowed_silence_ns(facts, send_times)
-    all_obligations = send_obligations(facts, group)
-    silences = gaps(ack_times, facts.span.load_begin, facts.span.load_end, allowed_ns)
-    findings.excuses += grace_excuses(facts, all_obligations, silences, allowed_ns)
-
-    long_enough = [span for span in all_obligations if facts.idle.non_idle_ns(span.begin, span.end) > allowed_ns]
-    stalls: list[Stall] = []
-    for obligation in long_enough:
-        stalls += _send_stalls(facts, obligation, ack_times, send_times, allowed_ns)
-    stalls += _stalls_of_all_readers(facts, group, allowed_ns)
-    _report_longest_first(facts, [stall for stall in stalls if stall.what != "idle"], findings)
-    return long_enough, stalls
-
-
-def _allowed_silence_ns(facts: Facts, send_times: Int) -> int:
-    """Return for how long a group may acknowledge nothing: the configured window, or several of the usual intervals
-    between its sends if that is longer."""
-    send_interval_ns = float(np.median(np.diff(facts.idle.load_times(send_times)))) if len(send_times) > 2 else 0.0
-    return max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * send_interval_ns))
-
-
-def _stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int) -> Iterator[Stall]:
-    """Yield the stalls of a replica group's deliveries to each consumer group, and to the other readers."""
-    meta = facts.history.meta
-    if is_nearly_idle(meta, group):  # no newer message is delivered while one waits for its redelivery
-        allowed_ns += round((meta.claims.redelivery_s or 0) * 1e9)
-    workload_has_messages = meta.traits.sends_messages
-    if workload_has_messages:
-        for readers in readers_of(facts, _queues_of(facts, group)):
-            yield from _delivery_stalls(facts, group, readers, allowed_ns + readers.usual_ns)
+    sends = GroupSends(facts, group)
+    findings.excuses += sends.excused_silences()
+    stalls = [*sends.stalls(), *stalls_of_all_readers(facts, group, sends.allowed_silence_ns)]
+    with_requests = [stall for stall in stalls if stall.what != "idle"]  # "idle": clients requested nothing
+    _report_longest_first(facts, with_requests, findings)
+    return sends.long_obligations(), stalls
 
 
 def _report_longest_first(facts: Facts, stalls: Sequence[Stall], findings: Findings) -> None:
@@ -283,131 +308,32 @@ def _report_longest_first(facts: Facts, stalls: Sequence[Stall], findings: Findi
         _report_stall(facts, stall, pauses, findings)
 
 
-def _send_stalls(facts: Facts, owed: Obligation, ack_times: Int, send_times: Int, allowed_ns: int) -> Iterator[Stall]:
-    """Yield the times longer than `allowed_ns` in which a group had to serve and acknowledged nothing.
-
-    A stall counts from its first send. If too little time is left after that, it has the kind "idle".
-    """
-    group = owed.group
-    is_sparse = is_nearly_idle(facts.history.meta, group)
-    for gap_begin, gap_end in _gaps_under_load(facts.idle, ack_times, (owed.begin, owed.end), allowed_ns):
-        first_attempt = np.searchsorted(send_times, gap_begin, side="right")
-        attempts = send_times[first_attempt : np.searchsorted(send_times, gap_end)]
-        if is_sparse and len(attempts) < 2:  # nothing shows how long a single failure lasted
-            continue
-        begin = max(gap_begin, int(attempts[0])) if len(attempts) else gap_end
-        if facts.idle.non_idle_ns(begin, gap_end) > allowed_ns:
-            last_ack = _last_before(ack_times, begin)
-            onset = int(send_times[np.searchsorted(send_times, last_ack)])
-            has_ended = bool((ack_times >= gap_end).any())
-            yield Stall(group, "send", begin, gap_end, len(attempts), has_ended=has_ended, onset=onset)
-        else:
-            yield Stall(group, "idle", gap_begin, begin)
-
-
-def _delivery_stalls(facts: Facts, group: str, readers: Readers, allowed_ns: int) -> Iterator[Stall]:
-    """Yield the times longer than `allowed_ns` in which a group had to deliver, and waiting readers got nothing."""
-    delivery_times = readers.got
-    ready_at = readers.acked  # for each message
-    delivered_at = readers.first
-    for since, until in _spans_that_owe_deliveries(facts, group):
-        for gap_begin, gap_end in gaps(delivery_times, since, until, allowed_ns):
-            waiting_since, backlog = readers.waited(gap_begin, gap_end, allowed_ns)
-            if gap_end - waiting_since <= allowed_ns:
-                continue
-            oldest_undelivered = int(ready_at[delivered_at >= gap_end].min())
-            onset = max(_last_before(delivery_times, waiting_since), oldest_undelivered)
-            has_ended = readers.last_got >= gap_end
-            yield Stall(group, "delivery", waiting_since, gap_end, backlog, readers.consumer_group, has_ended, onset)
-
-
-def _spans_that_owe_deliveries(facts: Facts, group: str) -> Iterator[Span]:
-    """Yield the spans in which a group must deliver messages, without waits for redeliveries in pauses of the load."""
-    excused = _idle_redelivery_spans(facts)
-    for obligation in obligations(facts, group, every_client=True):
-        yield from subtract_spans(excused, obligation.begin, obligation.end)
-
-
-def _idle_redelivery_spans(facts: Facts) -> list[Span]:
-    """Return the pauses of the load in which consumers may rightly get nothing: from a fault until the broker must have
-    repeated the deliveries that it interrupted. Under load, newer messages would be delivered meanwhile."""
-    meta = facts.history.meta
-    if not meta.claims.redelivery_s:
-        return []
-    wait_ns = round((meta.progress.grace_s + meta.claims.redelivery_s) * 1e9)
-    spans: list[Span] = []
-    for fault in facts.cluster_windows:
-        if fault.may_disturb_service():
-            fault_end = fault.heal_end if fault.heal_seen else fault.inject_end
-            spans += clip_spans(facts.idle.spans, fault.inject_begin, fault_end + wait_ns)
-    return merge_spans(spans)
-
-
-def _gaps_under_load(idle: IdleTime, ack_times: Int, span: Span, allowed_ns: int) -> list[Span]:
-    """Return the parts of a span without an acknowledgement in which the load ran for longer than `allowed_ns`."""
-    return [gap for gap in gaps(ack_times, *span, allowed_ns) if idle.non_idle_ns(*gap) > allowed_ns]
-
-
-def _last_before(instants: Int, instant: int) -> int:
-    """Return the last of some instants up to another one; 0 if there is none."""
-    return int(instants[instants <= instant].max(initial=0))
-
-
-def gaps(done: Int, begin: int, end: int, window: int) -> list[tuple[int, int]]:
-    """Return the spans longer than a window within `[begin, end]` that hold none of the (sorted) instants."""
-    inside = done[np.searchsorted(done, begin, side="left") : np.searchsorted(done, end, side="right")]
-    edges = np.concatenate([[begin], inside, [end]])
-    wide = np.flatnonzero(np.diff(edges) > window)
-    return [(int(edges[place]), int(edges[place + 1])) for place in wide]
-
-
-def _acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]:
-    """Return the sorted times of a group's acknowledgements, and of the sends that may have reached it.
-
-    If a group never acknowledges because the plan gives it no slave, every stored message counts as acknowledged.
-    """
-    sends = facts.history.sends
-    time = facts.history.events.time
-    is_to_group = _queues_of(facts, group)[facts.send_queue]
-    cannot_acknowledge = not has_slave(facts, group) and group in groups_without_promises(facts)
-    is_success = facts.is_acknowledged_by_send | facts.weak if cannot_acknowledge else served_writes(facts)
-    successes = np.flatnonzero(is_success & is_to_group & (sends.returned >= 0))
-    begun = time[sends.invoked]
-    is_client_down = disturbed(facts.history, facts.windows, sends.process, begun, begun) & ~is_success
-    may_be_to_group = is_to_group | (facts.send_queue < 0)  # the queue may be unknown
-    ack_times = np.sort(time[sends.returned[successes]])
-    send_times = np.sort(begun[may_be_to_group & ~is_client_down])
-    return ack_times, send_times
-
-
-def _queues_of(facts: Facts, group: str) -> Mask:
-    """Return a mask, indexed by queue number, of the queues that a group stores.
-
-    An extra last element serves the index -1, "no queue". It is set in a workload without messages, where no write
-    has a queue.
-    """
-    is_in_group = [facts.group_of(number) == group for number in range(len(facts.history.queues))]
-    includes_no_queue = not facts.history.meta.traits.sends_messages
-    return np.array([*is_in_group, includes_no_queue])
-
-
 def _report_stall(facts: Facts, stall: Stall, pauses: Sequence[Span], findings: Findings) -> None:
-    """Report a stall as a violation, or as undecided if the machine, the load or a rebalance may explain it."""
-    span = (stall.begin, stall.end)
-    if vacancy := vacancy_excuse(facts, stall.group, stall.consumer_group, span):
-        findings.excuses.append(vacancy)
-        return
-    excuse = (
+    """Add a finding for a stall, or only an excuse if the plan had stopped all consumers of a queue."""
+    excuse = vacancy_excuse(facts, stall.group, stall.consumer_group, (stall.begin, stall.end))
+    if excuse:
+        findings.excuses.append(excuse)
+    else:
+        findings.found(_stall_anomaly(facts, stall, other_cause=_other_cause_text(facts, stall, pauses)))
+
+
+def _other_cause_text(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
+    """Return a clause about the first cause outside the brokers that may explain a stall; empty if none does."""
+    return (
         starvation_excuse(facts, stall)
         or machine_pause_excuse(facts, stall, pauses)
         or overload_excuse(facts, stall)
-        or rebalance_text(facts, stall.group, stall.consumer_group, span)
+        or rebalance_text(facts, stall.group, stall.consumer_group, (stall.begin, stall.end))
     )
-    severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
-    text = stall_text(facts, stall) + excuse
-    ops = _stalled_sends(facts, stall)
-    findings.found(
-        Anomaly(STALL, severity, text, scope=stall.group, ops=ops, core=ops, fault=fault_of_stall(facts, stall))
+
+
+def _stall_anomaly(facts: Facts, stall: Stall, other_cause: str) -> Anomaly:
+    """Return the finding for a stall: undecided if it may have another cause, and otherwise a violation."""
+    severity = Severity.UNDECIDED if other_cause else Severity.VIOLATION
+    text = stall_text(facts, stall) + other_cause
+    events = _stalled_sends(facts, stall)
+    return Anomaly(
+        STALL, severity, text, scope=stall.group, ops=events, core=events, fault=fault_of_stall(facts, stall)
     )
 
 
@@ -415,7 +341,7 @@ def _stalled_sends(facts: Facts, stall: Stall) -> tuple[int, ...]:
     """Return the event indices of the first two sends to a group during its stall, as evidence for the finding."""
     sends = facts.history.sends
     time = facts.history.events.time
-    to_group = np.flatnonzero(_queues_of(facts, stall.group)[facts.send_queue])
+    to_group = np.flatnonzero(queues_of(facts, stall.group)[facts.send_queue])
     begun = time[sends.invoked[to_group]]
     inside = to_group[(begun >= stall.begin) & (begun < stall.end)]
     return tuple(event for row in inside[:2].tolist() for event in sends.events_of(row))
@@ -440,33 +366,65 @@ def _check_recovery(facts: Facts, findings: Findings) -> dict[str, bool]:
 
 
 def _never_ready(facts: Facts, group: str) -> Anomaly:
-    """Return the finding for a group that did not become ready in the drain. It is undecided if the group could not
-    recover by itself, may not have been healed, or was still catching up."""
-    scopes = group_scopes(group)
-    excuse = ""
-    if lost := _why_unrecoverable(facts, group):
-        excuse = f"; {lost}"
+    """Return the finding for a group that did not become ready at the end of the run."""
+    text = f"{group} did not become ready after everything was healed: {_readiness_problem(facts, group)}"
+    return _never_recovered(group, text, doubt=_readiness_doubts(facts, group), events=_failed_readiness_events(facts))
+
+
+def _failed_readiness_events(facts: Facts) -> tuple[int, ...]:
+    """Return the events that record a failed wait for any group to become ready at the end of the run."""
+    return tuple(step.index for (rule, _), step in facts.drain.steps.items() if rule == DrainRule.READY and not step.ok)
+
+
+def _readiness_doubts(facts: Facts, group: str) -> str:
+    """Return clauses, each after "; ", that tell why a group may not be to blame for not becoming ready."""
+    doubts = ""
+    if reason := _why_unrecoverable(facts, group):
+        doubts = f"; {reason}"
     elif not _is_healed(facts, group):
-        excuse = "; whether everything was healed is not proven"
-    if catching_up := catch_up_text(facts, group, facts.drain.time(DrainRule.READY, scopes)):
-        excuse += f"; it served, and was only late: {catching_up}"
-    text = f"{group} did not become ready after everything was healed: {facts.drain.detail(DrainRule.READY, scopes)}"
-    ops = tuple(step.index for (rule, _), step in facts.drain.steps.items() if rule == DrainRule.READY and not step.ok)
-    severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
-    return Anomaly(NEVER_RECOVERED, severity, text + excuse, scope=group, ops=ops, core=ops)
+        doubts = "; whether everything was healed is not proven"
+    if progress := _final_catch_up_text(facts, group):
+        doubts += f"; it served, and was only late: {progress}"
+    return doubts
+
+
+def _readiness_problem(facts: Facts, group: str) -> str:
+    """Return the recorded reason why a group was not ready at the end of the run; empty without one."""
+    return facts.drain.detail(DrainRule.READY, group_scopes(group))
+
+
+def _final_catch_up_text(facts: Facts, group: str) -> str:
+    """Describe how followers were catching up when the lab stopped waiting for their group; empty if they were not."""
+    return catch_up_text(facts, group, deadline=facts.drain.time(DrainRule.READY, group_scopes(group)))
+
+
+def _never_recovered(group: str, text: str, *, doubt: str, events: tuple[int, ...]) -> Anomaly:
+    """Return the finding that a group did not recover: undecided if there is a doubt, and otherwise a violation."""
+    severity = Severity.UNDECIDED if doubt else Severity.VIOLATION
+    return Anomaly(NEVER_RECOVERED, severity, text + doubt, scope=group, ops=events, core=events)
+
+
+def _slow_machine_text(facts: Facts, group: str, begin: int, end: int) -> str:
+    """Return a clause if a lack of CPU or a pause of the machine may explain a group's outage; else ""."""
+    stall = Stall(group, what="send", begin=begin, end=end)
+    return starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, machine_pauses(facts))
 
 
 def _is_healed(facts: Facts, group: str) -> bool:
     """Tell whether it is proven that no fault acted any more in the drain, and that all nodes ran."""
-    for rule in (DrainRule.HEALED, DrainRule.ALL_RUNNING):
-        if not facts.drain.step(rule, group_scopes(group)):
-            return False
-    for fault in facts.windows:
-        is_proven_over = fault.is_healing_proven and (fault.is_injection_proven or not fault.permanent)
-        hit_only_excluded_nodes = set(fault.targets) <= facts.drain.excluded
-        if not is_proven_over and not hit_only_excluded_nodes:
-            return False
-    return True
+    rules = (DrainRule.HEALED, DrainRule.ALL_RUNNING)
+    has_lab_confirmed = all(facts.drain.step(rule, group_scopes(group)) for rule in rules)
+    return has_lab_confirmed and all(_is_over(facts, fault) for fault in facts.windows)
+
+
+def _is_over(facts: Facts, fault: Window) -> bool:
+    """Tell whether a fault is proven to be over, or hit only nodes that the plan has removed for good."""
+    removed_nodes = facts.drain.excluded
+    if set(fault.targets) <= removed_nodes:
+        return True
+    if fault.permanent and not fault.is_injection_proven:  # nobody knows in which state it left its targets
+        return False
+    return fault.is_healing_proven
 
 
 def hangs(facts: Facts) -> list[Anomaly]:
@@ -480,33 +438,34 @@ def _hang(facts: Facts, group: str) -> Anomaly | None:
 
 
 def _hang_ended_by_restart(facts: Facts, group: str) -> Anomaly | None:
-    """Return a finding if a healed group served again only after the lab had restarted all its nodes.
-
-    None if the lab did not wait for the allowed recovery time, or if followers were still catching up. The finding is
-    undecided if a lack of CPU or a pause of the machine may explain it.
-    """
+    """Return a finding if a healed group served again only after the lab had restarted all its nodes."""
     restart = facts.restart
-    meta = facts.history.meta
-    if (
-        restart is None
-        or group not in restart.cured
-        or not _is_healed(facts, group)
-        or _why_unrecoverable(facts, group)
-    ):
+    if restart is None or group not in restart.cured or not _can_recover_alone(facts, group):
         return None
     hang = next(hang for hang in restart.hangs if hang.group == group)
-    if hang.waited_s <= _allowed_recovery_s(meta):
+    if _was_restarted_too_early(facts, group, hang.waited_s):
         return None
-    scopes = group_scopes(group)
-    not_ready = facts.drain.detail(DrainRule.READY, scopes)
-    if not_ready and catch_up_text(facts, group, facts.drain.time(DrainRule.READY, scopes)):
-        return None
-    stall = Stall(group, "send", hang.time - round(hang.waited_s * 1e9), hang.time)
-    excuse = starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, machine_pauses(facts))
-    state = not_ready or "a queue acknowledged no end marker"
-    text = f"{group} did not recover without a restart: after {hang.waited_s:.0f} s without a fault, {state}{excuse}"
-    severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
-    return Anomaly(NEVER_RECOVERED, severity, text, scope=group, ops=(hang.index,), core=(hang.index,))
+    return _needed_restart_anomaly(facts, group, waited_s=hang.waited_s, gave_up_at=hang.time, event=hang.index)
+
+
+def _can_recover_alone(facts: Facts, group: str) -> bool:
+    """Tell whether all faults were healed, and left no damage that only an operator can repair."""
+    return _is_healed(facts, group) and not _why_unrecoverable(facts, group)
+
+
+def _was_restarted_too_early(facts: Facts, group: str, waited_s: float) -> bool:
+    """Tell whether the lab restarted a group within its allowed recovery time, or while followers were catching up."""
+    if waited_s <= _allowed_recovery_s(facts.history.meta):
+        return True
+    return bool(_readiness_problem(facts, group) and _final_catch_up_text(facts, group))
+
+
+def _needed_restart_anomaly(facts: Facts, group: str, *, waited_s: float, gave_up_at: int, event: int) -> Anomaly:
+    """Return the finding for a group that the lab restarted after waiting in vain for its recovery."""
+    doubt = _slow_machine_text(facts, group, begin=gave_up_at - round(waited_s * 1e9), end=gave_up_at)
+    problem = _readiness_problem(facts, group) or "a queue acknowledged no end marker"
+    text = f"{group} did not recover without a restart: after {waited_s:.0f} s without a fault, {problem}"
+    return _never_recovered(group, text, doubt=doubt, events=(event,))
 
 
 def _allowed_recovery_s(meta: Meta) -> float:
@@ -517,63 +476,97 @@ def _allowed_recovery_s(meta: Meta) -> float:
 def _endless_silence(facts: Facts, group: str) -> Anomaly | None:
     """Return a finding if a healed group acknowledged nothing, not even the drain's end markers, for longer than its
     recovery may take."""
-    all_markers = [step for step in facts.drain.steps.values() if step.rule == DrainRule.END_MARKER]
-    markers = [step for step in all_markers if split_queue(step.scope).group == group]
-    has_acknowledged = any(step.ok for step in markers)
-    if not markers or has_acknowledged or not _must_serve_again(facts, group):
+    markers = _end_markers(facts, group)
+    if not markers or any(marker.ok for marker in markers) or not _was_able_to_serve(facts, group):
         return None
-    end = max(step.time for step in markers)
+    end = max(marker.time for marker in markers)
     since = _silent_since(facts, group, end)
     if facts.idle.non_idle_ns(since, end) <= _allowed_recovery_s(facts.history.meta) * 1e9:
         return None
+    return _silence_anomaly(facts, group, since, end, events=tuple(marker.index for marker in markers))
+
+
+def _end_markers(facts: Facts, group: str) -> list[Step]:
+    """Return the lab's attempts to send a last message (end marker) to each queue of a group."""
+    markers = [step for step in facts.drain.steps.values() if step.rule == DrainRule.END_MARKER]
+    return [marker for marker in markers if split_queue(marker.scope).group == group]
+
+
+def _silence_anomaly(facts: Facts, group: str, since: int, end: int, events: tuple[int, ...]) -> Anomaly:
+    """Return the finding for a healed group that acknowledged nothing between two times."""
     text = (
         f"{group} never served again, although no fault was left: it acknowledged nothing from {seconds_text(since)} "
         f"until the lab gave up at {seconds_text(end)}"
     )
-    if not_ready := facts.drain.detail(DrainRule.READY, group_scopes(group)):
-        text += f"; {not_ready}"
-    stall = Stall(group, "send", since, end)
-    excuse = starvation_excuse(facts, stall) or machine_pause_excuse(facts, stall, machine_pauses(facts))
-    severity = Severity.UNDECIDED if excuse else Severity.VIOLATION
-    ops = tuple(step.index for step in markers)
-    return Anomaly(NEVER_RECOVERED, severity, text + excuse, scope=group, ops=ops, core=ops)
+    if problem := _readiness_problem(facts, group):
+        text += f"; {problem}"
+    return _never_recovered(group, text, doubt=_slow_machine_text(facts, group, since, end), events=events)
 
 
-def _must_serve_again(facts: Facts, group: str) -> bool:
+def _was_able_to_serve(facts: Facts, group: str) -> bool:
     """Tell whether a group had all that it needs to acknowledge sends in the drain."""
-    if not _is_healed(facts, group) or _why_unrecoverable(facts, group):
+    if not _can_recover_alone(facts, group):
         return False
-    if facts.history.meta.abilities.owes_progress:
-        return True
+    system_states_quorum = facts.history.meta.abilities.owes_progress
     # Without a stated quorum it is not known how many stores a group may lose, or whether it can acknowledge at all.
+    return system_states_quorum or _is_intact_and_has_acknowledged(facts, group)
+
+
+def _is_intact_and_has_acknowledged(facts: Facts, group: str) -> bool:
+    """Tell whether no fault damaged any store, and the group is not one of those that never acknowledged a send."""
     is_damaged = any(fault.has(Effect.LOSES_STORE, Effect.CORRUPTS_STORE) for fault in facts.windows)
     return not is_damaged and group not in groups_without_promises(facts)
 
 
 def _silent_since(facts: Facts, group: str, end: int) -> int:
     """Return from when on a group is proven not to have served, after its last acknowledgement, fault and restart."""
-    scopes = group_scopes(group)
-    acknowledged, sent = _acknowledgement_and_send_times(facts, group)
-    fault_ends = [fault.heal_end if fault.heal_seen else fault.inject_end for fault in facts.cluster_windows]
-    restart_ends = [until for _, _, until in restarts(facts)]
-    drain_restart = facts.drain.time(DrainRule.RESTARTED, scopes)
-    since = max(_last_before(acknowledged, end), *fault_ends, *restart_ends, drain_restart)
-    if facts.drain.step(DrainRule.READY, scopes):  # the nodes reported to be ready, so only a send shows otherwise
-        return int(sent[sent >= since].min(initial=end))
+    ack_times, send_times = acknowledgement_and_send_times(facts, group)
+    since = max(last_before(ack_times, end), _last_disturbance(facts, group))
+    claimed_to_be_ready = facts.drain.step(DrainRule.READY, group_scopes(group))
+    if claimed_to_be_ready:  # then the proof begins only with the next send, which failed
+        return int(send_times[send_times >= since].min(initial=end))
     return since
+
+
+def _last_disturbance(facts: Facts, group: str) -> int:
+    """Return when the last fault or restart ended, including a restart of the group at the end of the run."""
+    fault_ends = [end_of_fault(fault) for fault in facts.cluster_windows]
+    restart_ends = [end for _node, _begin, end in restarts(facts)]
+    final_restart = facts.drain.time(DrainRule.RESTARTED, group_scopes(group))
+    return max([*fault_ends, *restart_ends, final_restart])
 
 
 def _why_unrecoverable(facts: Facts, group: str) -> str:
     """Return why a group need not recover by itself, whatever is healed, for example since too many of its voters lost
     their disks. Empty if it must."""
+    final_members = participants(facts, group, at=int(NEVER))
+    quorums = [(final_members.voters, final_members.quorum), *final_members.needed_roles]  # such as controllers
+    for nodes, needed in quorums:
+        if text := _lost_quorum_text(facts, nodes, needed):
+            return text
+    return _needs_operator_text(facts, group, final_members.voters)
+
+
+def _wiped_nodes(facts: Facts) -> set[str]:
+    """Return the nodes whose store a fault has destroyed."""
+    return {node for fault in facts.windows if fault.has(Effect.LOSES_STORE) for node in fault.targets}
+
+
+def _lost_quorum_text(facts: Facts, nodes: Sequence[str], needed: int) -> str:
+    """Return a sentence if so many nodes were destroyed for good that fewer than `needed` are left; else ""."""
+    destroyed_for_good = _wiped_nodes(facts) & facts.drain.excluded
+    gone = [node for node in nodes if node in destroyed_for_good]
+    if gone and len(nodes) - len(gone) < needed:
+        return f"{', '.join(gone)} lost their disks, and no quorum of {needed} is left to agree on others"
+    return ""
+
+
+def _needs_operator_text(facts: Facts, group: str, voters: Sequence[str]) -> str:
+    """Return a sentence if a group without automatic elections had a voter wiped or promoted; else ""."""
     meta = facts.history.meta
-    roles = participants(facts, group, int(NEVER))
-    destroyed = {node for window in facts.windows if window.has(Effect.LOSES_STORE) for node in window.targets}
-    for nodes, needed in ((roles.voters, roles.quorum), *roles.needed_roles):
-        gone = [node for node in nodes if node in destroyed and node in facts.drain.excluded]
-        if gone and len(nodes) - len(gone) < needed:
-            return f"{', '.join(gone)} lost their disks, and no quorum of {needed} is left to agree on others"
-    if meta.elects(group) in ("by-hand", "never") and (destroyed & set(roles.voters) or promotions(facts, group)):
+    has_no_elections = meta.elects(group) in ("by-hand", "never")
+    has_wiped_voter = bool(_wiped_nodes(facts).intersection(voters))
+    if has_no_elections and (has_wiped_voter or promotions(facts, group)):
         return f"a node was destroyed or promoted, and only an operator can give the {meta.words.leader} its role"
     return ""
 

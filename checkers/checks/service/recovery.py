@@ -8,6 +8,7 @@ from typing import Any
 from checkers.facts.drain import split_queue
 from checkers.facts.fault_windows import Window
 from checkers.facts.idle_time import IdleTime
+from checkers.facts.outages import MIN_OUTAGE_NS
 from checkers.facts.serving_conditions import Span
 from checkers.history.columns import NEVER
 from checkers.summary import Interval, RecoveryState
@@ -67,11 +68,12 @@ class Recovery:
     @property
     def interval(self) -> Interval:
         """Return the least and the most seconds of the outage, rounded; the second is None if its end was not seen."""
-        return round(self.lower, 3), None if self.possible_end == NEVER else round(self.upper, 3)
+        least_s = round(self.lower, 3)
+        most_s = None if self.possible_end == NEVER else round(self.upper, 3)
+        return least_s, most_s
 
     def to_json(self) -> dict[str, Any]:
         """Return the recovery as JSON values, with times in seconds. An end that was not seen is None."""
-        refused, weaker, unanswered = self.answers
         certain = span_seconds(self.certain_span) if self.has_outage else None
         with_later_faults = list(self.interval) if self.has_later_faults else None
         row: dict[str, Any] = {
@@ -82,10 +84,7 @@ class Recovery:
             "certain": certain,
             "possible": span_seconds(self.possible_span),
             "gap": round(self.idle.non_idle_seconds(self.gap), 3),
-            "failing": sum(self.answers),
-            "refused": refused,
-            "weaker": weaker,
-            "unanswered": unanswered,
+            **self._failure_counts(),
             "after_heal": self._seconds_after_heal(),
             "with_later_faults": with_later_faults,
             "cut_short": self.cut_short,
@@ -97,8 +96,14 @@ class Recovery:
             row["idle_s"] = self.unobserved_s
         return row
 
+    def _failure_counts(self) -> dict[str, int]:
+        """Return how many operations failed in all, and how: refused, with a weaker status, or without an answer."""
+        refused, weaker, unanswered = self.answers
+        return {"failing": sum(self.answers), "refused": refused, "weaker": weaker, "unanswered": unanswered}
+
     def _seconds_after_heal(self) -> list[float | None] | None:
-        """Return the least and the most time by which the outage outlasted the healing; None if it did not."""
+        """Return [least, most] seconds by which the outage outlasted the healing; None if it did not. An unbounded
+        time in the list is None."""
         if self.state != RecoveryState.AFTER_HEAL:
             return None
         least_ns = self.idle.non_idle_ns(self.window.heal_end, self.certain_end)
@@ -135,3 +140,12 @@ class Recovery:
 def span_seconds(span: Span) -> list[float | None]:
     """Return both ends of a span in seconds, for JSON; an end that never came is None."""
     return [None if instant == NEVER else round(instant / 1e9, 3) for instant in span]
+
+
+def with_unseen_margins(outage: Span, limit: Span) -> Span:
+    """Widen an outage at both ends by `MIN_OUTAGE_NS`, since a shorter wait goes unseen, but not beyond `limit`."""
+    begin, end = outage
+    earliest, latest = limit
+    if begin < earliest or latest < end:  # the limit belongs to another outage, and does not apply
+        return begin - MIN_OUTAGE_NS, end + MIN_OUTAGE_NS
+    return max(earliest, begin - MIN_OUTAGE_NS), min(latest, end + MIN_OUTAGE_NS)

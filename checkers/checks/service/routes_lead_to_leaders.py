@@ -8,103 +8,99 @@ stops, is exempt while that lasts and for the bound after it. Takes O(n log n) t
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
-from collections import deque
-from collections.abc import Mapping, Sequence
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from operator import attrgetter
-from typing import Any, Final
+from typing import Final
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker, has_events
-from checkers.checks.service.name_server_disagreement import disagreements, listing_text
+from checkers.checks.service.name_server_disagreement import listing_text
+from checkers.checks.service.route_expectations import GroupTerms, NodeDeaths, Obstructions, TermSighting
+from checkers.checks.service.route_staleness import Staleness, answers_about, record_measurements
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.group_changes import added_at
 from checkers.facts.observations import SIDE_CHANNEL, Listing, Route
-from checkers.facts.serving_conditions import has_unknown_cut, is_process_fault, last_effect
+from checkers.facts.serving_conditions import has_unknown_cut
 from checkers.facts.term_leaders import Term, acknowledgements, claims, timeline
 from checkers.facts.text import seconds_text, term_text
-from checkers.facts.time_index import FirstAnswers, RunningMaximum
 from checkers.facts.topic_requests import requested_queue_counts
-from checkers.verdict import KEPT_PER_TYPE, Anomaly, Findings, Record, Severity
+from checkers.verdict import Anomaly, Findings, Record, Severity
 
 NAME: Final = CheckCode.ROUTES_LEAD_TO_LEADERS
 TITLE: Final = "routes lead to who serves"
 
 _REQUEST_TIME: Final = attrgetter("asked_at")
-_TERM_NUMBER: Final = attrgetter("number")
 
 
 def check_routes(facts: Facts) -> Record:
     """Check that name servers list each group's current leader in time, and stop listing dead brokers."""
     findings = Findings(NAME, TITLE)
-    terms = timeline(claims(facts, acknowledgements(facts)))
-    routes = sorted(
-        (r for r in facts.observed.routes if r.answered), key=lambda route: (route.asked_at, route.time, route.index)
-    )
-    judge = _Judge(facts, terms, routes, findings)
-    for group in sorted(facts.history.meta.groups):
-        judge.group(group)
-    findings.counts["answers"] = len(routes)
-    findings.counts["held against the leader due"] = judge.judged
-    findings.counts["exempt"] = judge.exempted
-    findings.details["staleness"] = judge.staleness
-    _measure_disagreements(facts, routes, findings)
-    _measure_client_view(judge.staleness, findings)
-    if judge.worst is not None:
-        findings.metrics["worst staleness s"] = judge.worst
-    _add_doubts(facts, routes, terms, findings)
+    leadership_evidence = claims(facts, acknowledgements(facts))
+    terms_by_group = timeline(leadership_evidence)
+    answers = _answers_in_request_order(facts)
+    staleness = _judge_groups(facts, terms_by_group, answers, findings)
+    record_measurements(facts, answers, staleness, findings)
+    for doubt in _doubts(facts, answers, terms_by_group):
+        findings.doubt(doubt)
     return findings.record()
 
 
-def _measure_disagreements(facts: Facts, routes: Sequence[Route], findings: Findings) -> None:
-    """Record for how long name servers gave different answers during the load. This adds figures, and no findings."""
-    loaded = [route for route in routes if route.asked_at >= facts.span.load_begin]
-    rows: list[dict[str, Any]] = []
+def _answers_in_request_order(facts: Facts) -> list[Route]:
+    """Return the route requests that a name server answered, sorted by when they were sent."""
+    answers = [route for route in facts.observed.routes if route.answered]
+    return sorted(answers, key=lambda route: (route.asked_at, route.time, route.index))
+
+
+def _judge_groups(
+    facts: Facts, terms_by_group: Mapping[str, Sequence[Term]], answers: Sequence[Route], findings: Findings
+) -> Staleness:
+    """Report and count the name servers' answers about all groups. Return how long they lagged behind new leaders."""
+    judge = _Judge(facts, answers, findings)
     for group in sorted(facts.history.meta.groups):
-        rows += disagreements([r for r in loaded if group in facts.history.meta.topics.get(r.topic, {})], group)
-    findings.details["disagreements"] = rows[:KEPT_PER_TYPE]
-    findings.counts["disagreements measured"] = len(rows)
-    if rows:
-        spans = [(low, float("inf") if high is None else high) for low, high in (row["lasted"] for row in rows)]
-        findings.metrics["longest disagreement s"] = max(spans)
+        judge.judge_group(GroupTerms(group, terms_by_group.get(group, ())))
+    findings.counts["answers"] = len(answers)
+    findings.counts["held against the leader due"] = judge.judged_count
+    findings.counts["exempt"] = judge.exempt_count
+    return judge.staleness
 
 
-def _measure_client_view(staleness: Sequence[Mapping[str, Any]], findings: Findings) -> None:
-    """Measure by how much the answers to client hosts were staler than those to the lab, at the worst change of
-    leader."""
-    lab_s: dict[tuple[str, int], float] = {}
-    clients_s: dict[tuple[str, int], float] = {}
-    for row in staleness:
-        change = (row["group"], row["term"])
-        _, most_s = row["stale"]
-        worst_s = lab_s if row["from"] == SIDE_CHANNEL else clients_s
-        worst_s[change] = max(worst_s.get(change, 0.0), most_s)
-    behind = [clients_s[change] - lab_s[change] for change in clients_s if change in lab_s]
-    if behind:
-        findings.metrics["clients' view later by s"] = round(max(behind), 3)
+def _doubts(facts: Facts, answers: Sequence[Route], terms_by_group: Mapping[str, Sequence[Term]]) -> Iterator[str]:
+    """Yield the reasons why the check cannot decide: the history lacks routes, leaders, or what a fault cut."""
+    yield from _missing_route_doubts(facts, answers)
+    for group in sorted(facts.history.meta.groups):
+        if all(term.first_served_at is None for term in terms_by_group.get(group, ())):
+            yield f"{group}: nothing shows who served, so its routes are not judged"
+    yield from _incomplete_event_doubts(facts)
 
 
-def _add_doubts(facts: Facts, routes: Sequence[Route], terms: Mapping[str, Any], findings: Findings) -> None:
-    """Make the check undecided if the history lacks routes, leaders, or the links that a fault cut."""
+def _missing_route_doubts(facts: Facts, answers: Sequence[Route]) -> Iterator[str]:
+    """Yield a reason if the expected routes are unknown, or if a name server's answers were not recorded."""
     meta = facts.history.meta
     if not meta.groups or not meta.topics:
-        findings.doubt("the run does not name its groups and topics, so nobody knows what a route should say")
-    answering = {route.name_server for route in routes if route.source == SIDE_CHANNEL}
+        yield "the run does not name its groups and topics, so nobody knows what a route should say"
+    answering = {answer.name_server for answer in _answers_to_lab(answers)}
     if silent := sorted(set(meta.name_servers) - answering):
-        findings.doubt(f"no route of {', '.join(silent)} was recorded from the side channel")
-    if not routes:
-        findings.doubt("no route was recorded")
-    for group in sorted(meta.groups):
-        if not any(term.first_served_at is not None for term in terms.get(group, ())):
-            findings.doubt(f"{group}: nothing shows who served, so its routes are not judged")
+        yield f"no route of {', '.join(silent)} was recorded from the side channel"
+    if not answers:
+        yield "no route was recorded"
+
+
+def _incomplete_event_doubts(facts: Facts) -> Iterator[str]:
+    """Yield a reason for unreadable route events, and for each fault that does not record which links it cut."""
     if count := facts.observed.unreadable.get("route", 0):
-        findings.doubt(f"{count} route events could not be read")
-    for window in facts.windows:
-        if has_unknown_cut(window):
-            findings.doubt(f"{window.kind} ({window.id}) does not say what it cut, so name servers may be exempt")
+        yield f"{count} route events could not be read"
+    for fault in facts.windows:
+        if has_unknown_cut(fault):
+            yield f"{fault.kind} ({fault.id}) does not say what it cut, so name servers may be exempt"
+
+
+def _answers_to_lab(answers: Sequence[Route]) -> list[Route]:
+    """Return the answers that the lab itself got over its side channel, without those that clients got."""
+    return [answer for answer in answers if answer.source == SIDE_CHANNEL]
 
 
 def _listed_leader(route: Route, group: str) -> str | None:
@@ -113,89 +109,158 @@ def _listed_leader(route: Route, group: str) -> str | None:
     return None if listing is None else listing.leader
 
 
+def _states_any_term(answers: Sequence[Route], group: str) -> bool:
+    """Tell whether any answer states the term of a group's leader."""
+    listings = (answer.groups.get(group) for answer in answers)
+    return any(listing.term for listing in listings if listing)
+
+
+def _answers_between(sorted_answers: Sequence[Route], since: int, until: int) -> list[Route]:
+    """Return the answers that were requested after `since`, and had arrived by `until`."""
+    first = bisect_right(sorted_answers, since, key=_REQUEST_TIME)
+    stop = bisect_right(sorted_answers, until, key=_REQUEST_TIME)
+    return [answer for answer in sorted_answers[first:stop] if answer.time <= until]
+
+
+def _count_restarts(answers: Sequence[Route]) -> dict[str, int]:
+    """Count each name server's restarts. Every start gives its answers a new `incarnation`."""
+    incarnations: dict[str, set[str]] = {}
+    for answer in answers:
+        incarnations.setdefault(answer.name_server, set()).add(answer.incarnation)
+    return {name_server: len(starts) - 1 for name_server, starts in incarnations.items()}
+
+
+def _count_leader_changes(answers: Sequence[Route], group: str) -> Iterator[tuple[str, int]]:
+    """Yield (name server, how often the leader that it listed for a group changed), once for each topic."""
+    listed: dict[tuple[str, str], list[str | None]] = {}
+    for answer in answers:
+        listed.setdefault((answer.name_server, answer.topic), []).append(_listed_leader(answer, group))
+    for (name_server, _topic), leaders in sorted(listed.items()):
+        yield name_server, sum(before != after for before, after in pairwise(leaders))
+
+
+def _lateness_text(answer: Route, term: Term) -> str:
+    """Return a clause that tells how long after a leader began to serve an answer was requested."""
+    delay_s = (answer.asked_at - (term.first_served_at or 0)) / 1e9
+    return (
+        f"at {seconds_text(answer.time)}, {delay_s:.2f} s after {term.leaders[0]} began to serve "
+        f"term {term_text(term.number)}"
+    )
+
+
+def _disagreement_text(group: str, answer: Route, other: Route, term: Term) -> str:
+    """Return a sentence about two name servers that gave different answers long after a term began."""
+    return (
+        f"{answer.name_server} told {listing_text(answer.groups[group])} for {group} at {seconds_text(answer.time)}, "
+        f"{other.name_server} told {listing_text(other.groups[group])} at {seconds_text(other.time)}, "
+        f"long after {term.leaders[0]} began to serve term {term_text(term.number)}"
+    )
+
+
+def _regression_text(group: str, earlier: TermSighting, later: TermSighting) -> str:
+    """Return a sentence about a name server that went back to the leader of an older term."""
+    return (
+        f"{later.answer.name_server} named the leader of term {term_text(earlier.term)} of {group} at "
+        f"{seconds_text(earlier.answer.time)}, and that of term {term_text(later.term)} at "
+        f"{seconds_text(later.answer.time)}"
+    )
+
+
+class _LatestAnswers:
+    """Each name server's latest answer to each host about each topic, with the term that it had to know by then."""
+
+    def __init__(self) -> None:
+        self._by_host_and_topic: dict[tuple[str, str], dict[str, TermSighting]] = {}  # and then by name server
+
+    def add(self, answer: Route, expected: Term) -> None:
+        """Store an answer in place of its name server's previous one to the same question."""
+        by_server = self._by_host_and_topic.setdefault((answer.source, answer.topic), {})
+        by_server[answer.name_server] = TermSighting(answer, expected.number)
+
+    def of_other_servers(self, answer: Route, expected: Term) -> list[Route]:
+        """Return the other name servers' latest answers to the same question, if they had to know the same term."""
+        by_server = self._by_host_and_topic.get((answer.source, answer.topic), {})
+        return [
+            latest.answer
+            for name_server, latest in by_server.items()
+            if name_server != answer.name_server and latest.term == expected.number
+        ]
+
+
 class _Judge:
     """Judges the answers about one group after the other."""
 
-    def __init__(
-        self, facts: Facts, terms: Mapping[str, Sequence[Term]], routes: Sequence[Route], findings: Findings
-    ) -> None:
-        """Prepare to compare the name servers' answers (`routes`) with who really led each group (`terms`)."""
+    def __init__(self, facts: Facts, routes: Sequence[Route], findings: Findings) -> None:
+        """Prepare to judge the name servers' answers (`routes`)."""
         self._facts = facts
         self._meta = facts.history.meta
-        self._terms = terms
         self._routes = routes
         self._findings = findings
-        self._registration_ns = round(self._meta.routing.up_s * 1e9)
-        self._expiry_ns = round(self._meta.routing.dead_s * 1e9)
-        self._refresh_ns = round(self._meta.routing.refresh_s * 1e9)
-        self._obstruction_ends: dict[tuple[str, str], RunningMaximum[int]] = {}
-        """For a name server and a leader: the ends of the faults between them, by their beginnings."""
-        self._deaths: dict[str, list[tuple[Window, int]]] = {}
-        self._dead_until: dict[str, RunningMaximum[int]] = {}
-        self._first_answers: dict[str, FirstAnswers] = {}
-        self.exempted = self.judged = 0
-        self.staleness: list[dict[str, Any]] = []
-        self.worst: tuple[float, float] | None = None
+        self._registration_ns = round(self._meta.routing.up_s * 1e9)  # until a new leader is listed
+        self._expiry_ns = round(self._meta.routing.dead_s * 1e9)  # until a dead broker is no longer listed
+        self._refresh_ns = round(self._meta.routing.refresh_s * 1e9)  # until a client asks again
+        self._obstructions = Obstructions(facts, routes)
+        self._deaths_by_node: dict[str, NodeDeaths] = {}
+        self.judged_count = 0
+        self.exempt_count = 0  # answers that a fault excuses
+        self.staleness = Staleness()
 
     def _allowed_lag_ns(self, route: Route) -> int:
         """Return how long after a change of leader an answer may be stale. A client's may be older by one refresh."""
         return self._registration_ns if route.source == SIDE_CHANNEL else self._registration_ns + self._refresh_ns
 
-    def group(self, group: str) -> None:
-        """Compare each answer of a name server about a group with the leader that it should have known by then, and
-        report those that are stale, wrong or inconsistent."""
-        served_terms = [
-            term for term in self._terms.get(group, ()) if len(term.leaders) == 1 and term.first_served_at is not None
-        ]
-        self._index_terms(group, served_terms)
-        routes = self._without_contested(group, self._routes_about(group))
-        self._judge_each_answer(group, routes)
-        self._report_regressions(group, routes)
-        self._report_unregistered(group, served_terms, routes)
-        self._note_flapping(group, served_terms, routes)
-        self._measure_staleness(group, served_terms, routes)
+    def judge_group(self, terms: GroupTerms) -> None:
+        """Report the name servers' answers about a group that are stale, wrong or inconsistent."""
+        answers = self._routes_about(terms.group)
+        judged = self._without_contested(terms.group, answers)
+        self.exempt_count += len(answers) - len(judged)
+        self._judge_each_answer(terms, judged)
+        self._report_regressions(terms, judged)
+        self._report_unregistered(terms, judged)
+        self._note_flapping(terms, judged)
+        self.staleness.measure(terms, judged)
 
-    def _judge_each_answer(self, group: str, routes: Sequence[Route]) -> None:
-        """Check each answer's brokers and queues. Check its leader too, if the name server had time to learn of the
-        current one and no fault was in the way."""
-        latest_answers: dict[tuple[str, str, str], tuple[Route, Term]] = {}
-        for route in routes:
-            listing = route.groups.get(group)
-            self._report_dead_brokers(group, route, listing)
-            self._report_wrong_queues(group, route, listing)
-            due_term = self._due_term(route)
-            if due_term is None:
-                continue
-            if self._is_exempt(
-                route.name_server, due_term.leaders[0], route.asked_at - self._allowed_lag_ns(route), route.time
-            ):
-                self.exempted += 1
-                continue
-            self.judged += 1
-            self._report_stale_route(group, due_term, route, listing)
-            self._report_disagreement(group, due_term, route, listing, latest_answers)
+    def _judge_each_answer(self, terms: GroupTerms, answers: Sequence[Route]) -> None:
+        """Check the brokers, the number of queues and the leader in each answer about a group."""
+        latest_answers = _LatestAnswers()
+        for answer in answers:
+            listing = answer.groups.get(terms.group)
+            self._report_dead_brokers(terms.group, answer, listing)
+            self._report_wrong_queues(terms.group, answer, listing)
+            if expected := self._expected_term(terms, answer):
+                self._report_wrong_leader(terms, expected, answer)
+                self._report_disagreements(terms, expected, answer, latest_answers.of_other_servers(answer, expected))
+                latest_answers.add(answer, expected)
+
+    def _expected_term(self, terms: GroupTerms, answer: Route) -> Term | None:
+        """Return the term whose leader an answer must name, and count the answer as judged or exempt. None if no
+        leader had served for long enough, or if a fault may have hidden it from the name server."""
+        lag_ns = self._allowed_lag_ns(answer)
+        term = terms.serving_throughout(answer.asked_at - lag_ns, answer.asked_at)
+        if term is None:
+            return None
+        if self._obstructions.may_have_hidden(term.leaders[0], answer, within_ns=lag_ns):
+            self.exempt_count += 1
+            return None
+        self.judged_count += 1
+        return term
 
     def _routes_about(self, group: str) -> list[Route]:
         """Return the answers about a group's topics since the load began and the group had time to register."""
-        routes = [route for route in self._routes if group in self._meta.topics.get(route.topic, {})]
+        routes = answers_about(self._facts, group, self._routes)
         if added := added_at(self._facts, group):
             routes = [route for route in routes if route.asked_at - self._allowed_lag_ns(route) >= added]
         return [route for route in routes if route.asked_at >= self._facts.span.load_begin]
 
     def _without_contested(self, group: str, routes: list[Route]) -> list[Route]:
-        """Leave out the answers that name a replaced leader, or no leader, just after that node has returned.
+        """Drop the answers that may be wrong because a replaced leader has returned and registers beside the new one.
 
-        Until the operator stops it, two nodes register as the leader. A name server that knows no terms lists the last
-        of them, and is right again only with the new leader's next registration.
+        This excuses only name servers that know no terms, since they list whichever node registered last.
         """
-        listings = filter(None, (route.groups.get(group) for route in routes))
-        knows_terms = any(listing.term for listing in listings)
-        if group not in self._meta.groups or knows_terms:
+        if group not in self._meta.groups or _states_any_term(routes, group):
             return routes
         faults = self._faults_around_promotions(group)
-        kept = [route for route in routes if not self._is_contested(group, route, faults)]
-        self.exempted += len(routes) - len(kept)
-        return kept
+        return [route for route in routes if not self._is_contested(group, route, faults)]
 
     def _faults_around_promotions(self, group: str) -> list[Window]:
         """Return the healed faults of a group that left their nodes running, and during which a node was promoted."""
@@ -216,148 +281,36 @@ class _Judge:
         just_healed = [fault for fault in faults if fault.heal_begin <= route.time <= fault.heal_end + lag_ns]
         return any(leader is None or fault.touches({leader}) for fault in just_healed)
 
-    def _index_terms(self, group: str, served_terms: Sequence[Term]) -> None:
-        """Index a group's terms by leader and by time, so that judging an answer need not scan them all."""
-        self._term_leader_pairs = {
-            (term.number, leader) for term in self._terms.get(group, ()) for leader in term.leaders
-        }
-        self._newest_serving_term = RunningMaximum(
-            ((term.first_served_at, term) for term in served_terms if term.first_served_at is not None), _TERM_NUMBER
-        )
-        self._terms_by_leader: dict[str, list[int]] = {}
-        for term in sorted(served_terms, key=_TERM_NUMBER):
-            self._terms_by_leader.setdefault(term.leaders[0], []).append(term.number)
-        self._newest_term_by_leader: dict[str, RunningMaximum[int]] = {}
-        for leader in self._terms_by_leader:
-            led = [term for term in served_terms if term.leaders[0] == leader]
-            begins = [(term.may_have_led_from, term.number) for term in led if term.may_have_led_from is not None]
-            self._newest_term_by_leader[leader] = RunningMaximum(begins, rank=int)
-        self._newest_term = RunningMaximum(
-            ((term.may_have_led_from or 0, term.number) for term in served_terms), rank=int
-        )
-
     # --- what an answer should say
 
-    def _due_term(self, route: Route) -> Term | None:
-        """Return the newest term that a name server must know of; None if nothing shows that its leader still served
-        when the question was asked."""
-        registered_by = route.asked_at - self._allowed_lag_ns(route)
-        newest = self._newest_serving_term.before(registered_by)
-        if newest is None:
-            return None
-        still_served = newest.last_served_at is not None and newest.last_served_at >= route.asked_at
-        return newest if still_served else None
-
-    def _listed_term(self, listing: Listing) -> int | None:
-        """Return the term that an answer gives for its leader; None if it gives none, or a term that another node
-        led."""
-        return listing.term if (listing.term, listing.leader) in self._term_leader_pairs else None
-
-    def _meant_term(self, group: str, route: Route) -> int | None:
-        """Return the term that an answer refers to: the one that it gives, or else the newest that its leader had
-        led by then."""
-        listing = route.groups.get(group)
+    def _report_wrong_leader(self, terms: GroupTerms, expected: Term, answer: Route) -> None:
+        """Report an answer that names no leader, or an older one than that of the expected term."""
+        listing = answer.groups.get(terms.group)
         if listing is None or listing.leader is None:
-            return None
-        listed_term = self._listed_term(listing)
-        if listed_term is not None or listing.leader not in self._newest_term_by_leader:
-            return listed_term
-        return self._newest_term_by_leader[listing.leader].before(route.time + 1)
+            self._report_missing_leader(terms.group, expected, answer)
+        elif not terms.names_term_or_newer(answer, expected):
+            in_term = "" if listing.term is None else f" in term {term_text(listing.term)}"
+            text = f"{answer.name_server} named {listing.leader} as leader of {terms.group}{in_term}"
+            self._report("stale-route", f"{text} {_lateness_text(answer, expected)}", terms.group, answer)
 
-    def _is_exempt(self, ns: str, leader: str, begin: int, end: int) -> bool:
-        """Tell whether a fault may have kept a name server from learning of a leader during a span."""
-        key = (ns, leader)
-        if key not in self._obstruction_ends:
-            faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, ns, leader)]
-            spans = [(fault.inject_begin, self._obstructs_until(fault, ns, leader)) for fault in faults]
-            self._obstruction_ends[key] = RunningMaximum(spans, int)
-        last_end = self._obstruction_ends[key].before(end + 1)  # of the faults that had begun by `end`
-        return last_end is not None and last_end >= begin
-
-    def _may_obstruct(self, fault: Window, ns: str, leader: str) -> bool:
-        """Tell whether a fault may cut the link between a name server and a leader, or acts on one of the two."""
-        if has_unknown_cut(fault):
-            return True
-        if fault.cut:
-            ns_host = self._meta.host_of(ns)
-            leader_host = self._meta.host_of(leader)
-            return (ns_host, leader_host) in fault.cut or (leader_host, ns_host) in fault.cut
-        return not fault.has_only(Effect.PROMOTES) and fault.touches([ns, leader])
-
-    def _obstructs_until(self, fault: Window, name_server: str, leader: str) -> int:
-        """Return the last instant at which a fault may keep a leader from registering.
-
-        A process may need long to start. A leader registers again only when it serves again, and nobody registers with
-        a name server before it answers.
-        """
-        end = last_effect(fault)
-        if not (is_process_fault(fault) and fault.heal_seen):
-            return end
-        restarted = [node for node in (name_server, leader) if node in fault.targets]
-        first_answers = [self._answers_of(node).since(fault.heal_begin) for node in restarted]
-        return max([end, *(time for time in first_answers if time is not None)])
-
-    def _answers_of(self, node: str) -> FirstAnswers:
-        """Return a cached index of the times at which a node proved to work: a name server answered with a route, or a
-        broker reported to be a serving leader."""
-        if node not in self._first_answers:
-            statuses = self._facts.observed.statuses or self._facts.observed.appointed
-            serving = [status for status in statuses if status.leads and status.serving]
-            spans = [(route.asked_at, route.time) for route in self._routes if route.name_server == node]
-            spans += [(status.asked_at, status.time) for status in serving if status.node == node]
-            self._first_answers[node] = FirstAnswers(spans)
-        return self._first_answers[node]
-
-    def _report_stale_route(self, group: str, due: Term, route: Route, listing: Listing | None) -> None:
-        """Report an answer that names no leader, or an older one than that of the term `due`."""
-        leader = due.leaders[0]
-        when = (
-            f"at {seconds_text(route.time)}, {(route.asked_at - (due.first_served_at or 0)) / 1e9:.2f} s after "
-            f"{leader} began to serve"
-        )
-        if listing is None or listing.leader is None:
-            if due.last_served_at is not None and due.last_served_at >= route.time:
-                missing = "no route" if listing is None else "no leader"
-                text = (
-                    f"{route.name_server} had {missing} for {route.topic} on {group} "
-                    f"{when} term {term_text(due.number)}"
-                )
-                self._report("missing-topic", text, group, route)
+    def _report_missing_leader(self, group: str, expected: Term, answer: Route) -> None:
+        """Report an answer without a leader, unless the expected one may have stopped serving before it arrived."""
+        if expected.last_served_at is None or expected.last_served_at < answer.time:
             return
-        listed_term = self._meant_term(group, route)
-        if listed_term is None or listed_term < due.number:
-            as_of = "" if listing.term is None else f" in term {term_text(listing.term)}"
-            text = (
-                f"{route.name_server} named {listing.leader} as leader of {group}{as_of} "
-                f"{when} term {term_text(due.number)}"
-            )
-            self._report("stale-route", text, group, route)
+        missing = "no route" if answer.groups.get(group) is None else "no leader"
+        text = f"{answer.name_server} had {missing} for {answer.topic} on {group} {_lateness_text(answer, expected)}"
+        self._report("missing-topic", text, group, answer)
 
-    def _report_disagreement(
-        self, group: str, due: Term, route: Route, listing: Listing | None,
-        latest: dict[tuple[str, str, str], tuple[Route, Term]],
-    ) -> None:  # fmt: skip
-        """Report an answer that differs from another name server's `latest` one, although both had time to learn of the
-        term `due` and no newer term has begun. Then store the answer in `latest`."""
-        for (ns, source, topic), (other, term) in latest.items():
-            is_comparable = (source, topic, term.number) == (route.source, route.topic, due.number)
-            if ns == route.name_server or not is_comparable or not self._is_current(due, route.time):
-                continue
+    def _report_disagreements(self, terms: GroupTerms, expected: Term, answer: Route, others: Sequence[Route]) -> None:
+        """Report each answer of another name server that conflicts with this one, while the expected term lasts."""
+        group = terms.group
+        listing = answer.groups.get(group)
+        if listing is None or not terms.is_current(expected, answer.time):
+            return
+        for other in others:
             other_listing = other.groups.get(group)
-            if listing is not None and other_listing is not None and self._conflict(listing, other_listing, route):
-                text = (
-                    f"{route.name_server} told {listing_text(listing)} for {group} at {seconds_text(route.time)}, {ns} "
-                    f"told {listing_text(other_listing)} "
-                    f"at {seconds_text(other.time)}, long after {due.leaders[0]} began to serve term "
-                    f"{term_text(due.number)}"
-                )
-                self._report("disagreement", text, group, other, route)
-        latest[route.name_server, route.source, route.topic] = (route, due)
-
-    def _is_current(self, term: Term, time: int) -> bool:
-        """Tell whether a term's leader was still seen at or after a time, by which no newer term had begun."""
-        newest_begun = self._newest_term.before(time + 1) or 0
-        return newest_begun <= term.number and (term.last_served_at or 0) >= time
+            if other_listing is not None and self._conflict(listing, other_listing, answer):
+                self._report("disagreement", _disagreement_text(group, answer, other, expected), group, other, answer)
 
     def _conflict(self, one: Listing, other: Listing, route: Route) -> bool:
         """Tell whether two answers differ in their leader, or in a number of queues that no step has changed."""
@@ -370,10 +323,7 @@ class _Judge:
             return
         for node in sorted(set(listing.brokers.values())):
             fault = self._death_older_than_expiry(node, route)
-            # With the name server in both roles, `_is_exempt` looks for a fault of the name server itself.
-            if fault is None or self._is_exempt(
-                route.name_server, route.name_server, route.asked_at - self._expiry_ns, route.time
-            ):
+            if fault is None or self._obstructions.may_have_hit_server(route, within_ns=self._expiry_ns):
                 continue
             text = (
                 f"{route.name_server} still listed {node} for {group} at {seconds_text(route.time)}, dead since "
@@ -381,32 +331,12 @@ class _Judge:
             )
             self._report("route-to-dead", text, group, route, fault=fault.id)
 
-    def _death_older_than_expiry(self, node: str, route: Route) -> Window | None:
+    def _death_older_than_expiry(self, node: str, answer: Route) -> Window | None:
         """Return the fault that, at the time of an answer, had kept a broker dead for longer than it may be listed."""
-        if node not in self._deaths:
-            self._index_deaths(node)
-        cutoff = route.asked_at - self._allowed_dead_listing_ns(route)
-        dead_until = self._dead_until[node].before(cutoff)  # the latest end of the deaths before the cutoff
-        if dead_until is None or route.time >= dead_until:
-            return None
-        return next(fault for fault, until in self._deaths[node] if fault.inject_end < cutoff and route.time < until)
-
-    def _index_deaths(self, node: str) -> None:
-        """Store the periods in which a node was certainly dead: from each proven fault that ended it until the first
-        healing that may have started it again."""
-        fatal_faults = [
-            fault
-            for fault in self._facts.windows
-            if fault.has(Effect.ENDS_PROCESS, Effect.REMOVES_MEMBER) and node in fault.targets
-        ]
-        starts = [fault.heal_begin for fault in fatal_faults if fault.heal_seen]
-        self._deaths[node] = []
-        for fault in fatal_faults:
-            if fault.is_injection_proven:
-                later_starts = [start for start in starts if start >= fault.inject_end]
-                dead_until = min([fault.heal_begin, *later_starts])
-                self._deaths[node].append((fault, dead_until))
-        self._dead_until[node] = RunningMaximum(((fault.inject_end, until) for fault, until in self._deaths[node]), int)
+        if node not in self._deaths_by_node:
+            self._deaths_by_node[node] = NodeDeaths(self._facts.windows, node)
+        must_have_died_by = answer.asked_at - self._allowed_dead_listing_ns(answer)
+        return self._deaths_by_node[node].cause_throughout(begin=must_have_died_by, end=answer.time)
 
     def _allowed_dead_listing_ns(self, route: Route) -> int:
         """Return how long after a broker's death an answer may still list it."""
@@ -426,144 +356,64 @@ class _Judge:
 
     # --- how answers follow each other
 
-    def _report_regressions(self, group: str, routes: Sequence[Route]) -> None:
+    def _report_regressions(self, terms: GroupTerms, routes: Sequence[Route]) -> None:
         """Report name servers that went back to an older leader within one incarnation, that is, without a restart."""
         incarnations: dict[tuple[str, str, str, str], list[Route]] = {}
         for route in routes:
             incarnations.setdefault((route.name_server, route.incarnation, route.source, route.topic), []).append(route)
         for key in sorted(incarnations):
-            self._report_older_terms(group, incarnations[key])
+            self._report_older_terms(terms, incarnations[key])
 
-    def _report_older_terms(self, group: str, routes: Sequence[Route]) -> None:
-        """Report each answer that names an older term than one that had arrived before it was requested. `routes` are
-        the answers of one name server, in the order of the requests."""
-        by_arrival = deque(sorted(routes, key=lambda answer: (answer.time, answer.index)))
-        newest_answer: Route | None = None
-        newest_term = 0
-        for route in routes:
-            while by_arrival and by_arrival[0].time < route.asked_at:
-                earlier = by_arrival.popleft()
-                term_at_least, _ = self._possible_terms(group, earlier)
-                if term_at_least is not None and (newest_answer is None or term_at_least > newest_term):
-                    newest_answer = earlier
-                    newest_term = term_at_least
-            _, term_at_most = self._possible_terms(group, route)
-            if newest_answer is not None and term_at_most is not None and term_at_most < newest_term:
-                text = (
-                    f"{route.name_server} named the leader of term {term_text(newest_term)} of {group} at "
-                    f"{seconds_text(newest_answer.time)}, and that of term {term_text(term_at_most)} at "
-                    f"{seconds_text(route.time)}"
-                )
-                self._report("route-regression", text, group, newest_answer, route)
+    def _report_older_terms(self, terms: GroupTerms, answers: Sequence[Route]) -> None:
+        """Report each answer of one name server that names an older term than it had named before the request."""
+        newest_sightings = terms.newest_sightings(answers)
+        for answer in answers:
+            earlier = newest_sightings.before(answer.asked_at)
+            _, term_at_most = terms.possible_terms(answer)
+            if earlier is not None and term_at_most is not None and term_at_most < earlier.term:
+                text = _regression_text(terms.group, earlier, later=TermSighting(answer, term_at_most))
+                self._report("route-regression", text, terms.group, earlier.answer, answer)
 
-    def _possible_terms(self, group: str, route: Route) -> tuple[int | None, int | None]:
-        """Return the oldest and the newest term that an answer may refer to."""
-        listing = route.groups.get(group)
-        if listing is None or listing.leader is None:
-            return None, None
-        listed_term = self._listed_term(listing)
-        if listed_term is not None:
-            return listed_term, listed_term
-        led = self._terms_by_leader.get(listing.leader)
-        return (led[0], led[-1]) if led else (None, None)
-
-    def _report_unregistered(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
-        """Report leaders that served for longer than the bound and that no name server listed.
-
-        Only the time before a newer term counts: a deposed leader that does not know it yet reports that it serves, and
-        no name server may list it.
-        """
-        for term in served_terms:
+    def _report_unregistered(self, terms: GroupTerms, routes: Sequence[Route]) -> None:
+        """Report leaders that acknowledged sends, had time to register, and were listed by no name server."""
+        for term in terms.served:
             if term.first_served_at is None or term.last_served_at is None or not term.acks:
                 continue
-            leader = term.leaders[0]
-            until = min([term.last_served_at, *self._begins_of_newer_terms(group, term)])
-            answers = self._answers_that_must_list(leader, routes, term.first_served_at + self._registration_ns, until)
-            is_listed = any(_listed_leader(route, group) == leader for route in answers)
-            if answers and not is_listed:
-                text = (
-                    f"{leader} acknowledged {term.acks} sends in term {term_text(term.number)} of {group} "
-                    f"until {seconds_text(until)}, and none of {len(answers)} answers of name servers named it"
-                )
-                self._report("unregistered-leader", text, group, answers[0])
+            registered_by = term.first_served_at + self._registration_ns
+            # A deposed leader may still report that it serves, so only the time before a newer term counts.
+            until = min([term.last_served_at, *terms.begins_of_newer_terms(term)])
+            answers = self._unobstructed_answers(term.leaders[0], _answers_between(routes, registered_by, until))
+            self._report_if_never_listed(terms.group, term, answers, until)
 
-    def _begins_of_newer_terms(self, group: str, term: Term) -> list[int]:
-        return [
-            other.may_have_led_from
-            for other in self._terms[group]
-            if other.number > term.number and other.may_have_led_from is not None
-        ]
-
-    def _answers_that_must_list(self, leader: str, routes: Sequence[Route], since: int, until: int) -> list[Route]:
-        """Return the answers to the lab between two times, from name servers that no fault kept from the leader."""
-        first = bisect_right(routes, since, key=_REQUEST_TIME)
-        last = bisect_right(routes, until, key=_REQUEST_TIME)
-        to_lab = [route for route in routes[first:last] if route.source == SIDE_CHANNEL and route.time <= until]
-        return [
-            route
-            for route in to_lab
-            if not self._is_exempt(route.name_server, leader, route.asked_at - self._registration_ns, route.time)
-        ]
-
-    def _note_flapping(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
-        """Note name servers whose answers changed more often than the leader did."""
-        leaders_by_server_and_topic: dict[tuple[str, str], list[str | None]] = {}
-        incarnations: dict[str, set[str]] = {}
-        for route in routes:
-            if route.source != SIDE_CHANNEL:
-                continue
-            leaders_by_server_and_topic.setdefault((route.name_server, route.topic), []).append(
-                _listed_leader(route, group)
+    def _report_if_never_listed(self, group: str, term: Term, answers: Sequence[Route], until: int) -> None:
+        """Report the leader of a term if there are answers, and none of them names it."""
+        leader = term.leaders[0]
+        if answers and all(_listed_leader(answer, group) != leader for answer in answers):
+            text = (
+                f"{leader} acknowledged {term.acks} sends in term {term_text(term.number)} of {group} "
+                f"until {seconds_text(until)}, and none of {len(answers)} answers of name servers named it"
             )
-            incarnations.setdefault(route.name_server, set()).add(route.incarnation)
-        for (ns, _topic), leaders in sorted(leaders_by_server_and_topic.items()):
-            changes = sum(a != b for a, b in pairwise(leaders))
-            elections = max(0, len(served_terms) - 1)
-            restarts = len(incarnations[ns]) - 1
-            allowed = 2 * (elections + restarts)  # each may change the answer to "no leader", and then to a leader
+            self._report("unregistered-leader", text, group, answers[0])
+
+    def _unobstructed_answers(self, leader: str, answers: Sequence[Route]) -> list[Route]:
+        """Return the answers to the lab from name servers with which no fault kept the leader from registering."""
+        return [
+            answer
+            for answer in _answers_to_lab(answers)
+            if not self._obstructions.may_have_hidden(leader, answer, within_ns=self._registration_ns)
+        ]
+
+    def _note_flapping(self, terms: GroupTerms, routes: Sequence[Route]) -> None:
+        """Note name servers whose answers to the lab changed more often than elections and restarts explain."""
+        answers = _answers_to_lab(routes)
+        elections = max(0, len(terms.served) - 1)
+        restarts_by_server = _count_restarts(answers)
+        for name_server, changes in _count_leader_changes(answers, terms.group):
+            allowed = 2 * (elections + restarts_by_server[name_server])  # each: to "no leader", and then to a leader
             if changes > allowed:
-                text = f"{ns} named another leader of {group} {changes} times, in {len(served_terms)} terms"
-                self._findings.found(Anomaly("flapping", Severity.NOTE, text, scope=group))
-
-    def _measure_staleness(self, group: str, served_terms: Sequence[Term], routes: Sequence[Route]) -> None:
-        """Measure for how long each name server still named the last leader after a new one served."""
-        by_asker: dict[tuple[str, str], list[Route]] = {}
-        for route in routes:
-            by_asker.setdefault((route.name_server, route.source), []).append(route)
-        for old, term in pairwise(served_terms):
-            if term.first_served_at is None or old.leaders == term.leaders:
-                continue
-            for (ns, source), answers in sorted(by_asker.items()):
-                seconds = self._seconds_until_listed(group, term, term.first_served_at, answers)
-                if seconds is None:
-                    continue
-                lower, upper = seconds
-                self.staleness.append(
-                    {"group": group, "term": term.number, "name server": ns, "from": source,
-                     "stale": [round(lower, 3), round(upper, 3)]}
-                )  # fmt: skip
-                if self.worst is None or (lower, upper) > self.worst:
-                    self.worst = (round(lower, 3), round(upper, 3))
-
-    def _seconds_until_listed(
-        self, group: str, term: Term, since: int, answers: Sequence[Route]
-    ) -> tuple[float, float] | None:
-        """Return the least and the most seconds from `since` until a name server's `answers` named the leader of this
-        term or a later one; None if they never did."""
-        first = bisect_right(answers, since, key=_REQUEST_TIME)
-        later = (answers[index] for index in range(first, len(answers)))
-        fresh = next((route for route in later if self._names_term_or_newer(group, term, route)), None)
-        if fresh is None:
-            return None
-        stale = answers[first : bisect_left(answers, fresh.asked_at, key=_REQUEST_TIME)]
-        least_s = max(0.0, (stale[-1].asked_at - since) / 1e9) if stale else 0.0
-        most_s = max(least_s, (fresh.time - since) / 1e9)
-        return least_s, most_s
-
-    def _names_term_or_newer(self, group: str, term: Term, route: Route) -> bool:
-        """Tell whether an answer names the leader of this term or of a later one."""
-        named = self._meant_term(group, route)
-        return named is not None and named >= term.number
+                text = f"{name_server} named another leader of {terms.group} {changes} times"
+                text += f", in {len(terms.served)} terms"
+                self._findings.found(Anomaly("flapping", Severity.NOTE, text, scope=terms.group))
 
     def _report(self, kind: str, text: str, group: str, *routes: Route, fault: str | None = None) -> None:
         """Add a violation with these answers as evidence. If a client asked for the last one, the text names its

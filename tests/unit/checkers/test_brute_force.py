@@ -9,8 +9,9 @@ import numpy as np
 import pytest
 
 from checkers.checks.consumers.consumer_offsets_kept import check_consumer_offsets
-from checkers.checks.replication.one_leader_per_term import _lies_within_spans, check_leaders
-from checkers.checks.service.progress_with_quorum import gaps
+from checkers.checks.replication.leader_acknowledgements import _lies_within_spans
+from checkers.checks.replication.one_leader_per_term import check_leaders
+from checkers.checks.service.stall_search import gaps
 from checkers.facts.facts import gather
 from checkers.facts.serving_conditions import merge_spans
 from checkers.facts.term_leaders import prefix_maximum

@@ -16,7 +16,7 @@ from math import inf
 import numpy as np
 import pytest
 
-from checkers.checks.service.recovery_time import recoveries, service_recovery
+from checkers.checks.service.fault_recoveries import recoveries, service_recovery
 from checkers.facts.fault_windows import Proof, Window
 from checkers.facts.outages import ScopeOperations
 from checkers.facts.send_answers import PROMISED, REFUSED, UNANSWERED, WEAKER

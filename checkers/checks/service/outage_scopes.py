@@ -1,0 +1,145 @@
+"""Selects the sets of operations (scopes) in which outages are measured, such as a queue's sends. A part of C14."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final, NamedTuple
+
+import numpy as np
+
+from checkers.checks.service.consumer_standstill import reads_show_outages, waiting_scopes
+from checkers.checks.service.delivery_scope import delivery_scope
+from checkers.facts.client_absences import absences
+from checkers.facts.drain import split_queue
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.facts.idle_time import IdleTime
+from checkers.facts.new_clients import sends_of_new_clients
+from checkers.facts.outages import (
+    MIN_OUTAGE_NS,
+    ScopeOperations,
+)
+from checkers.facts.send_answers import (
+    PROMISED,
+    UNANSWERED,
+    send_answers,
+    sends_to,
+)
+from checkers.facts.served_writes import failed_beside_service
+from checkers.history.columns import NEVER, Int, Mask
+
+ALL_SENDS: Final = "send"
+
+
+class _Sends(NamedTuple):
+    """For each send: whether it counts for downtimes, when it began and ended (or NEVER), and its outcome."""
+
+    is_counted: Mask
+    begin: Int
+    end: Int
+    outcome: Int
+
+
+def send_scope(facts: Facts, answer: Int) -> ScopeOperations:
+    """Return the times and outcomes of all sends of the load. `answer` has each send's outcome, from `send_answers`."""
+    sends = _load_sends(facts, outcome=answer)
+    return _scope_of_sends(facts, sends, name=ALL_SENDS, is_selected=sends.is_counted)
+
+
+def _scope_of_sends(facts: Facts, sends: _Sends, name: str, is_selected: Mask) -> ScopeOperations:
+    """Collect the times and outcomes of the selected sends, to search them for outages."""
+    planned_at = facts.history.sends.intended
+    return ScopeOperations(
+        name,
+        begin=sends.begin[is_selected],
+        end=sends.end[is_selected],
+        answer=sends.outcome[is_selected],
+        due=planned_at[is_selected],
+        harmless=_client_fault_ids(facts),
+        idle=_idle_time_of_producers(facts, sends),
+    )
+
+
+def _client_fault_ids(facts: Facts) -> frozenset[str]:
+    """Return the ids of the faults that hit only clients, and so cannot cause an outage of the cluster."""
+    return frozenset(fault.id for fault in facts.windows) - {fault.id for fault in facts.cluster_windows}
+
+
+def _idle_time_of_producers(facts: Facts, sends: _Sends) -> IdleTime:
+    """Return the planned pauses of the load, without the times in which a send still waited for its answer."""
+    has_ended = facts.history.sends.is_from_workload & (sends.end < NEVER)
+    return facts.idle.subtract_waits(sends.begin[has_ended], sends.end[has_ended])
+
+
+def _load_sends(facts: Facts, outcome: Int) -> _Sends:
+    """Return all sends, of which only those are counted whose failure would show an outage of the cluster."""
+    sends = _recorded_sends(facts, outcome)
+    for fault, is_client_hit in absences(facts.history, facts.windows, facts.history.sends.process):
+        sends = _cut_at_client_fault(sends, fault, is_client_hit)
+    return sends if facts.history.meta.traits.sends_messages else _without_isolated_failures(sends)
+
+
+def _recorded_sends(facts: Facts, outcome: Int) -> _Sends:
+    """Return the times of all sends. Those of the load are counted, unless their client started during the load."""
+    sends = facts.history.sends
+    time_by_event = facts.history.events.time
+    begin = time_by_event[sends.invoked]
+    end = np.where(sends.returned >= 0, time_by_event[sends.returned], NEVER)
+    is_counted = sends.is_from_workload & (begin <= facts.span.load_end) & ~sends_of_new_clients(facts.history)
+    return _Sends(is_counted, begin, end, outcome)
+
+
+def _cut_at_client_fault(sends: _Sends, fault: Window, is_client_hit: Mask) -> _Sends:
+    """Discount the sends of clients that a fault has stopped or cut off. A send in flight ends unanswered there."""
+    fault_begin = fault.inject_begin
+    is_in_flight = is_client_hit & (sends.begin < fault_begin) & (sends.end > fault_begin)
+    is_during_fault = is_client_hit & (sends.begin >= fault_begin) & (sends.begin <= fault.heal_end)
+    is_too_short_for_outage = is_in_flight & (fault_begin - sends.begin < MIN_OUTAGE_NS)
+    return sends._replace(
+        is_counted=sends.is_counted & ~(is_during_fault | is_too_short_for_outage),
+        end=np.where(is_in_flight, fault_begin, sends.end),
+        outcome=np.where(is_in_flight, UNANSWERED, sends.outcome),
+    )
+
+
+def _without_isolated_failures(writes: _Sends) -> _Sends:
+    """Stop counting the writes that failed while others succeeded, since the cluster was up then."""
+    is_isolated = failed_beside_service(writes.begin, writes.end, is_served=writes.outcome == PROMISED)
+    return writes._replace(is_counted=writes.is_counted & ~is_isolated)
+
+
+def scopes(facts: Facts, waiting: Sequence[ScopeOperations] | None = None) -> list[ScopeOperations]:
+    """Return the sets of operations in which outages are measured: all sends, the sends to each group and to each
+    queue, and the deliveries. `waiting` is the result of `waiting_scopes`, if the caller has it already."""
+    result = list(_send_scopes(facts))
+    if reads_show_outages(facts):
+        result.append(delivery_scope(facts))
+    else:  # only the messages that wait can show an outage of consumers
+        result += waiting or waiting_scopes(facts)
+    return [scope for scope in result if len(scope)]
+
+
+def _send_scopes(facts: Facts) -> Iterator[ScopeOperations]:
+    """Yield all sends of the load, then those to each replica group, then those to each queue."""
+    sends = _load_sends(facts, send_answers(facts))
+    yield _scope_of_sends(facts, sends, ALL_SENDS, sends.is_counted)
+    groups = {split_queue(queue).group for queue in facts.history.queues} - {""}
+    for group in sorted(groups):
+        yield _scope_of_sends(facts, sends, f"send {group}", sends.is_counted & sends_to(facts, group))
+    if not producers_choose_queues(facts):  # otherwise no producer depends on a single queue
+        yield from _queue_scopes(facts, sends)
+
+
+def _queue_scopes(facts: Facts, sends: _Sends) -> Iterator[ScopeOperations]:
+    """Yield the counted sends to each known queue, under a name such as "send lab/broker-a/0"."""
+    for queue in np.unique(facts.send_queue[sends.is_counted]).tolist():
+        if queue >= 0:
+            is_to_queue = sends.is_counted & (facts.send_queue == queue)
+            yield _scope_of_sends(facts, sends, f"send {facts.history.queues[queue]}", is_to_queue)
+
+
+def producers_choose_queues(facts: Facts) -> bool:
+    """Tell whether producers may use any queue that the name servers list, because no send requested a certain one."""
+    sends = facts.history.sends
+    requested_queues = sends.requested_queue[sends.is_from_workload]  # negative if the producer may choose
+    return facts.history.meta.abilities.has_name_servers and bool((requested_queues < 0).all())

@@ -1,0 +1,230 @@
+"""What could a name server know? Indexes the real leaders, the dead brokers and the faults in between, for C18."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import cached_property
+from itertools import pairwise
+from operator import attrgetter
+from typing import Final, NamedTuple
+
+from checkers.facts.facts import Facts
+from checkers.facts.fault_effects import Effect
+from checkers.facts.fault_windows import Window
+from checkers.facts.observations import Listing, Route, Status
+from checkers.facts.serving_conditions import has_unknown_cut, is_process_fault, last_effect
+from checkers.facts.term_leaders import Term
+from checkers.facts.time_index import FirstAnswers, RunningMaximum
+
+_TERM_NUMBER: Final = attrgetter("number")
+
+
+class TermSighting(NamedTuple):
+    """A name server's answer, with the number of a term that it stands for."""
+
+    answer: Route
+    term: int
+
+
+class GroupTerms:
+    """Who really led one group in which term, indexed by time so that judging an answer need not scan all terms."""
+
+    def __init__(self, group: str, terms: Sequence[Term]) -> None:
+        self.group = group
+        self._all = terms
+        self._term_leader_pairs = {(term.number, leader) for term in terms for leader in term.leaders}
+        # Only a term whose single leader was seen to serve tells what a name server should answer.
+        self.served = [term for term in terms if len(term.leaders) == 1 and term.first_served_at is not None]
+
+    @cached_property
+    def _newest_serving(self) -> RunningMaximum[Term]:
+        """An index by time of the newest term whose leader had begun to serve."""
+        starts = [(term.first_served_at, term) for term in self.served if term.first_served_at is not None]
+        return RunningMaximum(starts, rank=_TERM_NUMBER)
+
+    @cached_property
+    def _highest_begun(self) -> RunningMaximum[int]:
+        """An index by time of the highest number of a term that may have begun."""
+        return RunningMaximum(((term.may_have_led_from or 0, term.number) for term in self.served), rank=int)
+
+    @cached_property
+    def _terms_by_leader(self) -> dict[str, list[Term]]:
+        """The terms in which each node served as the leader, the oldest first."""
+        by_leader: dict[str, list[Term]] = {}
+        for term in sorted(self.served, key=_TERM_NUMBER):
+            by_leader.setdefault(term.leaders[0], []).append(term)
+        return by_leader
+
+    @cached_property
+    def _timeline_by_leader(self) -> dict[str, RunningMaximum[int]]:
+        """For each node, an index by time of the highest number of a term that it may have begun to lead."""
+        timelines = {}
+        for leader, terms in self._terms_by_leader.items():
+            begins = [(term.may_have_led_from, term.number) for term in terms if term.may_have_led_from is not None]
+            timelines[leader] = RunningMaximum(begins, rank=int)
+        return timelines
+
+    def leader_changes(self) -> Iterator[tuple[Term, int]]:
+        """Yield each term that has another leader than the one before, with the time at which it began to serve."""
+        for previous, term in pairwise(self.served):
+            if term.first_served_at is not None and previous.leaders != term.leaders:
+                yield term, term.first_served_at
+
+    def serving_throughout(self, since: int, until: int) -> Term | None:
+        """Return the newest term that served before `since`, if it was still seen to serve at `until`; else None."""
+        newest = self._newest_serving.before(since)
+        if newest is None or newest.last_served_at is None:
+            return None
+        return newest if newest.last_served_at >= until else None
+
+    def is_current(self, term: Term, time: int) -> bool:
+        """Tell whether a term's leader still served at a time, and no newer term had begun."""
+        highest_number = self._highest_begun.before(time + 1) or 0  # + 1 includes the time itself
+        still_served = (term.last_served_at or 0) >= time
+        return still_served and highest_number <= term.number
+
+    def begins_of_newer_terms(self, term: Term) -> list[int]:
+        """Return the earliest possible beginning of each later term, where it is known."""
+        newer = [other for other in self._all if other.number > term.number]
+        return [other.may_have_led_from for other in newer if other.may_have_led_from is not None]
+
+    def _stated_term(self, listing: Listing) -> int | None:
+        """Return the term that an answer states; None if it states none, or one that its leader did not lead."""
+        return listing.term if (listing.term, listing.leader) in self._term_leader_pairs else None
+
+    def term_of(self, answer: Route) -> int | None:
+        """Return the term that an answer states, or else the newest that its leader had led by then, or None."""
+        listing = answer.groups.get(self.group)
+        if listing is None or listing.leader is None:
+            return None
+        stated = self._stated_term(listing)
+        return stated if stated is not None else self._newest_led_by(listing.leader, answer.time)
+
+    def _newest_led_by(self, node: str, time: int) -> int | None:
+        """Return the newest term that a node may have led up to and including a time; None without one."""
+        terms_over_time = self._timeline_by_leader.get(node)
+        return None if terms_over_time is None else terms_over_time.before(time + 1)
+
+    def names_term_or_newer(self, answer: Route, term: Term) -> bool:
+        """Tell whether an answer names the leader of this term or of a later one."""
+        named = self.term_of(answer)
+        return named is not None and named >= term.number
+
+    def possible_terms(self, answer: Route) -> tuple[int | None, int | None]:
+        """Return the oldest and the newest term that an answer may refer to."""
+        listing = answer.groups.get(self.group)
+        if listing is None or listing.leader is None:
+            return None, None
+        stated = self._stated_term(listing)
+        if stated is not None:
+            return stated, stated
+        led = self._terms_by_leader.get(listing.leader)
+        return (led[0].number, led[-1].number) if led else (None, None)
+
+    def newest_sightings(self, answers: Sequence[Route]) -> RunningMaximum[TermSighting]:
+        """Index answers by their arrival, to find the newest term that any had certainly named before a time."""
+        arrivals = []
+        for answer in sorted(answers, key=attrgetter("time", "index")):
+            term_at_least, _ = self.possible_terms(answer)
+            if term_at_least is not None:
+                arrivals.append((answer.time, TermSighting(answer, term_at_least)))
+        return RunningMaximum(arrivals, rank=attrgetter("term"))
+
+
+class Obstructions:
+    """When faults may have kept a name server from learning of a leader."""
+
+    def __init__(self, facts: Facts, answers: Sequence[Route]) -> None:
+        self._facts = facts
+        self._answers = answers
+        self._ends_by_server_and_leader: dict[tuple[str, str], RunningMaximum[int]] = {}
+        self._signs_of_life_by_node: dict[str, FirstAnswers] = {}
+
+    def may_have_hidden(self, leader: str, answer: Route, *, within_ns: int) -> bool:
+        """Tell whether a fault may have hidden a leader from a name server during an answer, or `within_ns` before."""
+        fault_ends = self._fault_ends(answer.name_server, leader)
+        latest_end = fault_ends.before(answer.time + 1)  # among the faults that had begun when the answer arrived
+        return latest_end is not None and latest_end >= answer.asked_at - within_ns
+
+    def may_have_hit_server(self, answer: Route, *, within_ns: int) -> bool:
+        """Tell whether a fault may have hit the name server itself during an answer, or `within_ns` before it."""
+        # Only a fault of the name server can hide it from itself.
+        return self.may_have_hidden(answer.name_server, answer, within_ns=within_ns)
+
+    def _fault_ends(self, name_server: str, leader: str) -> RunningMaximum[int]:
+        """Return the ends of the faults between two nodes, indexed by their beginnings. The result is cached."""
+        key = (name_server, leader)
+        if key not in self._ends_by_server_and_leader:
+            faults = [fault for fault in self._facts.windows if self._may_obstruct(fault, name_server, leader)]
+            spans = [(fault.inject_begin, self._obstructs_until(fault, name_server, leader)) for fault in faults]
+            self._ends_by_server_and_leader[key] = RunningMaximum(spans, rank=int)
+        return self._ends_by_server_and_leader[key]
+
+    def _may_obstruct(self, fault: Window, name_server: str, leader: str) -> bool:
+        """Tell whether a fault may cut the link between a name server and a leader, or acts on one of the two."""
+        if has_unknown_cut(fault):
+            return True
+        if fault.cut:
+            server_host = self._facts.history.meta.host_of(name_server)
+            leader_host = self._facts.history.meta.host_of(leader)
+            return (server_host, leader_host) in fault.cut or (leader_host, server_host) in fault.cut
+        return not fault.has_only(Effect.PROMOTES) and fault.touches([name_server, leader])
+
+    def _obstructs_until(self, fault: Window, name_server: str, leader: str) -> int:
+        """Return the last instant at which a fault may keep a leader from registering.
+
+        A process may need long to start. A leader registers again only when it serves again, and nobody registers with
+        a name server before it answers.
+        """
+        end = last_effect(fault)
+        if not (is_process_fault(fault) and fault.heal_seen):
+            return end
+        restarted = [node for node in (name_server, leader) if node in fault.targets]
+        first_answers = [self._signs_of_life(node).since(fault.heal_begin) for node in restarted]
+        return max([end, *(time for time in first_answers if time is not None)])
+
+    def _signs_of_life(self, node: str) -> FirstAnswers:
+        """Return a cached index by time of the answers which prove that a name server or a leader worked."""
+        if node not in self._signs_of_life_by_node:
+            proofs: list[Route | Status] = [answer for answer in self._answers if answer.name_server == node]
+            proofs += _statuses_as_serving_leader(self._facts, node)
+            self._signs_of_life_by_node[node] = FirstAnswers((proof.asked_at, proof.time) for proof in proofs)
+        return self._signs_of_life_by_node[node]
+
+
+def _statuses_as_serving_leader(facts: Facts, node: str) -> list[Status]:
+    """Return the status answers in which a node reported to lead and to serve."""
+    statuses = facts.observed.statuses or facts.observed.appointed  # of elected leaders, or else of appointed ones
+    return [status for status in statuses if status.node == node and status.leads and status.serving]
+
+
+class _Death(NamedTuple):
+    """A fault that certainly kept a node dead between two times."""
+
+    fault: Window
+    since: int
+    until: int
+
+
+class NodeDeaths:
+    """The periods in which one node was certainly dead."""
+
+    def __init__(self, faults: Sequence[Window], node: str) -> None:
+        kills = [
+            fault for fault in faults if fault.has(Effect.ENDS_PROCESS, Effect.REMOVES_MEMBER) and node in fault.targets
+        ]
+        self._deaths = [_death_by(kill, kills) for kill in kills if kill.is_injection_proven]
+        self._latest_end = RunningMaximum(((death.since, death.until) for death in self._deaths), rank=int)
+
+    def cause_throughout(self, begin: int, end: int) -> Window | None:
+        """Return the first fault that kept the node dead from before `begin` until after `end`, or None."""
+        latest_end = self._latest_end.before(begin)
+        if latest_end is None or latest_end <= end:  # the index answers the usual case without a scan
+            return None
+        return next(death.fault for death in self._deaths if death.since < begin and end < death.until)
+
+
+def _death_by(kill: Window, kills_of_node: Sequence[Window]) -> _Death:
+    """Return how long a kill kept a node dead. The healing of any of the node's kills may have started it again."""
+    healings = [other.heal_begin for other in kills_of_node if other.heal_seen and other.heal_begin >= kill.inject_end]
+    return _Death(kill, since=kill.inject_end, until=min([kill.heal_begin, *healings]))

@@ -1,0 +1,216 @@
+"""Finds the spans in which a replica group had to serve, and acknowledged or delivered nothing. A part of C15."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import numpy as np
+
+from checkers.checks.service.excused_silences import grace_excuses
+from checkers.checks.service.owed_progress import (
+    Obligation,
+    obligations,
+    send_obligations,
+)
+from checkers.checks.service.stalls import (
+    Stall,
+)
+from checkers.checks.service.waiting_consumers import Readers, readers_of
+from checkers.excuses import Excuse
+from checkers.facts.client_absences import disturbed
+from checkers.facts.facts import Facts
+from checkers.facts.fault_windows import Window
+from checkers.facts.idle_time import IdleTime
+from checkers.facts.machine_pauses import clip_spans, subtract_spans
+from checkers.facts.send_answers import groups_without_promises, has_slave
+from checkers.facts.served_writes import served_writes
+from checkers.facts.serving_conditions import Span, merge_spans
+from checkers.facts.subscriptions import is_nearly_idle
+from checkers.history.columns import Int, Mask
+
+PERIODS: Final = 3
+"""A window is at least this many periods of the load long."""
+
+
+def _allowed_silence_ns(facts: Facts, send_times: Int) -> int:
+    """Return for how long a group may acknowledge nothing: the configured window, or several of the usual intervals
+    between its sends if that is longer."""
+    send_interval_ns = float(np.median(np.diff(facts.idle.load_times(send_times)))) if len(send_times) > 2 else 0.0
+    return max(round(facts.history.meta.progress.window_s * 1e9), round(PERIODS * send_interval_ns))
+
+
+def stalls_of_all_readers(facts: Facts, group: str, allowed_ns: int) -> Iterator[Stall]:
+    """Yield the stalls of a replica group's deliveries to each consumer group, and to the other readers."""
+    meta = facts.history.meta
+    if not meta.traits.sends_messages:
+        return
+    if is_nearly_idle(meta, group):  # with so few messages, one that awaits its redelivery looks like a stall
+        allowed_ns += round((meta.claims.redelivery_s or 0) * 1e9)
+    for readers in readers_of(facts, queues_of(facts, group)):
+        usual_read_ns = readers.usual_ns
+        yield from _delivery_stalls(facts, group, readers, allowed_ns + usual_read_ns)
+
+
+class GroupSends:
+    """The sends to one replica group, and the spans in which it had to acknowledge them (obligations)."""
+
+    def __init__(self, facts: Facts, group: str) -> None:
+        self._facts = facts
+        self._group = group
+        self._ack_times, self._send_times = acknowledgement_and_send_times(facts, group)
+        self.allowed_silence_ns = _allowed_silence_ns(facts, self._send_times)
+        self._obligations = send_obligations(facts, group)
+
+    def excused_silences(self) -> Iterator[Excuse]:
+        """Return an excuse for each long time without an acknowledgement that a grace period makes acceptable."""
+        span = self._facts.span
+        silences = gaps(self._ack_times, span.load_begin, span.load_end, self.allowed_silence_ns)
+        return grace_excuses(self._facts, self._obligations, silences, self.allowed_silence_ns)
+
+    def long_obligations(self) -> list[Obligation]:
+        """Return the spans in which the group had to serve, and that are long enough to contain a stall."""
+        return [span for span in self._obligations if self._exceeds_allowed_silence(span.begin, span.end)]
+
+    def _exceeds_allowed_silence(self, begin: int, end: int) -> bool:
+        return self._facts.idle.non_idle_ns(begin, end) > self.allowed_silence_ns
+
+    def stalls(self) -> Iterator[Stall]:
+        """Yield the spans in which the group had to serve, and acknowledged nothing for longer than allowed."""
+        for obligation in self.long_obligations():
+            span = (obligation.begin, obligation.end)
+            for begin, end in gaps_under_load(self._facts.idle, self._ack_times, span, self.allowed_silence_ns):
+                if stall := self._classify_silence(begin, end):
+                    yield stall
+
+    def _classify_silence(self, begin: int, end: int) -> Stall | None:
+        """Return a span without acknowledgements as a stall from its first send on. If that send came too late to
+        prove a stall, return the time before it as "idle"."""
+        attempts = _strictly_between(self._send_times, begin, end)
+        if len(attempts) < 2 and is_nearly_idle(self._facts.history.meta, self._group):
+            return None  # nothing shows how long a single failure lasted
+        first_attempt = int(attempts[0]) if len(attempts) else end
+        if self._exceeds_allowed_silence(first_attempt, end):
+            return self._stall(first_attempt, end, send_count=len(attempts))
+        return Stall(self._group, "idle", begin, end=first_attempt)
+
+    def _stall(self, begin: int, end: int, send_count: int) -> Stall:
+        """Describe a stall of sends. Its onset is the first send after the last acknowledgement before it."""
+        last_ack = last_before(self._ack_times, begin)
+        onset = int(self._send_times[np.searchsorted(self._send_times, last_ack)])
+        has_ended = bool((self._ack_times >= end).any())
+        return Stall(self._group, "send", begin, end, count=send_count, has_ended=has_ended, onset=onset)
+
+
+def _strictly_between(sorted_times: Int, begin: int, end: int) -> Int:
+    """Return the times with `begin < time < end`."""
+    return sorted_times[np.searchsorted(sorted_times, begin, side="right") : np.searchsorted(sorted_times, end)]
+
+
+def _delivery_stalls(facts: Facts, group: str, readers: Readers, allowed_ns: int) -> Iterator[Stall]:
+    """Yield the times longer than `allowed_ns` in which a group had to deliver, and waiting readers got nothing."""
+    delivery_times = readers.got
+    for since, until in _spans_that_owe_deliveries(facts, group):
+        for gap_begin, gap_end in gaps(delivery_times, since, until, allowed_ns):
+            waiting_since, backlog = readers.waited(gap_begin, gap_end, allowed_ns)
+            if gap_end - waiting_since > allowed_ns:
+                yield _delivery_stall(group, readers, begin=waiting_since, end=gap_end, backlog=backlog)
+
+
+def _delivery_stall(group: str, readers: Readers, *, begin: int, end: int, backlog: int) -> Stall:
+    """Describe a stall of deliveries. Its onset is the last delivery, or when a message began to wait if later."""
+    acknowledged_at = readers.acked  # for each message
+    delivered_at = readers.first
+    oldest_undelivered = int(acknowledged_at[delivered_at >= end].min())
+    last_delivery = last_before(readers.got, begin)
+    return Stall(
+        group,
+        "delivery",
+        begin,
+        end,
+        count=backlog,
+        consumer_group=readers.consumer_group,
+        has_ended=readers.last_got >= end,
+        onset=max(last_delivery, oldest_undelivered),
+    )
+
+
+def _spans_that_owe_deliveries(facts: Facts, group: str) -> Iterator[Span]:
+    """Yield the spans in which a group must deliver messages, without waits for redeliveries in pauses of the load."""
+    excused = _idle_redelivery_spans(facts)
+    for obligation in obligations(facts, group, every_client=True):
+        yield from subtract_spans(excused, obligation.begin, obligation.end)
+
+
+def _idle_redelivery_spans(facts: Facts) -> list[Span]:
+    """Return the pauses of the load between a fault and the deadline for redeliveries after it.
+
+    Consumers may get nothing then: no new message is sent, and the interrupted ones are not yet due again.
+    """
+    meta = facts.history.meta
+    if not meta.claims.redelivery_s:
+        return []
+    wait_ns = round((meta.progress.grace_s + meta.claims.redelivery_s) * 1e9)
+    pauses: list[Span] = []
+    for fault in facts.cluster_windows:
+        if fault.may_disturb_service():
+            pauses += clip_spans(facts.idle.spans, fault.inject_begin, end_of_fault(fault) + wait_ns)
+    return merge_spans(pauses)
+
+
+def end_of_fault(fault: Window) -> int:
+    """Return when the lab last acted for a fault: the end of its healing, or of its injection if it has none."""
+    return fault.heal_end if fault.heal_seen else fault.inject_end
+
+
+def gaps_under_load(idle: IdleTime, ack_times: Int, span: Span, allowed_ns: int) -> list[Span]:
+    """Return the parts of a span without an acknowledgement in which the load ran for longer than `allowed_ns`."""
+    return [gap for gap in gaps(ack_times, *span, allowed_ns) if idle.non_idle_ns(*gap) > allowed_ns]
+
+
+def last_before(instants: Int, instant: int) -> int:
+    """Return the last of some instants up to another one; 0 if there is none."""
+    return int(instants[instants <= instant].max(initial=0))
+
+
+def gaps(done: Int, begin: int, end: int, window: int) -> list[tuple[int, int]]:
+    """Return the spans longer than a window within `[begin, end]` that hold none of the (sorted) instants."""
+    inside = done[np.searchsorted(done, begin, side="left") : np.searchsorted(done, end, side="right")]
+    edges = np.concatenate([[begin], inside, [end]])
+    wide = np.flatnonzero(np.diff(edges) > window)
+    return [(int(edges[place]), int(edges[place + 1])) for place in wide]
+
+
+def acknowledgement_and_send_times(facts: Facts, group: str) -> tuple[Int, Int]:
+    """Return the sorted times of a group's acknowledgements, and of the sends that may have reached it."""
+    answer_events = facts.history.sends.returned  # negative without an answer
+    is_to_group = queues_of(facts, group)[facts.send_queue]
+    is_success = _successful_sends(facts, group)
+    ack_events = answer_events[is_success & is_to_group & (answer_events >= 0)]
+    return np.sort(facts.history.events.time[ack_events]), _attempt_times(facts, is_to_group, is_success)
+
+
+def _successful_sends(facts: Facts, group: str) -> Mask:
+    """Mark the sends that count as served. A weaker answer suffices if the group lacks the slave for a full one."""
+    cannot_fully_acknowledge = not has_slave(facts, group) and group in groups_without_promises(facts)
+    return (facts.is_acknowledged_by_send | facts.weak) if cannot_fully_acknowledge else served_writes(facts)
+
+
+def _attempt_times(facts: Facts, is_to_group: Mask, is_success: Mask) -> Int:
+    """Return the sorted times of the sends to a group or an unknown queue, without failures of stopped clients."""
+    history = facts.history
+    sent_at = history.events.time[history.sends.invoked]
+    is_client_down = disturbed(history, facts.windows, history.sends.process, begin=sent_at, end=sent_at)
+    may_be_to_group = is_to_group | (facts.send_queue < 0)
+    return np.sort(sent_at[may_be_to_group & (is_success | ~is_client_down)])
+
+
+def queues_of(facts: Facts, group: str) -> Mask:
+    """Return a mask, indexed by queue number, of the queues that a group stores.
+
+    An extra last element serves the index -1, "no queue". It is set in a workload without messages, where no write
+    has a queue.
+    """
+    is_in_group = [facts.group_of(number) == group for number in range(len(facts.history.queues))]
+    includes_no_queue = not facts.history.meta.traits.sends_messages
+    return np.array([*is_in_group, includes_no_queue])
