@@ -5,6 +5,8 @@ A send names only one of them. In a load without bound queues, that is the only 
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 import numpy as np
 
 from checkers.facts.deployments import filter_periods
@@ -32,10 +34,17 @@ def delivering_queues(history: History, queue: Int, group: str) -> Int:
 
     That is the queue that the send names (in the array `queue`), unless an exchange copies it to the group's own queue.
     """
-    for binding in _bindings(history):
-        if binding.group == group and (own := queues_of_topic(history, binding.topic)):
-            return np.where(is_bound(history, queue), own[0], queue)
-    return queue
+    own_queue = _bound_queue_of(history, group)
+    if own_queue is None:
+        return queue
+    goes_through_exchange = is_bound(history, queue)
+    return np.where(goes_through_exchange, own_queue, queue)
+
+
+def _bound_queue_of(history: History, consumer_group: str) -> int | None:
+    """Return the number of the first queue that is bound to the exchange for a consumer group, or None."""
+    topics = (binding.topic for binding in _bindings(history) if binding.group == consumer_group)
+    return next((queue for topic in topics for queue in queues_of_topic(history, topic)), None)
 
 
 def storing_queues(history: History, named: Int) -> Int:
@@ -44,23 +53,40 @@ def storing_queues(history: History, named: Int) -> Int:
     That is the queue that the send has `named`. If that one is no longer bound to the message's label (routing key), it
     is the first queue that is.
     """
-    first_bound_queue = named
+    first_match = named
     is_named_still_bound = np.zeros(len(named), dtype=bool)
+    for is_routed, destination in _routes_last_to_first(history, named):
+        first_match = np.where(is_routed, destination, first_match)  # earlier bindings overwrite later ones
+        is_named_still_bound |= is_routed & (destination == named)
+    return np.where(is_named_still_bound, named, first_match)
+
+
+def _routes_last_to_first(history: History, queue_by_send: Int) -> Iterator[tuple[Mask, Int]]:
+    """Yield for each binding of the exchange which sends match it, and to which queue it would route each send."""
     for binding in reversed(_bindings(history)):
-        matches_binding = subscribed_sends(history, binding.group)
-        binding_queue = delivering_queues(history, named, binding.group)
-        first_bound_queue = np.where(matches_binding, binding_queue, first_bound_queue)
-        is_named_still_bound |= matches_binding & (binding_queue == named)
-    return np.where(is_named_still_bound, named, first_bound_queue)
+        consumer_group = binding.group
+        yield subscribed_sends(history, consumer_group), delivering_queues(history, queue_by_send, consumer_group)
 
 
 def groups_sharing_sends(history: History, replica_group: str) -> list[str]:
     """Return the other replica groups that get copies of this group's messages, because their queues were at some time
     bound to the same label (routing key). Such a send is acknowledged only if all of them serve."""
-    labels_by_group: dict[str, set[str]] = {}
-    for binding in _bindings(history):
-        periods = filter_periods(history, binding.group, binding.labels)
-        for group in history.meta.topics.get(binding.topic, ()):
-            labels_by_group[group] = set[str]().union(*(period.labels for period in periods))
+    labels_by_group = _labels_by_replica_group(history)
     own_labels = labels_by_group.pop(replica_group, set())
-    return [group for group in labels_by_group if labels_by_group[group] & own_labels]
+    return [group for group, labels in labels_by_group.items() if labels & own_labels]
+
+
+def _labels_by_replica_group(history: History) -> dict[str, set[str]]:
+    """Return for each replica group that stores a bound queue the labels (routing keys) that the queue ever had."""
+    groups_by_topic = history.meta.topics
+    return {
+        group: _all_labels(history, binding)
+        for binding in _bindings(history)
+        for group in groups_by_topic.get(binding.topic, ())
+    }
+
+
+def _all_labels(history: History, binding: Subscription) -> set[str]:
+    """Return the labels (routing keys) that a binding had at any time of the run."""
+    periods = filter_periods(history, binding.group, first_labels=binding.labels)
+    return {label for period in periods for label in period.labels}

@@ -5,7 +5,7 @@ A log that begins late proves no deletion: its node may never have copied the ol
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from checkers.claims import Cleanup
@@ -27,16 +27,19 @@ def possible_cleanup(history: History, windows: Sequence[Window], statuses: Sequ
     the group's nodes.
     """
     claims = history.meta.claims
-    if claims.cleanup is None and not claims.retention_setting:
+    has_retention = claims.cleanup is not None or bool(claims.retention_setting)
+    if not has_retention or has_only_uncopied_beginnings(statuses):  # the start was never copied, so not deleted
         return ""
-    if has_only_uncopied_beginnings(statuses):
-        return ""
-    if claims.cleanup is None:  # recorded by a release that did not look at the disks
+    if claims.cleanup is None:  # earlier releases recorded the setting without its limits
         return "the run does not show how full the disks were"
-    oldest_ns = int(history.events.time[-1]) + largest_clock_error_ns(windows)
-    if oldest_ns >= claims.cleanup.age_s * 1e9:
+    if _greatest_possible_age_ns(history, windows) >= claims.cleanup.age_s * 1e9:
         return f"messages got older than {claims.retention_setting} allows"
     return _possible_lack_of_space(claims.cleanup, windows, statuses)
+
+
+def _greatest_possible_age_ns(history: History, faults: Sequence[Window]) -> int:
+    """Return how old a message can have seemed to a broker: the length of the run plus the error of its clock."""
+    return int(history.events.time[-1]) + largest_clock_error_ns(faults)
 
 
 def _possible_lack_of_space(cleanup: Cleanup, windows: Sequence[Window], statuses: Sequence[Status]) -> str:
@@ -60,17 +63,18 @@ def has_only_uncopied_beginnings(statuses: Iterable[Status]) -> bool:
     That holds if a log's start offset only ever rose while the log was empty, as when a new replica copies just the
     newest part of its leader's log.
     """
-    last_bounds_by_node: dict[str, tuple[int, int]] = {}
-    has_start_risen = False
+    was_empty_by_rise = list(_was_empty_when_start_rose(statuses))
+    return bool(was_empty_by_rise) and all(was_empty_by_rise)
+
+
+def _was_empty_when_start_rose(statuses: Iterable[Status]) -> Iterator[bool]:
+    """Yield for each rise of a log's start offset whether the node's previous status had shown an empty log."""
+    bounds_by_node: dict[str, tuple[int, int]] = {}
     for status in statuses:
         if status.log_bounds is None:
             continue
-        begin, _ = status.log_bounds
-        former_begin, former_end = last_bounds_by_node.get(status.node, (0, None))
-        if begin > former_begin:
-            was_empty = former_end == former_begin
-            if not was_empty:
-                return False
-            has_start_risen = True
-        last_bounds_by_node[status.node] = status.log_bounds
-    return has_start_risen
+        start, _ = status.log_bounds
+        previous_start, previous_end = bounds_by_node.get(status.node, (0, None))  # at first not known to be empty
+        if start > previous_start:
+            yield previous_end == previous_start
+        bounds_by_node[status.node] = status.log_bounds

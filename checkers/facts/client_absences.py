@@ -37,20 +37,24 @@ def hit_only_user_program(history: History, window: Window) -> bool:
 
 def absent_hosts(history: History, window: Window) -> list[str]:
     """Return the client hosts that a fault kills, pauses, or cuts off as producers or consumers."""
-    if hit_only_user_program(history, window):
+    if hit_only_user_program(history, window):  # the lab's clients on that host ran on
         return []
-    requested_targets = window.asked
-    cuts_off_clients = window.has(Effect.CUTS_NETWORK) and _PRODUCER_OR_CONSUMER.fullmatch(requested_targets)
-    if stops_clients(window) or cuts_off_clients:
+    if stops_clients(window) or _isolates_clients(window):
         return [host for host in window.targets if host in history.meta.clients]
     return []
 
 
+def _isolates_clients(fault: Window) -> bool:
+    """Tell whether a fault is a network cut that the plan aimed at clients, with a target such as "consumers"."""
+    return fault.has(Effect.CUTS_NETWORK) and bool(_PRODUCER_OR_CONSUMER.fullmatch(fault.asked))
+
+
 def hits_only_clients(history: History, window: Window) -> bool:
     """Tell whether a fault takes clients away and leaves the cluster alone."""
-    if window.has_only(Effect.CHANGES_CONSUMERS):
+    if window.has_only(Effect.CHANGES_CONSUMERS) or hit_only_user_program(history, window):
         return True
-    return hit_only_user_program(history, window) or 0 < len(absent_hosts(history, window)) == len(window.targets)
+    client_targets = absent_hosts(history, window)
+    return bool(client_targets) and len(client_targets) == len(window.targets)
 
 
 def cluster_faults(history: History, windows: Sequence[Window]) -> tuple[Window, ...]:

@@ -14,7 +14,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.machine_pauses import machine_pauses, subtract_spans
 from checkers.facts.serving_conditions import Span
-from checkers.history.columns import INVOKE, OK, Int
+from checkers.history.columns import INVOKE, OK, Int, Mask
 
 SECOND: Final = 1_000_000_000
 
@@ -31,85 +31,98 @@ class ClientWaits:
 
     def __init__(self, facts: Facts) -> None:
         """Collect when each send of the load began and ended, and work out the end and the normal rate of the load."""
-        history = facts.history
-        sends = history.sends
-        time = history.events.time
+        sends = facts.history.sends
         is_load = sends.is_from_workload
         self._facts = facts
-        # A client that has not given up after all its attempts hangs, and no longer tries to reach a broker.
-        self._longest_ns = history.meta.operation_timeout_ns * int(sends.attempts.max(initial=1))
-        self._begun = time[sends.invoked[is_load]]
-        answer_events = sends.returned[is_load]  # -1 without an answer
-        waited_until = np.minimum(time[answer_events], self._begun + self._longest_ns)
-        self._ended = np.where(answer_events >= 0, waited_until, self._begun)
+        self._send_begins = facts.history.events.time[sends.invoked[is_load]]
+        self._send_ends = self._ends_of_waits(answer_events=sends.returned[is_load])
         self._is_ok = sends.type[is_load] == OK
         self._clients = np.unique(self._client_of(sends.process[is_load].astype(np.int64)))
         self.load_end = self._last_due_time()
         self.rate = self._rate_before_faults()
 
+    @cached_property
+    def _total_timeout_ns(self) -> int:
+        """How long a send takes if all its attempts time out. A client that waits longer hangs, and is no load."""
+        history = self._facts.history
+        return history.meta.operation_timeout_ns * int(history.sends.attempts.max(initial=1))
+
+    def _ends_of_waits(self, answer_events: Int) -> Int:
+        """Return until when each send waited for a broker. Without a recorded end (-1), no wait is assumed."""
+        answered_at = self._facts.history.events.time[answer_events]
+        timed_out_at = self._send_begins + self._total_timeout_ns
+        return np.where(answer_events >= 0, np.minimum(answered_at, timed_out_at), self._send_begins)
+
     def _last_due_time(self) -> int:
         """Return until when sends were scheduled: the end of the load's time limit, or without one the last send."""
         history = self._facts.history
-        span = self._facts.span
+        phases = self._facts.span
         if not history.meta.time_limit_ns:
-            return int(self._begun.max(initial=span.load_begin))
-        limit_counts_from = max(span.load_begin, aging_end(history))
-        return min(span.load_end, limit_counts_from + history.meta.time_limit_ns)
+            return int(self._send_begins.max(initial=phases.load_begin))
+        stores_prefilled_at = aging_end(history)  # the time limit counts from then
+        deadline = max(phases.load_begin, stores_prefilled_at) + history.meta.time_limit_ns
+        return min(phases.load_end, deadline)  # the load may have been stopped earlier
 
     def _rate_before_faults(self) -> float:
         """Return the sends a second that the clients achieved before the first fault, at most the planned rate."""
-        facts = self._facts
-        until = min([self.load_end, *(window.inject_begin for window in facts.windows)])
-        if until <= facts.idle.first_load:  # the first fault came before the first send
-            until = self.load_end
-        duration_ns = facts.idle.non_idle_ns(facts.span.load_begin, until)
-        achieved = np.count_nonzero(self._begun < until) * SECOND / max(duration_ns, SECOND)
-        return float(min(achieved, facts.history.meta.rate or achieved))
+        until = self._baseline_end()
+        duration_ns = self._facts.idle.non_idle_ns(self._facts.span.load_begin, until)
+        achieved = np.count_nonzero(self._send_begins < until) * SECOND / max(duration_ns, SECOND)
+        planned = self._facts.history.meta.rate
+        return float(min(achieved, planned) if planned else achieved)
+
+    def _baseline_end(self) -> int:
+        """Return until when the normal rate is measured: the first fault, or the load's end if no load preceded it."""
+        first_fault_at = min([self.load_end, *(fault.inject_begin for fault in self._facts.windows)])
+        return first_fault_at if first_fault_at > self._facts.idle.first_load else self.load_end
 
     def loaded_span(self, window: Window) -> Span:
         """Return the part of the load in which a fault was in effect; it may be empty."""
         return window.inject_end, max(window.inject_end, min(window.heal_begin, self.load_end))
 
     def under_way(self, window: Window) -> int:
-        """Count the sends that began while a fault was in effect, and those that were under way at its injection and
-        were not acknowledged before its healing. The acknowledgement of others may have been on its way already."""
-        is_acknowledged_early = self._is_ok & (self._ended < window.heal_begin)
-        is_open = (self._ended > window.inject_end) & ~is_acknowledged_early
-        began_after_injection = self._begun >= window.inject_end
-        began_before_healing = self._begun <= window.heal_begin
-        return int(np.count_nonzero((began_after_injection | is_open) & began_before_healing))
+        """Count the sends that began during a fault, and the earlier ones that it held up."""
+        began_after_injection = self._send_begins >= window.inject_end
+        began_before_healing = self._send_begins <= window.heal_begin
+        return int(np.count_nonzero(began_before_healing & (began_after_injection | self._is_held_up_by(window))))
+
+    def _is_held_up_by(self, fault: Window) -> Mask:
+        """Mark the sends that had not ended at a fault's injection, and were not acknowledged before its healing."""
+        # Such an acknowledgement may already have been on its way when the fault came.
+        is_acknowledged_early: Mask = self._is_ok & (self._send_ends < fault.heal_begin)
+        return (self._send_ends > fault.inject_end) & ~is_acknowledged_early
 
     def held_back(self, window: Window) -> int:
-        """Return how many sends the clients would have made, at `rate`, in the time that they waited in sends while a
-        fault was in effect. Time in which the machine was paused does not count. The answer is 0 for histories of
-        earlier releases, which do not say until when sends were due."""
-        if not self._facts.history.meta.time_limit_ns:
+        """Estimate how many sends a fault prevented: the normal rate times how long the average client was blocked."""
+        if not self._facts.history.meta.time_limit_ns:  # earlier releases did not record until when sends were due
             return 0
-        # A load that waits for its faults goes on beyond its time limit.
-        load_end = max(self.load_end, int(self._begun.max(initial=0)))
-        fault_end = max(window.inject_end, min(window.heal_begin, load_end))
-        unpaused_spans = subtract_spans(self._pauses, window.inject_end, fault_end)
-        blocked_ns = sum(self._mean_wait_ns(self._sending, span) for span in unpaused_spans)
+        blocked_ns = sum(self._wait_ns_per_client(self._send_waits, span) for span in self._active_spans(window))
         return int(self.rate * blocked_ns / SECOND)
 
+    def _active_spans(self, fault: Window) -> list[Span]:
+        """Return the parts of a fault's duration in which the load ran and the machine was not paused."""
+        # A load that waits for its faults goes on beyond its time limit.
+        load_end = max(self.load_end, int(self._send_begins.max(initial=0)))
+        end = max(fault.inject_end, min(fault.heal_begin, load_end))
+        return subtract_spans(self._pauses, begin=fault.inject_end, end=end)
+
     def busy_share(self, span: Span) -> float:
-        """Return the share of a span, without its idle time, in which the average sending client waited for any
-        answer."""
+        """Return the share of a span's non-idle time that the average producer spent in operations of any kind."""
         idle = self._facts.idle
-        all_operations = self._facts.history.functions
-        waits = self._waits(all_operations)
-        waited_ns = sum(self._mean_wait_ns(waits, part) for part in idle.loaded_spans(*span))
-        return waited_ns / max(idle.non_idle_ns(*span), 1)
+        waits = self._waits(operations=self._facts.history.functions)
+        non_idle_parts = idle.loaded_spans(*span)
+        busy_ns = sum(self._wait_ns_per_client(waits, part) for part in non_idle_parts)
+        return busy_ns / max(idle.non_idle_ns(*span), 1)
 
     @cached_property
     def _pauses(self) -> tuple[Span, ...]:
         return machine_pauses(self._facts)
 
     @cached_property
-    def _sending(self) -> tuple[Int, Int]:
+    def _send_waits(self) -> tuple[Int, Int]:
         """The begin and end times of all sending operations, each cut off when its client should have given up."""
         begun, ended = self._waits(SENDING)
-        return begun, np.minimum(ended, begun + self._longest_ns)
+        return begun, np.minimum(ended, begun + self._total_timeout_ns)
 
     def _client_of(self, processes: Int) -> Int:
         """Return the client thread of each process number. As in Jepsen, a thread takes a new process number after an
@@ -130,7 +143,7 @@ class ClientWaits:
         completions = events.partner[invocations]
         return events.time[invocations], events.time[completions]
 
-    def _mean_wait_ns(self, waits: tuple[Int, Int], span: Span) -> float:
+    def _wait_ns_per_client(self, waits: tuple[Int, Int], span: Span) -> float:
         """Return how long the average sending client spent in these waits within a span."""
         begun, ended = waits
         inside = (begun < span[1]) & (ended > span[0])

@@ -62,18 +62,21 @@ def _narrowed(command: Window, until: int, longest_ns: int) -> Window:
 
 def disturbing_steps(facts: Facts) -> list[Window]:
     """Return the faults that disturb a node of the cluster, and the operators' commands that visibly changed it."""
-    steps = [window for window in facts.cluster_windows if not window.is_command]
+    harmless = [Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS]
     faults = [
-        step for step in steps if step.may_disturb_service(ignoring=[Effect.ADDS_PARTITIONS, Effect.CHANGES_CONSUMERS])
+        step for step in facts.cluster_windows if not step.is_command and step.may_disturb_service(ignoring=harmless)
     ]
-    return [*faults, *(effect.command for effect in command_effects(facts))]
+    commands = [change.command for change in command_effects(facts)]
+    return faults + commands
 
 
 def _may_be_caused_by_fault(facts: Facts, change: _Change) -> bool:
-    """Tell whether a fault can have caused a change."""
-    faults = faults_in_reach(facts.cluster_windows, change.time, change.time)
-    disturbing = [fault for fault in faults if fault.may_disturb_service()]
-    return any(not change.node or fault.touches([change.node]) for fault in disturbing)
+    """Tell whether a fault at or shortly before a change of the cluster can have caused it."""
+    recent_faults = faults_in_reach(facts.cluster_windows, begin=change.time, end=change.time)
+    suspects = [fault for fault in recent_faults if fault.may_disturb_service()]
+    if change.node:  # the change is the exit of this node
+        return any(fault.touches([change.node]) for fault in suspects)
+    return bool(suspects)
 
 
 def _leader_changes(facts: Facts) -> Iterator[_Change]:
@@ -97,10 +100,17 @@ def _exits(facts: Facts) -> Iterator[_Change]:
 
 
 def _deletions(facts: Facts) -> Iterator[_Change]:
-    """Yield the events which show that the topic has ceased to exist, or counts its positions from the start."""
+    """Yield the signs that the topic was deleted: it was created again, or a queue's end offset fell back to 0."""
     for recreation in facts.logs.recreations:
-        yield _Change(recreation.evidence, facts.history.time_of(recreation.evidence), is_deletion=True)
-    for extents in extents_by_queue(facts.history).values():
-        for earlier, later in pairwise(without_overlaps(extents)):
-            if earlier.end and later.end == 0:
+        event_index = recreation.evidence
+        yield _Change(event_index, facts.history.time_of(event_index), is_deletion=True)
+    yield from _end_offset_resets(facts)
+
+
+def _end_offset_resets(facts: Facts) -> Iterator[_Change]:
+    """Yield a deletion for each reading of a queue's end offset that is 0, although the one before was not."""
+    for readings in extents_by_queue(facts.history).values():
+        for earlier, later in pairwise(without_overlaps(readings)):  # concurrent readings have no certain order
+            had_messages = bool(earlier.end)
+            if had_messages and later.end == 0:
                 yield _Change(later.index, later.time, is_deletion=True)

@@ -146,21 +146,31 @@ def _has_damaged_store(facts: Facts, failure: FailedStart) -> bool:
 
 def _unrecovered_crashes(facts: Facts, crashes: Sequence[Crash], failure: FailedStart) -> list[Crash]:
     """Return the crashes that may have caused a failed start: the node's last one, and earlier ones since it was last
-    ready.
-
-    The list is empty if the node recovered from its last crash, or if another fault, such as a rolling restart, started
-    it.
-    """
-    node_crashes = [crash for crash in crashes if crash.node == failure.node and crash.time <= failure.time]
-    if not node_crashes or failure.fault not in ("", node_crashes[-1].fault):
+    ready. The list is empty if the failure does not follow from the last crash."""
+    node_crashes = _crashes_of_node(crashes, failure.node, until=failure.time)
+    if not node_crashes or not _follows_from_crash(facts, failure, node_crashes[-1]):
         return []
-    last_crash = node_crashes[-1]
-    ready_times = _ready_times(facts, failure.node, before=failure.time)
-    was_ready_again = any(ready_at > last_crash.time for ready_at in ready_times)
-    if was_ready_again and not _has_restart_failed(facts, last_crash):
-        return []
-    last_ready = max((ready_at for ready_at in ready_times if ready_at < last_crash.time), default=-1)
+    last_ready = _last_ready_before_crash(facts, failure, node_crashes[-1])
     return [crash for crash in node_crashes if crash.time > last_ready]
+
+
+def _crashes_of_node(crashes: Sequence[Crash], node: str, until: int) -> list[Crash]:
+    """Return the crashes of one node up to a time."""
+    return [crash for crash in crashes if crash.node == node and crash.time <= until]
+
+
+def _follows_from_crash(facts: Facts, failure: FailedStart, crash: Crash) -> bool:
+    """Tell whether a failed start is due to a crash: the node was never ready since, or its first restart failed."""
+    if failure.fault not in ("", crash.fault):  # another fault, such as a rolling restart, started the node
+        return False
+    was_ready_again = any(ready_at > crash.time for ready_at in _ready_times(facts, failure.node, before=failure.time))
+    return not was_ready_again or _has_restart_failed(facts, crash)
+
+
+def _last_ready_before_crash(facts: Facts, failure: FailedStart, crash: Crash) -> int:
+    """Return when a node that failed to start was last ready before its crash; -1 if it never was."""
+    ready_times = _ready_times(facts, failure.node, before=failure.time)
+    return max((ready_at for ready_at in ready_times if ready_at < crash.time), default=-1)
 
 
 def _ready_times(facts: Facts, node: str, before: int) -> list[int]:
@@ -174,27 +184,31 @@ def _has_restart_failed(facts: Facts, crash: Crash) -> bool:
 
 
 def _vanishing_outcome(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> CrashOutcome | None:
-    """Return the record of a topic or consumer group that a node lost, with the crash to blame; None if the node never
-    crashed.
-
-    Any crash of the node may have been the cause. The last one before the node first reported the absence is blamed, or
-    else its last of all.
-    """
-    node_crashes = [crash for crash in crashes if crash.node == vanished.node and crash.time <= vanished.time]
-    if not node_crashes:
+    """Return the record of a topic or consumer group that a node lost; None if the node never crashed."""
+    blamed = _crash_to_blame(facts, crashes, vanished)
+    if blamed is None:
         return None
-    lacking_since = _lacking_since(facts, vanished)
-    suspects = [crash for crash in node_crashes if crash.time <= lacking_since] or node_crashes
-    earlier = [crash for crash in crashes if crash.time <= suspects[-1].time]  # a node follows what others have lost
+    # Nodes copy metadata from each other, so an earlier crash of any node may excuse the loss.
+    crashes_so_far = [crash for crash in crashes if crash.time <= blamed.time]
     return CrashOutcome(
-        finding=vanished.missing,
-        crash=suspects[-1],
+        finding=vanished.missing,  # says whether it is a topic or a group
+        crash=blamed,
         index=vanished.index,
         time=vanished.time,
         name=vanished.name,
         is_recreated=vanished.is_recreated,
-        excuse=_absence_excuse(facts, vanished.missing, earlier, vanished.time),
+        excuse=_absence_excuse(facts, vanished.missing, crashes_so_far, vanished.time),
     )
+
+
+def _crash_to_blame(facts: Facts, crashes: Sequence[Crash], vanished: Vanished) -> Crash | None:
+    """Return a node's last crash before it first reported a topic or group as missing, or else its last of all."""
+    node_crashes = _crashes_of_node(crashes, vanished.node, until=vanished.time)
+    if not node_crashes:
+        return None
+    first_reported_at = _lacking_since(facts, vanished)
+    before_report = [crash for crash in node_crashes if crash.time <= first_reported_at]
+    return (before_report or node_crashes)[-1]
 
 
 def _lacking_since(facts: Facts, vanished: Vanished) -> int:
@@ -214,41 +228,50 @@ def _lacking_since(facts: Facts, vanished: Vanished) -> int:
 def _status_answers_newest_first(facts: Facts, vanished: Vanished) -> Iterator[tuple[int, dict[str, Any]]]:
     """Yield the times and contents of a node's status answers until a topic or consumer group was found to have
     vanished from it. Answers about the replica groups of other topics are left out."""
-    meta = facts.history.meta
-    own_groups = meta.topics.get(vanished.name, meta.groups)
-    other_groups = meta.groups.keys() - own_groups.keys()
+    unrelated_groups = _replica_groups_without_topic(facts, vanished.name)
     for event in reversed(facts.history.lab("status")):
         status = event.value if isinstance(event.value, dict) else {}
         is_answer_of_node = status.get("node") == vanished.node and status.get("answered")
-        if is_answer_of_node and event.time <= vanished.time and status.get("group") not in other_groups:
+        if is_answer_of_node and event.time <= vanished.time and status.get("group") not in unrelated_groups:
             yield event.time, status
 
 
-def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashOutcome]:
-    """Yield a record for each consumer group that a consumer had to create again after a broker's crash.
+def _replica_groups_without_topic(facts: Facts, name: str) -> set[str]:
+    """Return the replica groups that do not store the topic `name`; none if no such topic is listed."""
+    groups_by_topic = facts.history.meta.topics
+    if name not in groups_by_topic:
+        return set()
+    return set(facts.history.meta.groups) - set(groups_by_topic[name])
 
-    The group had existed before the crash, so the cluster has lost it. No crash is blamed twice.
+
+def _recreated_groups(facts: Facts, crashes: Sequence[Crash]) -> Iterator[CrashOutcome]:
+    """Yield a record for each consumer group that was lost in a broker's crash, so that a consumer created it again.
+
+    Of several creations after the same crash, only the first is reported.
     """
-    history = facts.history
-    broker_crashes = [crash for crash in crashes if history.meta.group_of_node(crash.node)]
-    blamed: set[Crash] = set()
-    creations = group_creations(history)
-    for creation in creations:
-        suspects = _crashes_since_group_existed(facts, broker_crashes, creation, creations)
-        if not suspects or suspects[-1] in blamed:
-            continue
-        blamed.add(suspects[-1])
-        during_file_operation = [crash for crash in suspects if crash.operation]  # the likelier causes
-        yield CrashOutcome(
-            finding=Missing.GROUP,
-            crash=(during_file_operation or suspects)[-1],
-            index=creation.index,
-            time=creation.time,
-            name=creation.group,
-            is_recreated=True,
-            is_cluster_wide=True,
-            excuse=_absence_excuse(facts, Missing.GROUP, suspects, creation.time),
-        )
+    broker_crashes = [crash for crash in crashes if facts.history.meta.group_of_node(crash.node)]
+    reported: set[Crash] = set()
+    all_creations = group_creations(facts.history)
+    for creation in all_creations:
+        suspects = _crashes_since_group_existed(facts, broker_crashes, creation, all_creations)
+        if suspects and suspects[-1] not in reported:
+            reported.add(suspects[-1])
+            yield _recreation_outcome(facts, creation, suspects)
+
+
+def _recreation_outcome(facts: Facts, creation: GroupCreation, suspects: Sequence[Crash]) -> CrashOutcome:
+    """Return the record of a lost consumer group. It blames the last crash, preferring one during a file operation."""
+    during_file_operation = [crash for crash in suspects if crash.operation]
+    return CrashOutcome(
+        finding=Missing.GROUP,
+        crash=(during_file_operation or suspects)[-1],
+        index=creation.index,
+        time=creation.time,
+        name=creation.group,
+        is_recreated=True,
+        is_cluster_wide=True,
+        excuse=_absence_excuse(facts, Missing.GROUP, suspects, creation.time),
+    )
 
 
 def _crashes_since_group_existed(
@@ -265,17 +288,20 @@ def _crashes_since_group_existed(
 def _last_known_to_exist(facts: Facts, creation: GroupCreation, creations: Sequence[GroupCreation]) -> int:
     """Return the last time before a `creation` at which its consumer group existed, as a successful poll or an earlier
     creation shows; -1 if it never had."""
+    # An operation counts if it ended (`time`) before this one began (`t_asked`). It vouches only for its beginning.
+    earlier = [other for other in creations if other.group == creation.group and other.time < creation.t_asked]
+    last_created_at = max((other.t_asked for other in earlier), default=-1)
+    return max(last_created_at, _last_successful_poll(facts, creation.group, ended_before=creation.t_asked))
+
+
+def _last_successful_poll(facts: Facts, consumer_group: str, ended_before: int) -> int:
+    """Return when a consumer group began its last successful poll that ended before a time; -1 without one."""
     reads = facts.history.reads
     time = facts.history.events.time
-    creation_began = creation.t_asked
-    earlier_creations = [other for other in creations if other.time < creation_began and other.group == creation.group]
-    last_created_at = max((other.t_asked for other in earlier_creations), default=-1)
-
-    is_by_group = (reads.group >= 0) & reads_of(facts.history, creation.group)
-    is_successful_poll = is_by_group & (reads.kind == POLL) & (reads.type == OK)
-    poll_began = time[reads.invoked[is_successful_poll]]
-    poll_ended = time[reads.returned[is_successful_poll]]
-    return int(poll_began[poll_ended < creation_began].max(initial=last_created_at))
+    is_successful_poll = reads_of(facts.history, consumer_group) & (reads.kind == POLL) & (reads.type == OK)
+    began_at = time[reads.invoked[is_successful_poll]]
+    ended_at = time[reads.returned[is_successful_poll]]
+    return int(began_at[ended_at < ended_before].max(initial=-1))
 
 
 def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], time: int) -> Excuse | None:
@@ -286,27 +312,39 @@ def _absence_excuse(facts: Facts, missing: Missing, crashes: Sequence[Crash], ti
     """
     claims = facts.history.meta.claims
     faults = _faults_begun_by(facts, time)
-    is_group = missing is Missing.GROUP
     if any(fault.has(*DAMAGES_STORE, *MOVES_TOPICS) for fault in faults):
-        return Excuse.PLAN
-    if _is_topic_volatile(claims) or (is_group and claims.groups_expire):
+        return Excuse.PLAN  # the test plan itself removed it
+    if _is_topic_volatile(claims) or (missing is Missing.GROUP and claims.groups_expire):
         return Excuse.NOT_DURABLE
-    is_synced = claims.synced if claims.metadata_synced is None else claims.metadata_synced
-    if not is_synced and _has_lost_power(facts, crashes):
+    if not _syncs_metadata(claims) and _has_lost_power(facts, crashes):
         return Excuse.NO_SYNC
-    commands = [fault for fault in faults if fault.is_command] if is_group else removing_commands(faults)
-    return Excuse.COMMAND if commands else None
+    return Excuse.COMMAND if _may_command_have_deleted(missing, faults) else None
+
+
+def _syncs_metadata(claims: Claims) -> bool:
+    """Tell whether a system promises to sync topics and groups. If it does not say, its promise for messages counts."""
+    return claims.synced if claims.metadata_synced is None else claims.metadata_synced
+
+
+def _may_command_have_deleted(missing: Missing, steps: Sequence[Window]) -> bool:
+    """Tell whether an operator's command among the steps was allowed to delete a consumer group or a topic."""
+    if missing is Missing.GROUP:
+        return any(step.is_command for step in steps)
+    return bool(removing_commands(steps))  # a topic holds messages, whose removal the plan must allow
 
 
 def _is_topic_volatile(claims: Claims) -> bool:
     """Tell whether a system's settings allow it to lose a whole topic, even without a power cut."""
     may_expire = claims.idle_limit is not None
-    may_be_evicted = bool(claims.to_stop_eviction)
-    is_stored_like_messages = claims.metadata_synced is None
-    failover_loses_messages = claims.replicas > 1 and claims.copies == 1
-    kill_loses_messages = not claims.written
-    may_be_lost = is_stored_like_messages and (failover_loses_messages or kill_loses_messages)
-    return may_expire or may_be_evicted or may_be_lost
+    may_be_evicted = bool(claims.to_stop_eviction)  # advice that is given only while eviction is on
+    is_stored_like_messages = claims.metadata_synced is None  # no separate promise for metadata
+    return may_expire or may_be_evicted or (is_stored_like_messages and _may_kill_lose_messages(claims))
+
+
+def _may_kill_lose_messages(claims: Claims) -> bool:
+    """Tell whether a system acknowledges messages before it has replicated them, or has written them to a file."""
+    acknowledges_before_replication = claims.replicas > 1 and claims.copies == 1
+    return acknowledges_before_replication or not claims.written
 
 
 def _faults_begun_by(facts: Facts, time: int) -> list[Window]:

@@ -22,25 +22,37 @@ UNDER_WAY_NS: Final = 1_000_000_000
 
 def hit_processes(history: History, fault: Window, processes: Int) -> Mask:
     """Mark the processes on the client hosts that a fault hit; all if the history does not say where they run."""
-    hosts = [
-        host for host in fault.targets if host in history.meta.clients and not hit_only_user_program(history, fault)
-    ]
-    if not history.lab(CLIENT_THREADS_EVENT):
-        return np.full(len(processes), bool(hosts))
-    return runs_on(history, processes, hosts)
+    if hit_only_user_program(history, fault):  # the lab's own client processes ran on
+        return np.zeros(len(processes), dtype=bool)
+    hit_hosts = [host for host in fault.targets if host in history.meta.clients]
+    if _is_placement_recorded(history):
+        return runs_on(history, processes, hit_hosts)
+    return np.full(len(processes), fill_value=len(hit_hosts) > 0)
+
+
+def _is_placement_recorded(history: History) -> bool:
+    """Tell whether the history says on which host each client thread ran."""
+    return bool(history.lab(CLIENT_THREADS_EVENT))
 
 
 def hits_consumer(history: History, fault: Window) -> bool:
-    """Tell whether a fault hit the host of a member of a consumer group. A thread without any operation may be a member
-    that never got a message."""
-    if not history.lab(CLIENT_THREADS_EVENT):
-        return not set(fault.targets).isdisjoint(history.meta.clients)
-    reads = history.reads
+    """Tell whether a fault hit a host on which a member of a consumer group may have run."""
+    if not _is_placement_recorded(history):  # a member may be on any client host
+        return any(host in history.meta.clients for host in fault.targets)
+    is_by_member = history.reads.group >= 0
+    # A process without operations may be a member that never got a message.
+    possible_members = np.concatenate([history.reads.process[is_by_member], _processes_without_operations(history)])
+    return bool(hit_processes(history, fault, possible_members).any())
+
+
+def _processes_without_operations(history: History) -> Int:
+    """Return the first process of each client thread that never sent or read anything.
+
+    As in Jepsen, thread t runs the processes t, t + thread_count, and so on.
+    """
     thread_count = max(history.meta.threads, 1)
-    active_threads = np.concatenate([history.sends.process, reads.process]) % thread_count
-    silent_threads = np.setdiff1d(np.arange(thread_count), active_threads)
-    members = np.concatenate([reads.process[reads.group >= 0], silent_threads])
-    return bool(hit_processes(history, fault, members).any())
+    active_threads = np.concatenate([history.sends.process, history.reads.process]) % thread_count
+    return np.setdiff1d(np.arange(thread_count), active_threads)
 
 
 def under_way(
@@ -48,20 +60,42 @@ def under_way(
 ) -> list[Mask]:
     """Mark for each fault the sends in `rows` whose messages may have been on their way to a consumer while it lasted.
 
-    Such a message was sent before the healing. When the fault began, either no consumer of the `group` had got a later
-    message (overtaken it), or it may have waited at a consumer that the fault hit. `queue` has every send's queue.
+    The array `queue` has every send's queue. `group` is a consumer group, or None for all.
     """
-    sent_at = history.events.time[history.sends.invoked[rows]]
-    overtaken_at = passed_by_consumers(history, queue, rows, group)
+    messages = _Messages(history, queue, rows, overtaken_at=passed_by_consumers(history, queue, rows, group))
     received = _group_receipts(history, group)
-    masks = []
-    for fault in faults:
-        is_pending = overtaken_at >= fault.inject_begin
-        for member_receipts in _receipts_of_hit_members(history, fault, received):
-            is_pending |= _may_wait_at_member(history, queue, rows, overtaken_at, member_receipts, fault.inject_begin)
-        was_sent = sent_at <= _catches_until(history, fault)
-        masks.append(is_pending & was_sent & fault.is_injection_proven)
-    return masks
+    return [_under_way_during(fault, messages, received) for fault in faults]
+
+
+class _Messages(NamedTuple):
+    """Some `rows` of a history's sends. `overtaken_at` has for each when a consumer first got a later message."""
+
+    history: History
+    queue_by_send: Int
+    rows: Int
+    overtaken_at: Int
+
+    def shares_queue_with(self, other_sends: Int) -> Mask:
+        """Mark the messages that are in the same queue as one of the other sends."""
+        return np.isin(self.queue_by_send[self.rows], self.queue_by_send[other_sends])
+
+    def is_not_overtaken(self, received: _Receipts, instant: int) -> Mask:
+        """Mark the messages for which no later one of their queue was `received` before an instant."""
+        later_received_at = first_of_later(
+            self.history, self.queue_by_send, self.rows, others=received.send, times=received.time
+        )
+        return later_received_at >= instant
+
+
+def _under_way_during(fault: Window, messages: _Messages, received: _Receipts) -> Mask:
+    """Mark the messages that a proven fault may have met in their queue, or in the buffer of a consumer that it hit."""
+    history = messages.history
+    is_pending: Mask = messages.overtaken_at >= fault.inject_begin  # no consumer had got a later message yet
+    for member_receipts in _receipts_of_hit_members(history, fault, received):
+        is_pending |= _may_be_in_buffer(messages, member_receipts, instant=fault.inject_begin)
+    sent_at = history.events.time[history.sends.invoked[messages.rows]]
+    was_sent: Mask = sent_at <= _last_affected_send_time(history, fault)
+    return is_pending & was_sent & fault.is_injection_proven
 
 
 class _Receipts(NamedTuple):
@@ -89,53 +123,63 @@ def _receipts_of_hit_members(history: History, fault: Window, received: _Receipt
         yield _Receipts(received.send[is_own], received.time[is_own], received.process[is_own])
 
 
-def _may_wait_at_member(
-    history: History, queue: Int, rows: Int, overtaken_at: Int, received: _Receipts, instant: int
-) -> Mask:
-    """Mark the sends in `rows` whose messages may have been in one consumer's prefetch buffer at an instant.
+def _may_be_in_buffer(messages: _Messages, received: _Receipts, instant: int) -> Mask:
+    """Mark the messages that may have been in one consumer's prefetch buffer at an instant, by what it had `received`.
 
-    The consumer had `received` no later message of that queue. Either it was still handling an older one, or it reads
-    that queue and the others had got a later message (at `overtaken_at`) only a moment ago.
+    Either it was still handling an older message of the queue, or other consumers had only just got a later one.
     """
-    handling_ns = UNDER_WAY_NS + (history.meta.handling_ns or 0)
-    sends_being_handled = received.send[received.time >= instant - handling_ns]
-    has_no_later_message = first_of_later(history, queue, rows, received.send, received.time) >= instant
-    is_busy_with_queue = np.isin(queue[rows], queue[sends_being_handled])
-    reads_queue = np.isin(queue[rows], queue[received.send])
-    is_just_overtaken = overtaken_at >= instant - UNDER_WAY_NS
-    may_wait: Mask = has_no_later_message & (is_busy_with_queue | (reads_queue & is_just_overtaken))
-    return may_wait
+    is_busy_with_queue = messages.shares_queue_with(_sends_being_handled(messages.history, received, instant))
+    reads_queue = messages.shares_queue_with(received.send)
+    is_just_overtaken = messages.overtaken_at >= instant - UNDER_WAY_NS
+    return messages.is_not_overtaken(received, instant) & (is_busy_with_queue | (reads_queue & is_just_overtaken))
 
 
-def _catches_until(history: History, fault: Window) -> int:
+def _sends_being_handled(history: History, received: _Receipts, instant: int) -> Int:
+    """Return the sends that a consumer had received so shortly before an instant that it may still be busy."""
+    busy_ns = (history.meta.handling_ns or 0) + UNDER_WAY_NS
+    return received.send[received.time >= instant - busy_ns]
+
+
+def _last_affected_send_time(history: History, fault: Window) -> int:
     """Return the latest time of a send whose delivery a fault can have interrupted; -1 if it can have interrupted none.
 
     A clean stop of consumers affects only messages that the server has sent ahead (prefetch) to a member that leaves.
     """
-    if not fault.has(Effect.CHANGES_CONSUMERS):
+    stops_consumers_cleanly = fault.has(Effect.CHANGES_CONSUMERS)
+    if not stops_consumers_cleanly:
         return fault.heal_end
-    has_prefetch = not history.meta.claims.pops_singly
+    if history.meta.claims.pops_singly:  # consumers take one message at a time, without prefetch
+        return -1
     leave_times = [change.time for change in member_changes(history) if not change.consumes]
-    last_leave = max((time for time in leave_times if fault.covers(time)), default=-1)
-    return last_leave if has_prefetch else -1
+    return max(filter(fault.covers, leave_times), default=-1)
 
 
 def caught_by_fault_of_consumer(history: History, faults: Sequence[Window], queue: Int, rows: Int) -> Mask:
-    """Mark the sends in `rows` whose delivery a fault of a consumer's host may have interrupted, and no other fault.
+    """Mark the sends in `rows` whose delivery a fault of a consumer may have interrupted, but no fault of the cluster.
 
-    A step that breaks no connection, such as a command, can affect only the messages that the consumers had not yet
-    gone past, since the others had left the queue. `queue` has the queue of each send.
+    The array `queue` has the queue of each send.
     """
-    overtaken_at = passed_by_consumers(history, queue, rows, None)
-    clients = set(history.meta.clients)
+    overtaken_at = passed_by_consumers(history, queue, rows)
     by_consumer_fault = np.zeros(len(rows), dtype=bool)
     by_cluster_fault = np.zeros(len(rows), dtype=bool)
     for fault, is_under_way in zip(faults, under_way(history, faults, queue, rows), strict=True):
-        hits_cluster = not fault.targets or not clients.issuperset(fault.targets)
-        if hits_cluster:
-            breaks_connections = fault.may_disturb_service(ignoring=[Effect.RUNS_COMMAND, Effect.ADDS_PARTITIONS])
-            may_be_in_queue = overtaken_at >= fault.inject_begin
-            by_cluster_fault |= is_under_way & (breaks_connections | may_be_in_queue)
+        if _hits_cluster(history, fault):
+            by_cluster_fault |= is_under_way & _is_exposed_to(fault, overtaken_at)
         elif hits_consumer(history, fault):
             by_consumer_fault |= is_under_way
     return by_consumer_fault & ~by_cluster_fault
+
+
+def _hits_cluster(history: History, fault: Window) -> bool:
+    """Tell whether a fault hits anything but client hosts. One without named targets hits everything."""
+    return not fault.targets or any(target not in history.meta.clients for target in fault.targets)
+
+
+def _is_exposed_to(fault: Window, overtaken_at: Int) -> Mask:
+    """Mark the messages that a fault of the cluster can affect: all if it breaks connections, else those in the queue.
+
+    `overtaken_at` has for each message when a consumer got a later one. By then it had left the queue.
+    """
+    breaks_connections = fault.may_disturb_service(ignoring=[Effect.RUNS_COMMAND, Effect.ADDS_PARTITIONS])
+    may_be_in_queue = overtaken_at >= fault.inject_begin
+    return may_be_in_queue | breaks_connections

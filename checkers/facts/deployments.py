@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 import numpy as np
@@ -44,32 +44,39 @@ def deployments(windows: Sequence[Window]) -> list[Window]:
 
 
 def vacancies(history: History, group: str) -> Iterator[Vacancy]:
-    """Yield the times in which steps had left a queue without a member of this group."""
-    vacated: dict[str, MemberChange] = {}
+    """Yield the spans in which a queue had no consumer of this group, since the plan had stopped them."""
+    leave_by_queue: dict[str, MemberChange] = {}
     for change in member_changes(history, group):
-        for queue in change.queues:
-            if not change.consumes:
-                vacated.setdefault(queue, change)
-            elif leave := vacated.pop(queue, None):
-                yield Vacancy(queue, leave.time, change.time, leave.index)
-    for queue, leave in vacated.items():
-        yield Vacancy(queue, leave.time, int(NEVER), leave.index)
+        is_leave = not change.consumes
+        for queue in change.queues:  # a leave lists only the queues that have no consumer left
+            if is_leave:
+                leave_by_queue.setdefault(queue, change)
+            elif leave := leave_by_queue.pop(queue, None):
+                yield Vacancy(queue, begin=leave.time, end=change.time, event=leave.index)
+    for queue, leave in leave_by_queue.items():
+        yield Vacancy(queue, begin=leave.time, end=int(NEVER), event=leave.index)
 
 
 def filter_periods(history: History, group: str, first_labels: Sequence[str]) -> list[FilterPeriod]:
     """Return the successive sets of labels (tags) to which any member of a consumer group subscribed in the load's
     first topic, each with the time until which it held. A stopped member still counts."""
     labels = frozenset(first_labels)
-    labels_by_member = _first_filters(history, group)
     periods = []
-    for change in member_changes(history, group):
-        if change.consumes or not change.labels:
-            labels_by_member[change.thread] = change.labels
-        next_labels = frozenset[str]().union(*labels_by_member.values())
+    for change, next_labels in _labels_after_each_change(history, group):
         if next_labels != labels:
-            periods.append(FilterPeriod(labels, _end_of_step(history, change)))
+            periods.append(FilterPeriod(labels, until=_known_to_brokers_at(history, change)))
             labels = next_labels
-    return [*periods, FilterPeriod(labels, int(NEVER))]
+    return [*periods, FilterPeriod(labels, until=int(NEVER))]
+
+
+def _labels_after_each_change(history: History, group: str) -> Iterator[tuple[MemberChange, frozenset[str]]]:
+    """Yield each start or stop of a consumer, with the labels (tags) to which its group subscribed afterwards."""
+    labels_by_thread = _initial_labels_by_thread(history, group)
+    for change in member_changes(history, group):
+        has_left_for_good = not change.labels
+        if change.consumes or has_left_for_good:  # a consumer that will return keeps its labels meanwhile
+            labels_by_thread[change.thread] = change.labels
+        yield change, frozenset[str]().union(*labels_by_thread.values())
 
 
 def first_filter_change(history: History, group: str, first_labels: Sequence[str]) -> int:
@@ -83,23 +90,31 @@ def first_filter_change(history: History, group: str, first_labels: Sequence[str
 def disputed_labels(history: History, group: str) -> dict[str, int]:
     """Return the labels to which only some members of a group subscribed at the end, each with the time of the first
     change that made it so."""
-    labels_by_member = _first_filters(history, group)
+    labels_by_thread = _initial_labels_by_thread(history, group)  # each member is one thread
     disputed_since: dict[str, int] = {}
     for change in member_changes(history, group):
-        labels_by_member[change.thread] = change.labels
-        filters = [set(labels) for labels in labels_by_member.values() if labels] or [set()]
-        disputed = set.union(*filters) - set.intersection(*filters)
-        disputed_since = {label: disputed_since.get(label, change.time) for label in disputed}
+        labels_by_thread[change.thread] = change.labels
+        disputed_now = _labels_not_shared_by_all(labels_by_thread.values())
+        # Labels that stay disputed keep their time, and settled ones drop out.
+        disputed_since = {label: disputed_since.get(label, change.time) for label in disputed_now}
     return disputed_since
 
 
-def _first_filters(history: History, group: str) -> dict[int, tuple[str, ...]]:
+def _labels_not_shared_by_all(labels_of_members: Iterable[Sequence[str]]) -> set[str]:
+    """Return the labels that some members have and others lack. A member without any has left, and is ignored."""
+    label_sets = [set(labels) for labels in labels_of_members if labels]
+    if not label_sets:
+        return set()
+    return set.union(*label_sets) - set.intersection(*label_sets)
+
+
+def _initial_labels_by_thread(history: History, group: str) -> dict[int, tuple[str, ...]]:
     """Return the labels to which each member of a consumer group subscribed at the start, by its thread."""
     routes = history.meta.traits.routes
     return {} if routes is None else routes.filters_of_members(group)
 
 
-def _end_of_step(history: History, change: MemberChange) -> int:
+def _known_to_brokers_at(history: History, change: MemberChange) -> int:
     """Return when the deployment step that started or stopped a consumer (`change`) reported that all its consumers had
     joined, so that the brokers knew of the change; NEVER if the step's report does not confirm that."""
     for event in history.nemesis:

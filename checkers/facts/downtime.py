@@ -61,6 +61,12 @@ def downtime_of(rto: Mapping[str, Any] | None) -> Downtime | None:
 
 
 def longest_downtime(recoveries: Iterable[Mapping[str, Any] | None]) -> Downtime | None:
-    """Return what was down in the longest of some recovery times of the fault table."""
-    measured = [rto for rto in recoveries if rto]
-    return downtime_of(max(measured, key=lambda rto: time_away(rto)[0], default=None))
+    """Return what was down in the longest outage. `recoveries` has a verdict's JSON record of each fault's outage."""
+    measured = [recovery for recovery in recoveries if recovery]
+    return downtime_of(max(measured, key=_outage_seconds, default=None))
+
+
+def _outage_seconds(recovery: Mapping[str, Any]) -> float:
+    """Return for how long the service was down at least, by a verdict's JSON record of an outage."""
+    lower_bound, _ = time_away(recovery)
+    return lower_bound

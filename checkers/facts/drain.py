@@ -197,29 +197,47 @@ def judge_drain(history: History, windows: Sequence[Window], load_end: int = 0, 
     The result has for each queue what was read, and either that a missing message is proven lost (`decided`) or the
     reasons why not (`doubts`). `gone_from` has for each value the time from which retention may have removed it.
     """
-    steps = read_steps(history)
+    evidence = _collect_evidence(history, windows, load_end)
+    queues = [_judge_queue(history, number, evidence, gone_from) for number in range(len(history.queues))]
+    return _combine_queues(queues, evidence)
+
+
+def _collect_evidence(history: History, faults: Sequence[Window], load_end: int) -> _DrainEvidence:
+    """Collect once what is needed to judge the final read (drain) of every queue."""
     excluded = excluded_nodes(history)
     is_final_read, rounds = _final_reads(history.reads)
-    evidence = _DrainEvidence(
-        steps=steps,
-        run_wide_doubts=_fault_doubts(windows, excluded),
-        last_change=_last_change(windows, load_end),
+    return _DrainEvidence(
+        steps=read_steps(history),
+        excluded=excluded,
+        run_wide_doubts=[*_healing_doubts(faults, excluded), *_exclusion_doubts(faults, excluded)],
+        last_activity=_last_activity(faults, load_end),
+        is_final_read=is_final_read,
         final_reads=np.flatnonzero(is_final_read),
         rounds=rounds,
         sentinel_by_queue=_last_acknowledged_sentinels(history),
     )
-    queues = [_judge_queue(history, number, evidence, gone_from) for number in range(len(history.queues))]
+
+
+def _combine_queues(queues: Sequence[_QueueDrain], evidence: _DrainEvidence) -> Drain:
+    """Turn the results of the single queues into one record, whose fields are indexed by queue number."""
     return Drain(
-        steps=steps,
+        steps=evidence.steps,
         decided=np.array([not queue.doubts for queue in queues], dtype=bool),
         doubts={number: queue.doubts for number, queue in enumerate(queues) if queue.doubts},
         entries={number: queue.entries for number, queue in enumerate(queues)},
         sentinel=np.array([queue.sentinel_offset for queue in queues], dtype=np.int64),
         asked=np.array([queue.sentinel_event for queue in queues], dtype=np.int64),
         unstable=tuple(queue.difference for queue in queues if queue.difference is not None),
-        excluded=excluded,
-        final=is_final_read,
+        excluded=evidence.excluded,
+        final=evidence.is_final_read,
     )
+
+
+class _Ending(NamedTuple):
+    """When the load or a fault ended, and a clause such as "the load had ended"."""
+
+    time: int
+    clause: str
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -227,9 +245,11 @@ class _DrainEvidence:
     """What is collected once to judge all queues."""
 
     steps: Mapping[tuple[str, str], Step]
+    excluded: frozenset[str]
     run_wide_doubts: Sequence[Doubt]
-    last_change: tuple[int, str]
-    final_reads: Int  # rows of `Reads`
+    last_activity: _Ending
+    is_final_read: Mask
+    final_reads: Int  # the same as rows of `Reads`
     rounds: tuple[int, int]
     sentinel_by_queue: Mapping[int, int]  # rows of `Sends`
 
@@ -246,53 +266,76 @@ class _QueueDrain:
 
 
 def _judge_queue(history: History, queue: int, evidence: _DrainEvidence, gone_from: Int | None) -> _QueueDrain:
-    """Compare the two final readings of one queue up to its end marker (sentinel). Return what they read, and all
-    reasons (doubts) why a message that they lack is not proven lost."""
-    sentinel = evidence.sentinel_by_queue.get(queue)
-    queue_reads = evidence.final_reads[history.reads.queue[evidence.final_reads] == queue]
-    first, second = (_drain_round(history, queue_reads, number, sentinel) for number in evidence.rounds)
-    doubts = [
-        *evidence.run_wide_doubts,
-        *_rule_doubts(evidence.steps, history.queues[queue]),
-        *_sentinel_doubts(history, sentinel, evidence.last_change),
-        *(reading.doubt for reading in (first, second) if reading.doubt),
-    ]
+    """Compare the two rounds in which a queue was finally read up to its end marker (sentinel).
+
+    `gone_from` has for each message the time from which retention may have removed it.
+    """
+    sentinel_row = evidence.sentinel_by_queue.get(queue)
+    is_of_queue = history.reads.queue[evidence.final_reads] == queue
+    read_rows = evidence.final_reads[is_of_queue]
+    first, second = (_drain_round(history, read_rows, number, sentinel_row) for number in evidence.rounds)
     difference = _difference(history, queue, first, second, gone_from)
-    if difference is not None:
-        doubts.append(Doubt(DrainRule.READ_BACK, "the two drains differ"))
     return _QueueDrain(
-        doubts=tuple(doubts),
-        entries=_entry_rows(history.reads, queue_reads),
-        sentinel_offset=max(-1, first.sentinel_offset, second.sentinel_offset),
-        sentinel_event=-1 if sentinel is None else int(history.sends.invoked[sentinel]),
+        doubts=(*_preparation_doubts(history, queue, evidence), *_reading_doubts(first, second, difference)),
+        entries=_entry_rows(history.reads, read_rows),
+        sentinel_offset=_end_marker_offset(first, second),
+        sentinel_event=-1 if sentinel_row is None else int(history.sends.invoked[sentinel_row]),
         difference=difference,
     )
 
 
-def _fault_doubts(windows: Sequence[Window], excluded: frozenset[str]) -> list[Doubt]:
-    """Return the reasons that leave every queue undecided: a fault that may still act, or a node that the drain left
-    out although it may have messages."""
-    doubts = []
-    if open_faults := unhealed(windows, excluded):
-        names = ", ".join(f"{window.kind} ({window.id})" for window in open_faults)
-        doubts.append(Doubt(DrainRule.HEALED, f"the healing of {names} is not proven"))
-    store_removals = [fault for fault in windows if fault.has(*TAKES_STORE)]
-    lasting_removals = [fault for fault in store_removals if fault.permanent or not fault.heal_seen]
-    destroyed = {node for fault in lasting_removals for node in fault.targets}
-    if stray := sorted(excluded - destroyed):
-        doubts.append(
-            Doubt(DrainRule.ALL_RUNNING, f"{', '.join(stray)} left out, though no fault destroyed it permanently")
-        )
+def _preparation_doubts(history: History, queue: int, evidence: _DrainEvidence) -> list[Doubt]:
+    """Return the reasons why the final read of a queue cannot prove a loss, whatever it returned."""
+    return [
+        *evidence.run_wide_doubts,
+        *_rule_doubts(evidence.steps, history.queues[queue]),
+        *_end_marker_doubts(history, evidence.sentinel_by_queue.get(queue), evidence.last_activity),
+    ]
+
+
+def _reading_doubts(first: _Round, second: _Round, difference: Unstable | None) -> list[Doubt]:
+    """Return the reasons to distrust the two final readings of a queue: one has failed, or they differ."""
+    doubts = [reading.doubt for reading in (first, second) if reading.doubt]
+    if difference is not None:
+        doubts.append(Doubt(DrainRule.READ_BACK, "the two drains differ"))
     return doubts
 
 
-def _last_change(windows: Sequence[Window], load_end: int) -> tuple[int, str]:
+def _end_marker_offset(first: _Round, second: _Round) -> int:
+    """Return the highest offset at which two readings of a queue found its end marker; -1 if neither did."""
+    return max(-1, first.sentinel_offset, second.sentinel_offset)
+
+
+def _healing_doubts(faults: Sequence[Window], gone_nodes: frozenset[str]) -> list[Doubt]:
+    """Return a reason to distrust the final read if a fault may still act. Faults of `gone_nodes` cannot."""
+    open_faults = unhealed(faults, gone_nodes)
+    if not open_faults:
+        return []
+    names = ", ".join(f"{fault.kind} ({fault.id})" for fault in open_faults)
+    return [Doubt(DrainRule.HEALED, f"the healing of {names} is not proven")]
+
+
+def _exclusion_doubts(faults: Sequence[Window], excluded: frozenset[str]) -> list[Doubt]:
+    """Return a reason to distrust the final read if it `excluded` nodes that may still have messages."""
+    intact = sorted(excluded - _destroyed_nodes(faults))
+    if not intact:
+        return []
+    return [Doubt(DrainRule.ALL_RUNNING, f"{', '.join(intact)} left out, though no fault destroyed it permanently")]
+
+
+def _destroyed_nodes(faults: Sequence[Window]) -> set[str]:
+    """Return the nodes whose stored data a fault took away, if that fault is permanent or was never healed."""
+    lasting = [fault for fault in faults if fault.permanent or not fault.heal_seen]
+    return {node for fault in lasting if fault.has(*TAKES_STORE) for node in fault.targets}
+
+
+def _last_activity(faults: Sequence[Window], load_end: int) -> _Ending:
     """Return when the load and all faults were over, and a clause that names what ended last."""
-    ends = [
-        (window.heal_end if window.heal_seen else window.inject_end, f"{window.kind} ({window.id}) was over")
-        for window in windows
-    ]
-    return max([(load_end, "the load had ended"), *ends])
+    endings = [_Ending(load_end, "the load had ended")]
+    for fault in faults:
+        ended_at = fault.heal_end if fault.heal_seen else fault.inject_end
+        endings.append(_Ending(ended_at, f"{fault.kind} ({fault.id}) was over"))
+    return max(endings)
 
 
 def _final_reads(reads: Reads) -> tuple[Mask, tuple[int, int]]:
@@ -322,14 +365,13 @@ def _rule_doubts(steps: Mapping[tuple[str, str], Step], queue_name: str) -> list
     return doubts
 
 
-def _sentinel_doubts(history: History, sentinel: int | None, last_change: tuple[int, str]) -> list[Doubt]:
-    """Return why the sentinel in this row of `Sends` does not mark the end of its queue, if it does not. It proves
-    nothing about faults, healings and sends that came after it."""
-    if sentinel is None:
+def _end_marker_doubts(history: History, marker_row: int | None, last_activity: _Ending) -> list[Doubt]:
+    """Return a doubt if a queue has no end marker, or if the marker was sent before the load and all faults ended."""
+    if marker_row is None:
         return [Doubt(DrainRule.END_MARKER, f"no end marker of this queue was {history.meta.words.acknowledged}")]
-    changed, change_text = last_change
-    if history.time_of(int(history.sends.invoked[sentinel])) < changed:
-        return [Doubt(DrainRule.END_MARKER, f"the end marker was sent before {change_text}")]
+    sent_at = history.time_of(int(history.sends.invoked[marker_row]))
+    if sent_at < last_activity.time:
+        return [Doubt(DrainRule.END_MARKER, f"the end marker was sent before {last_activity.clause}")]
     return []
 
 
@@ -337,35 +379,36 @@ def _sentinel_doubts(history: History, sentinel: int | None, last_change: tuple[
 class _Round:
     """One of the two rounds in which the drain reads a queue.
 
-    `attempts` are its rows of `Reads`, and `complete` those that ran to their end. A round either has a `doubt`, which
-    says why it proves nothing, or it reached the sentinel at `sentinel_offset`.
+    It either has a `doubt`, which says why it proves nothing, or it reached the sentinel at `sentinel_offset`.
     """
 
-    attempts: Int
-    complete: Int
-    doubt: Doubt | None = None
-    sentinel_offset: int = -1
+    attempt_rows: Int  # its rows of `Reads`
+    complete_rows: Int  # those that ran to their end
+    doubt: Doubt | None
+    sentinel_offset: int
 
 
-def _drain_round(history: History, rows: Int, number: int, sentinel: int | None) -> _Round:
-    """Evaluate one of the two final readings of a queue: return where it found the end marker, or why it proves
-    nothing.
-
-    `rows` are the queue's final reads, `number` selects the reading, and `sentinel` is the end marker's row in `Sends`.
-    """
+def _drain_round(history: History, read_rows: Int, number: int, marker_row: int | None) -> _Round:
+    """Evaluate the round `number` of a queue's final reads: where it found the end marker, or why it proves nothing."""
     reads = history.reads
-    attempts = rows[reads.round[rows] == number]
-    complete = attempts[(reads.complete[attempts] == 1) & (reads.type[attempts] == OK)]
-    marker_offset = None if sentinel is None else _highest_offset_read(history, complete, sentinel)
-    if not len(complete):
-        problem = "did not run to its end"
-    elif sentinel is None or marker_offset is None:
-        problem = "never saw the end marker"
-    elif reads.begin[complete].max() < history.sends.end[sentinel]:
-        problem = "had begun before the end marker was answered"
-    else:
-        return _Round(attempts, complete, sentinel_offset=marker_offset)
-    return _Round(attempts, complete, Doubt(DrainRule.READ_BACK, f"drain {number} {problem}"))
+    attempt_rows = read_rows[reads.round[read_rows] == number]
+    complete_rows = attempt_rows[(reads.complete[attempt_rows] == 1) & (reads.type[attempt_rows] == OK)]
+    marker_offset, problem = _find_end_marker(history, complete_rows, marker_row)
+    doubt = Doubt(DrainRule.READ_BACK, f"drain {number} {problem}") if problem else None
+    return _Round(attempt_rows, complete_rows, doubt, marker_offset)
+
+
+def _find_end_marker(history: History, complete_reads: Int, marker_send: int | None) -> tuple[int, str]:
+    """Return the offset at which the complete reads of a queue found its end marker; or -1 and what went wrong."""
+    if not len(complete_reads):
+        return -1, "did not run to its end"
+    offset = None if marker_send is None else _highest_offset_read(history, complete_reads, marker_send)
+    if marker_send is None or offset is None:
+        return -1, "never saw the end marker"
+    last_read_began = history.reads.begin[complete_reads].max()
+    if last_read_began < history.sends.end[marker_send]:
+        return -1, "had begun before the end marker was answered"
+    return offset, ""
 
 
 def _highest_offset_read(history: History, read_rows: Int, send_row: int) -> int | None:
@@ -382,31 +425,46 @@ def _difference(history: History, queue: int, first: _Round, second: _Round, gon
     if first.doubt or second.doubt:
         return None
     offsets, values = _differing_entries(history, first, second)
-    is_relevant = offsets <= max(-1, first.sentinel_offset, second.sentinel_offset)
+    is_relevant = offsets <= _end_marker_offset(first, second)
     if gone_from is not None:
-        reading_end = history.events.time[history.reads.returned[second.complete]].max()
-        may_have_expired = (values >= 0) & (gone_from[values] <= reading_end)
-        is_relevant &= ~may_have_expired
-    differing = np.flatnonzero(is_relevant)
-    if not len(differing):
+        is_relevant &= ~_may_have_expired(history, values, gone_from, reading=second)
+    if not is_relevant.any():
         return None
-    example_values = tuple(int(value) for value in values[differing][:8])
-    read_events = tuple(int(history.reads.returned[row]) for row in (*first.attempts, *second.attempts))
-    return Unstable(queue, int(offsets[differing[0]]), example_values, read_events)
+    return _describe_difference(history, queue, (first, second), offsets[is_relevant], values[is_relevant])
+
+
+def _may_have_expired(history: History, values: Int, expiry_by_value: Int, reading: _Round) -> Mask:
+    """Mark the messages (`values`, -1 if unreadable) that retention may have removed by the end of a reading."""
+    completions = history.reads.returned[reading.complete_rows]
+    reading_end = int(history.events.time[completions].max())
+    is_expired: Mask = (values >= 0) & (expiry_by_value[values] <= reading_end)
+    return is_expired
+
+
+def _describe_difference(
+    history: History, queue: int, readings: Sequence[_Round], offsets: Int, values: Int
+) -> Unstable:
+    """Return the record of readings that differ at these offsets and values. It keeps 8 values as examples."""
+    read_events = tuple(int(history.reads.returned[row]) for reading in readings for row in reading.attempt_rows)
+    return Unstable(queue, offset=int(offsets[0]), values=tuple(map(int, values[:8])), ops=read_events)
 
 
 def _differing_entries(history: History, first: _Round, second: _Round) -> tuple[Int, Int]:
     """Return the offsets and values of the entries in which two readings of a queue differ, ordered by offset. Attempts
     that did not run to their end are compared as well."""
-    expected = _content_keys(history, _entry_rows(history.reads, first.complete))
-    differences = [np.zeros(0, dtype=expected.dtype)]
-    for rows in (first.attempts, second.complete, second.attempts):
-        content = _content_keys(history, _entry_rows(history.reads, rows))
-        if not np.array_equal(expected, content):
-            differences.append(np.setxor1d(expected, content, assume_unique=True))
-    keys = distinct(np.concatenate(differences))
-    offsets, shifted_values = np.divmod(keys, len(history.values) + 1)  # the reverse of `_content_keys`
-    return offsets, shifted_values - 1
+    expected = _content_keys(history, first.complete_rows)  # one integer for each (offset, value)
+    differences = [
+        _symmetric_difference(expected, _content_keys(history, read_rows))
+        for read_rows in (first.attempt_rows, second.complete_rows, second.attempt_rows)
+    ]
+    return _offsets_and_values(history, keys=distinct(np.concatenate(differences)))
+
+
+def _symmetric_difference(left: Int, right: Int) -> Int:
+    """Return the numbers that only one of two arrays has. Neither may have duplicates."""
+    if np.array_equal(left, right):  # the usual case, and much faster
+        return np.zeros(0, dtype=left.dtype)
+    return np.setxor1d(left, right, assume_unique=True)
 
 
 def _entry_rows(reads: Reads, rows: Int) -> Int:
@@ -415,11 +473,18 @@ def _entry_rows(reads: Reads, rows: Int) -> Int:
     return np.concatenate(places) if places else np.zeros(0, dtype=np.int64)
 
 
-def _content_keys(history: History, rows: Int) -> Int:
-    """Return one integer for each distinct (offset, value) in some rows of `Entries`, in ascending order."""
+def _content_keys(history: History, read_rows: Int) -> Int:
+    """Return one integer for each distinct (offset, value) that some reads returned, in ascending order."""
     entries = history.entries
+    rows = _entry_rows(history.reads, read_rows)
     shifted_values = entries.value[rows] + 1  # an entry without a value has -1
     return distinct(entries.offset[rows] * (len(history.values) + 1) + shifted_values)
+
+
+def _offsets_and_values(history: History, keys: Int) -> tuple[Int, Int]:
+    """Unpack keys of the form `offset * (number of values + 1) + (value + 1)`."""
+    offsets, shifted_values = np.divmod(keys, len(history.values) + 1)
+    return offsets, shifted_values - 1
 
 
 def promises(history: History) -> Mask:

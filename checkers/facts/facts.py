@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from itertools import chain
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -16,75 +15,92 @@ from checkers.facts.cleanup import possible_cleanup
 from checkers.facts.client_absences import cluster_faults
 from checkers.facts.deliveries_under_way import caught_by_fault_of_consumer
 from checkers.facts.drain import Doubt, Drain, judge_drain, promises, queue_scopes, split_queue
-from checkers.facts.fault_windows import Window, phases, windows
+from checkers.facts.fault_windows import Phases, Window, phases, windows
 from checkers.facts.hangs import facts_with_restart, history_before
 from checkers.facts.observations import Observed, observe
 from checkers.facts.queue_logs import QueueLogs, queue_logs
-from checkers.facts.replica_dumps import Dump, Replicas, load_replicas, values_on_replicas
+from checkers.facts.replica_dumps import Replicas, load_replicas, values_on_replicas
 from checkers.facts.restarts import recorded_hangs
 from checkers.facts.retention import Retention, judge_retention
 from checkers.facts.run_facts import Facts as Facts
 from checkers.facts.run_facts import Lost as Lost
+from checkers.facts.send_terms import send_terms
 from checkers.facts.subscriptions import named_queues
 from checkers.facts.topic_readings import judge_readings
 from checkers.history.columns import OK, History, Int, Mask, Sends
 
 
-def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -> dict[int, Mask]:
-    """For queues whose final read is inconclusive, return by queue number a mask of the values in the replicas' logs.
-
-    A queue is listed only if absence from those logs proves a loss: all faults had healed, nothing was trimmed, and
-    every surviving replica was read whole.
-    """
-    held_by_queue: dict[int, Mask] = {}
-    held_by_group: dict[str, Mask | None] = {}
-    for queue in drain.doubts:
-        name = history.queues[queue]
-        scopes = queue_scopes(name)
-        required_rules = (DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.RETAINED)
-        is_healed_and_untrimmed = drain.broken_rules(queue).isdisjoint(required_rules)
-        if not is_healed_and_untrimmed or drain.step(DrainRule.REPLICAS_READ, scopes) is not True:
-            continue
-        group = split_queue(name).group
-        if group not in held_by_group:
-            held_by_group[group] = values_on_replicas(history, replicas, drain.excluded, group)
-        held = held_by_group[group]
-        if held is not None:
-            held_by_queue[queue] = held
-    return held_by_queue
+def _decidable_by_replicas(history: History, drain: Drain, replicas: Replicas) -> Iterator[tuple[int, Mask]]:
+    """Yield each queue for which log dumps can replace an inconclusive final read, with a mask of the dumped values."""
+    inconclusive_queues = drain.doubts.keys()
+    queues = [queue for queue in inconclusive_queues if _can_dumps_prove_loss(history, drain, queue)]
+    for group, group_queues in _queues_by_group(history, queues).items():
+        is_dumped = values_on_replicas(history, replicas, drain.excluded, group)
+        if is_dumped is not None:  # every surviving replica was read whole
+            yield from ((queue, is_dumped) for queue in group_queues)
 
 
-def _handed_over(history: History, faults: Sequence[Window], queue_of_send: Int, answered: Mask) -> Mask:
+def _can_dumps_prove_loss(history: History, drain: Drain, queue: int) -> bool:
+    """Tell whether a queue's replicas were read with all faults healed, all nodes running and nothing trimmed."""
+    required_rules = (DrainRule.HEALED, DrainRule.ALL_RUNNING, DrainRule.RETAINED)
+    were_replicas_read = drain.step(DrainRule.REPLICAS_READ, queue_scopes(history.queues[queue])) is True
+    return were_replicas_read and drain.broken_rules(queue).isdisjoint(required_rules)
+
+
+def _queues_by_group(history: History, queues: Iterable[int]) -> dict[str, list[int]]:
+    """Group queue numbers by the replica group that stores them."""
+    by_group: dict[str, list[int]] = {}
+    for queue in queues:
+        by_group.setdefault(split_queue(history.queues[queue]).group, []).append(queue)
+    return by_group
+
+
+def _queues_breaking_only(drain: Drain, rule: DrainRule) -> list[int]:
+    """Return the queues whose final read (drain) is inconclusive only because it broke this rule."""
+    return [queue for queue in drain.doubts if drain.broken_rules(queue) == {rule}]
+
+
+def _removed_by_consuming(history: History, faults: Sequence[Window], queue_of_send: Int) -> Mask:
     """Mark the sends that may be missing from their queue because consuming removes messages in this system.
 
-    Those are the messages that a consumer received. If a delivery counts as the acknowledgement, they are also those
-    that were on their way to a consumer when a fault hit its host. The check "delivery" demands that each was handled.
+    The check "delivery" demands that each of them was handled.
     """
+    if not history.meta.claims.consuming_removes:
+        return np.zeros(len(history.sends), dtype=bool)
+    is_received = _received_by_consumers(history)
+    return is_received | _dropped_in_delivery(history, faults, queue_of_send, is_received)
+
+
+def _received_by_consumers(history: History) -> Mask:
+    """Mark the sends whose messages a member of a consumer group received."""
+    entries = history.entries  # a row for each message that a read returned
+    is_read_of_member = history.reads.group >= 0
+    return np.isin(history.sends.value, entries.value[is_read_of_member[entries.read]])
+
+
+def _dropped_in_delivery(history: History, faults: Sequence[Window], queue_of_send: Int, is_received: Mask) -> Mask:
+    """With auto-ack, mark the unreceived sends that may have been on their way to a consumer when a fault hit it."""
     sends = history.sends
-    entries = history.entries
-    claims = history.meta.claims
-    if not claims.consuming_removes:
-        return np.zeros(len(sends), dtype=bool)
-    is_read_by_consumer = history.reads.group[entries.read] >= 0  # for each message that a read returned
-    is_consumed: Mask = np.isin(sends.value, entries.value[is_read_by_consumer])
-    unreceived = np.flatnonzero(answered & ~is_consumed & sends.is_from_workload)
-    delivery_acknowledges = bool(claims.to_acknowledge_late)
-    if delivery_acknowledges and len(unreceived):
-        is_consumed[unreceived] = caught_by_fault_of_consumer(history, faults, queue_of_send, unreceived)
-    return is_consumed
+    has_auto_ack = bool(history.meta.claims.to_acknowledge_late)  # advice on how to turn auto-ack off
+    unreceived = np.flatnonzero((sends.type == OK) & sends.is_from_workload & ~is_received)
+    is_dropped = np.zeros(len(sends), dtype=bool)
+    if has_auto_ack and len(unreceived):
+        is_dropped[unreceived] = caught_by_fault_of_consumer(history, faults, queue_of_send, unreceived)
+    return is_dropped
 
 
-def _beyond_cleanup(history: History, drain: Drain, queue_of_send: Int) -> Mask:
+def _too_new_for_retention(history: History, drain: Drain, queue_of_send: Int) -> Mask:
     """Mark the sends that retention cannot have deleted, since the final read found a message that is at least as old.
 
     Only queues are examined in which possible retention is the sole obstacle to proving a loss.
     """
-    is_newer = np.zeros(len(history.sends), dtype=bool)
-    for queue_number in drain.doubts:
-        offsets = history.entries.offset[drain.entries[queue_number]]
-        if drain.broken_rules(queue_number) == {DrainRule.RETAINED} and len(offsets) and offsets.min() >= 0:
-            is_newer |= (queue_of_send == queue_number) & (history.sends.offset >= offsets.min())
-    return is_newer
+    is_too_new = np.zeros(len(history.sends), dtype=bool)
+    for queue in _queues_breaking_only(drain, DrainRule.RETAINED):
+        read_offsets = history.entries.offset[drain.entries[queue]]
+        are_offsets_known = len(read_offsets) and read_offsets.min() >= 0
+        if are_offsets_known:
+            is_too_new |= (queue_of_send == queue) & (history.sends.offset >= read_offsets.min())
+    return is_too_new
 
 
 def _overwritten(history: History, drain: Drain, queue_of_send: Int) -> Mask:
@@ -92,32 +108,36 @@ def _overwritten(history: History, drain: Drain, queue_of_send: Int) -> Mask:
 
     Only queues are examined in which unequal replicas are the sole obstacle to proving a loss.
     """
-    sends = history.sends
-    is_overwritten = np.zeros(len(sends), dtype=bool)
-    for queue_number in drain.doubts:
-        if drain.broken_rules(queue_number) != {DrainRule.READY}:
-            continue
-        read_entries = drain.entries[queue_number]
-        is_taken = (
-            (queue_of_send == queue_number)
-            & (sends.offset >= 0)
-            & np.isin(sends.offset, history.entries.offset[read_entries])
-        )
-        is_overwritten |= is_taken & ~np.isin(sends.value, history.entries.value[read_entries])
+    is_overwritten = np.zeros(len(history.sends), dtype=bool)
+    for queue in _queues_breaking_only(drain, DrainRule.READY):  # this rule demands equal replicas
+        is_overwritten |= (queue_of_send == queue) & _is_offset_reused(history, entry_rows=drain.entries[queue])
     return is_overwritten
+
+
+def _is_offset_reused(history: History, entry_rows: Int) -> Mask:
+    """Mark the sends whose offset is among some read messages (entries), while their own message is not."""
+    sends = history.sends
+    was_offset_read = (sends.offset >= 0) & np.isin(sends.offset, history.entries.offset[entry_rows])
+    was_message_read = np.isin(sends.value, history.entries.value[entry_rows])
+    return was_offset_read & ~was_message_read
 
 
 def _decided_by_drain(history: History, drain: Drain, queue_of_send: Int) -> Mask:
     """Mark the sends whose messages are proven to be gone if the final read (drain) has not found them."""
+    is_decided = (
+        _is_queue_conclusive(drain, queue_of_send)
+        | _too_new_for_retention(history, drain, queue_of_send)  # the queue was trimmed, but older messages remain
+        | _overwritten(history, drain, queue_of_send)  # replicas differ, but another message has the offset
+    )
+    return is_decided & ~_answered_after_end_marker(history.sends, drain, queue_of_send)
+
+
+def _is_queue_conclusive(drain: Drain, queue_of_send: Int) -> Mask:
+    """Mark the sends whose queue had a conclusive final read. If the queue is unknown (-1), all must have had one."""
     has_queue = queue_of_send >= 0
-    is_queue_conclusive = np.full(
-        len(history.sends), drain.is_conclusive_by_queue.all()
-    )  # a send without a queue may be in any
-    is_queue_conclusive[has_queue] = drain.is_conclusive_by_queue[queue_of_send[has_queue]]
-    is_too_new_for_retention = _beyond_cleanup(history, drain, queue_of_send)
-    is_overwritten = _overwritten(history, drain, queue_of_send)
-    is_provable: Mask = is_queue_conclusive | is_too_new_for_retention | is_overwritten
-    return is_provable & ~_answered_after_end_marker(history.sends, drain, queue_of_send)
+    is_conclusive: Mask = np.full(len(queue_of_send), drain.is_conclusive_by_queue.all())
+    is_conclusive[has_queue] = drain.is_conclusive_by_queue[queue_of_send[has_queue]]
+    return is_conclusive
 
 
 def _answered_after_end_marker(sends: Sends, drain: Drain, queue_of_send: Int) -> Mask:
@@ -134,87 +154,110 @@ def _answered_after_end_marker(sends: Sends, drain: Drain, queue_of_send: Int) -
 def _decided_by_dumps(history: History, drain: Drain, replicas: Replicas, queue_of_send: Int) -> tuple[Mask, Mask]:
     """Return two masks of sends: those for which the replicas' log dumps show whether the message survived, and those
     of them that are in no dump."""
-    sends = history.sends
-    decided = np.zeros(len(sends), dtype=bool)
-    absent = np.zeros(len(sends), dtype=bool)
-    for queue_number, held_values in _decidable_by_replicas(history, drain, replicas).items():
-        group = split_queue(history.queues[queue_number]).group
-        first_dump = min(dump.index for dump in replicas.final[group])
-        is_after_dump = sends.is_from_workload & (sends.returned > first_dump)
-        is_covered = (queue_of_send == queue_number) & ~is_after_dump
+    decided = np.zeros(len(history.sends), dtype=bool)
+    absent = np.zeros(len(history.sends), dtype=bool)
+    for queue, is_dumped_by_value in _decidable_by_replicas(history, drain, replicas):
+        is_covered = (queue_of_send == queue) & ~_answered_after_dump(history, replicas, queue)
         decided |= is_covered
-        absent |= is_covered & ~held_values[sends.value]
-    if history.meta.brokers_enqueue_later:  # a record in an internal topic may never be released, so it decides nothing
-        decided = absent
+        absent |= is_covered & ~is_dumped_by_value[history.sends.value]
+    if history.meta.brokers_enqueue_later:  # a stored message may never reach its queue, so only absence decides
+        return absent, absent
     return decided, absent
 
 
-def _losses(
-    history: History,
-    drain: Drain,
-    logs: QueueLogs,
-    replicas: Replicas,
-    retention: Retention,
-    queue: Int,
-    promised: Mask,
-    handed_over: Mask,
-) -> Lost:
-    """Classify the acknowledged sends that the final read (drain) did not find: proven lost (`vanished` if somebody had
-    read them before), undecided, or removed by retention.
+def _answered_after_dump(history: History, replicas: Replicas, queue: int) -> Mask:
+    """Mark the workload's sends that were answered after the first replica of a queue was dumped."""
+    group = split_queue(history.queues[queue]).group
+    first_dump_event = min(dump.index for dump in replicas.final[group])
+    return history.sends.is_from_workload & (history.sends.returned > first_dump_event)
 
-    The arrays are indexed by send. `promised` marks the acknowledgements that promise durability, and the others are
-    `weak`. `handed_over` marks the messages that consuming may have removed.
-    """
-    if not history.meta.traits.sends_messages:  # this workload sends no messages
-        none = np.zeros(0, dtype=np.int64)
-        return Lost(lost=none, vanished=none, undecided=none, weak=none, weak_undecided=none, removed=none)
-    values = history.sends.value
-    weak = (history.sends.type == OK) & ~promised
-    ever_read = logs.was_read_by_value[values]
-    in_final_read = logs.in_final_read_by_value[values]
-    missing = ~in_final_read & ~handed_over
 
-    decided_by_drain = _decided_by_drain(history, drain, queue)
-    decided_by_dumps, on_no_replica = _decided_by_dumps(history, drain, replicas, queue)
-    proven_gone = missing & (decided_by_drain | on_no_replica) & retention.beyond_limits(values)
+class _SendStates(NamedTuple):
+    """What is known about each send before losses are judged. All arrays are indexed by send."""
 
-    removed = ~in_final_read & retention.removed[values]
-    expired = removed & ~retention.by_commands.excused[values]
-    decided = (decided_by_drain | decided_by_dumps) & ~retention.doubtful[values]
-    undecided = missing & ~decided & ~removed
-    return Lost(
-        lost=np.flatnonzero(promised & proven_gone & ~ever_read),
-        vanished=np.flatnonzero(promised & proven_gone & ever_read),
-        undecided=np.flatnonzero(promised & undecided),
-        weak=np.flatnonzero(weak & proven_gone),
-        weak_undecided=np.flatnonzero(weak & undecided),
-        removed=np.flatnonzero(promised & expired),
+    queue: Int
+    is_acknowledged: Mask  # with a promise of durability
+    is_weakly_acknowledged: Mask  # without one
+    was_ever_read: Mask
+    is_in_final_read: Mask
+    is_consumed: Mask  # consuming may have removed it
+
+
+def _send_states(history: History, faults: Sequence[Window], logs: QueueLogs) -> _SendStates:
+    """Collect for each send its queue, how it was acknowledged, and whether it was read or consumed."""
+    sends = history.sends
+    is_acknowledged = promises(history)
+    queue_of_send = storing_queues(history, named_queues(history))
+    return _SendStates(
+        queue=queue_of_send,
+        is_acknowledged=is_acknowledged,
+        is_weakly_acknowledged=(sends.type == OK) & ~is_acknowledged,
+        was_ever_read=logs.was_read_by_value[sends.value],
+        is_in_final_read=logs.in_final_read_by_value[sends.value],
+        is_consumed=_removed_by_consuming(history, faults, queue_of_send),
     )
 
 
-def _with_explained_trimming(drain: Drain, queue_of_send: Int, removed: Mask, unexplained: Mask) -> Drain:
-    """Return the result of the final read, with trimmed queues made conclusive if a declared limit explains all that
-    they lack.
+def _losses(history: History, drain: Drain, replicas: Replicas, retention: Retention, sends: _SendStates) -> Lost:
+    """Classify the acknowledged sends that the final read (drain) did not find: lost, undecided, or expired."""
+    if not history.meta.traits.sends_messages:
+        none = np.zeros(0, dtype=np.int64)
+        return Lost(lost=none, vanished=none, undecided=none, weak=none, weak_undecided=none, removed=none)
+    is_lost, is_undecided = _judge_missing(history, drain, replicas, retention, sends)
+    return _loss_rows(sends, is_lost, is_undecided, is_expired=_expired(history, retention, sends))
 
-    `removed` marks the sends that such a limit has deleted, and `unexplained` those that are missing otherwise.
+
+def _judge_missing(
+    history: History, drain: Drain, replicas: Replicas, retention: Retention, sends: _SendStates
+) -> tuple[Mask, Mask]:
+    """Return two masks of the sends that are missing without a known cause: proven lost, and undecided."""
+    values = history.sends.value
+    is_missing = ~(sends.is_in_final_read | sends.is_consumed | retention.removed[values])
+    may_have_expired = retention.doubtful[values]
+    drain_decides = _decided_by_drain(history, drain, sends.queue)
+    dumps_decide, is_in_no_dump = _decided_by_dumps(history, drain, replicas, sends.queue)
+    is_lost = is_missing & (drain_decides | is_in_no_dump) & ~may_have_expired
+    is_decided = (drain_decides | dumps_decide) & ~may_have_expired
+    return is_lost, is_missing & ~is_decided
+
+
+def _expired(history: History, retention: Retention, sends: _SendStates) -> Mask:
+    """Mark the sends that the final read lacks because a retention limit, not an operator's command, removed them."""
+    values = history.sends.value
+    is_removed_by_limit: Mask = retention.removed[values] & ~retention.by_commands.excused[values]
+    return is_removed_by_limit & ~sends.is_in_final_read
+
+
+def _loss_rows(sends: _SendStates, is_lost: Mask, is_undecided: Mask, is_expired: Mask) -> Lost:
+    """Turn masks of sends into row numbers, split by the kind of acknowledgement and by whether they were read."""
+    return Lost(
+        lost=np.flatnonzero(sends.is_acknowledged & is_lost & ~sends.was_ever_read),
+        vanished=np.flatnonzero(sends.is_acknowledged & is_lost & sends.was_ever_read),
+        undecided=np.flatnonzero(sends.is_acknowledged & is_undecided),
+        weak=np.flatnonzero(sends.is_weakly_acknowledged & is_lost),
+        weak_undecided=np.flatnonzero(sends.is_weakly_acknowledged & is_undecided),
+        removed=np.flatnonzero(sends.is_acknowledged & is_expired),
+    )
+
+
+def _with_explained_trimming(drain: Drain, sends: _SendStates, is_removed: Mask) -> Drain:
+    """Make the final read (drain) of a trimmed queue conclusive if declared limits explain all that it lacks.
+
+    `is_removed` marks the sends that such a limit has deleted.
     """
-    decided = drain.is_conclusive_by_queue.copy()
-    doubts = dict(drain.doubts)
-    trimmed_queues = [queue for queue in drain.doubts if drain.broken_rules(queue) == {DrainRule.RETAINED}]
-    has_limit_acted = removed.any()
-    for queue_number in trimmed_queues:
-        if has_limit_acted and not unexplained[queue_of_send == queue_number].any():
-            decided[queue_number] = True
-            del doubts[queue_number]
-    return replace(drain, decided=decided, doubts=doubts)
+    if not is_removed.any():  # no limit has acted, so none explains a trimmed queue
+        return drain
+    is_unexplained = sends.is_acknowledged & ~sends.is_in_final_read & ~is_removed
+    trimmed = _queues_breaking_only(drain, DrainRule.RETAINED)
+    explained = [queue for queue in trimmed if not is_unexplained[sends.queue == queue].any()]
+    return _without_retention_doubt(drain, explained)
 
 
-def _without_impossible_cleanup(history: History, faults: Sequence[Window], drain: Drain, observed: Observed) -> Drain:
-    """Return the result of the final read, without the objection "retention may have deleted messages" for groups whose
-    brokers cannot have deleted any. A queue with no other objection (`doubts`) becomes conclusive."""
+def _without_retention_doubt(drain: Drain, queues: Iterable[int]) -> Drain:
+    """Drop the doubt "retention may have deleted messages" from some queues. One with no other doubt is decided."""
     decided = drain.is_conclusive_by_queue.copy()
     doubts = dict(drain.doubts)
-    for queue in _queues_wrongly_reported_trimmed(history, faults, drain, observed):
+    for queue in queues:
         doubts[queue] = tuple(doubt for doubt in doubts[queue] if doubt.rule != DrainRule.RETAINED)
         if not doubts[queue]:
             decided[queue] = True
@@ -227,122 +270,54 @@ def _queues_wrongly_reported_trimmed(
 ) -> list[int]:
     """Return the queues that seemed trimmed by retention at the final read (drain), although the brokers of their group
     cannot have deleted anything."""
-    group_by_trimmed_queue: dict[int, str] = {}
-    for queue in drain.doubts:
-        name = history.queues[queue]
-        if drain.step(DrainRule.RETAINED, queue_scopes(name)) is False:
-            _, group, _ = split_queue(name)
-            group_by_trimmed_queue[queue] = group
-    groups = set(group_by_trimmed_queue.values())
-    intact_groups = {group for group in groups if not possible_cleanup(history, faults, observed.of_group(group))}
-    return [queue for queue, group in group_by_trimmed_queue.items() if group in intact_groups]
+    trimmed = [queue for queue in drain.doubts if _is_reported_trimmed(drain, history.queues[queue])]
+    wrongly_reported = []
+    for group, queues in _queues_by_group(history, trimmed).items():
+        reason_to_delete = possible_cleanup(history, faults, observed.of_group(group))
+        if not reason_to_delete:
+            wrongly_reported += queues
+    return wrongly_reported
+
+
+def _is_reported_trimmed(drain: Drain, queue_name: str) -> bool:
+    """Tell whether the lab reported that a queue had not retained its oldest messages."""
+    has_retained_all = drain.step(DrainRule.RETAINED, queue_scopes(queue_name))  # None without a report
+    return has_retained_all is False
 
 
 def _with_doubts_of_limits(
     history: History, drain: Drain, retention: Retention, queue_of_send: Int, lost: Lost
 ) -> Drain:
-    """Return the result of the final read, with a queue made inconclusive if a retention limit may explain its missing
-    messages, or has removed messages in a run without a consumer group."""
+    """Make the final read (drain) inconclusive for each queue in which a retention limit may hide a loss."""
     decided = drain.is_conclusive_by_queue.copy()
     doubts = dict(drain.doubts)
-    sends = _sends_hidden_by_retention(history, retention, lost)
-    for queue_number in np.unique(queue_of_send[sends]).tolist():
-        sends_to_queue = sends[queue_of_send[sends] == queue_number]
-        settings = ", ".join(retention.settings(history, history.sends.value[sends_to_queue]))
-        decided[queue_number] = False
-        doubts.setdefault(queue_number, (Doubt(DrainRule.RETAINED, f"{settings} removes old messages"),))
+    hidden_sends = _sends_hidden_by_retention(history, retention, lost)
+    their_queues = queue_of_send[hidden_sends]
+    for queue in np.unique(their_queues).tolist():
+        decided[queue] = False
+        doubts.setdefault(queue, (_retention_doubt(history, retention, hidden_sends[their_queues == queue]),))
     return replace(drain, decided=decided, doubts=doubts)
 
 
+def _retention_doubt(history: History, retention: Retention, send_rows: Int) -> Doubt:
+    """Return a doubt that names the retention settings which may have removed the messages of these sends."""
+    setting_names = retention.settings(history, history.sends.value[send_rows])
+    return Doubt(DrainRule.RETAINED, f"{', '.join(setting_names)} removes old messages")
+
+
 def _sends_hidden_by_retention(history: History, retention: Retention, lost: Lost) -> Int:
-    """Return the rows of the missing sends that a retention limit may have removed. Without a consumer group, which
-    would show that they had arrived, those that it certainly removed are included."""
-    may_be_removed_by_value = retention.doubtful & ~retention.contested
-    undecided_values = history.sends.value[lost.undecided]
-    perhaps_removed: Int = lost.undecided[may_be_removed_by_value[undecided_values]]
-    return perhaps_removed if history.meta.consumer_groups else np.union1d(perhaps_removed, lost.removed)
+    """Return the rows of the missing sends whose loss cannot be told from their removal by a retention limit."""
+    perhaps_removed = _perhaps_removed_by_limit(history, retention, send_rows=lost.undecided)
+    if history.meta.consumer_groups:  # consumers show whether the certainly removed messages had arrived
+        return perhaps_removed
+    return np.union1d(perhaps_removed, lost.removed)
 
 
-def _send_terms(history: History, replicas: Replicas) -> Int:
-    """Return for each send the leader's term in which it was answered; -1 if that is unknown or the replicas disagree.
-
-    If the answer names no term, that of the message's record in the replicas' logs is taken. A Raft leader (section
-    5.3) or an appointed master acknowledges only what it appended in its own term.
-    """
-    sends = history.sends
-    term = sends.epoch.astype(np.int64)
-    abilities = history.meta.abilities
-    if not abilities.durable_terms:
-        return term
-    lowest_term = 0 if abilities.commits_by_majority else 1  # 0 marks records before the table's first epoch
-    lacks_term = (sends.type == OK) & (term < 0)
-    if history.meta.brokers_enqueue_later:
-        # A delayed or transactional message is acknowledged without an offset, so it is looked up by its value.
-        lacks_offset = lacks_term & (sends.offset < 0) & (sends.node >= 0) & (sends.attempts <= 1)
-        term_by_value = _terms_of_first_records(history, replicas, lowest_term)
-        term[lacks_offset] = term_by_value[sends.value[lacks_offset]]
-    sends_with_offset = np.flatnonzero(lacks_term & (sends.queue >= 0) & (sends.offset >= 0))
-    if len(sends_with_offset):
-        term[sends_with_offset] = _terms_at_offsets(sends, sends_with_offset, replicas, lowest_term)
-    return term
-
-
-def _terms_at_offsets(sends: Sends, rows: Int, replicas: Replicas, lowest_term: int) -> Int:
-    """Return the term of the record at the acknowledged offset of each send in `rows`; -1 if replicas disagree."""
-    keys = _offset_keys(sends.queue[rows].astype(np.int64), sends.offset[rows])
-    values = sends.value[rows].astype(np.int64)
-    terms = sends.epoch[rows].astype(np.int64)
-    disputed = np.zeros(len(rows), dtype=bool)
-    for dump in chain.from_iterable(replicas.final.values()):
-        dump_terms = _terms_in_dump(dump, keys, values)
-        is_found = dump_terms >= lowest_term
-        disputed |= is_found & (terms >= 0) & (terms != dump_terms)
-        terms[is_found] = dump_terms[is_found]
-    terms[disputed] = -1
-    return terms
-
-
-def _terms_in_dump(dump: Dump, keys: Int, values: Int) -> Int:
-    """Look up messages in one replica by their `_offset_keys`. Return their terms, or -1 where the value differs or no
-    record exists."""
-    records = np.flatnonzero((dump.queue >= 0) & (dump.queue_offset >= 0) & (dump.value >= 0))
-    if not len(records):
-        return np.full(len(keys), -1, dtype=np.int64)
-    record_keys = _offset_keys(dump.queue[records], dump.queue_offset[records])
-    nearest = _search_unsorted(record_keys, keys)
-    candidates = records[nearest]
-    is_match = (record_keys[nearest] == keys) & (dump.value[candidates] == values)
-    return np.where(is_match, dump.epoch[candidates], -1)
-
-
-def _search_unsorted(keys: Int, wanted: Int) -> Int:
-    """Return for each wanted key its first index in `keys`, or the index of another key if it does not occur."""
-    order = np.argsort(keys, kind="stable")
-    sorted_positions = np.searchsorted(keys[order], wanted)
-    indices: Int = order[np.minimum(sorted_positions, len(keys) - 1)]
-    return indices
-
-
-def _terms_of_first_records(history: History, replicas: Replicas, lowest_term: int) -> Int:
-    """Return for each message (by value number) the term of its first record in the replicas' logs; -1 if none has it
-    or they disagree. A delayed or transactional message has several records, and the first was acknowledged."""
-    terms = np.full(len(history.values), -1, dtype=np.int64)
-    disputed = np.zeros(len(terms), dtype=bool)
-    untrimmed_dumps = [dump for dump in chain.from_iterable(replicas.final.values()) if dump.begin == 0]
-    for dump in untrimmed_dumps:
-        distinct_values, first_records = np.unique(dump.value, return_index=True)
-        is_known = (distinct_values >= 0) & (dump.epoch[first_records] >= lowest_term)
-        values = distinct_values[is_known]
-        dump_terms = dump.epoch[first_records[is_known]]
-        disputed[values] |= (terms[values] >= 0) & (terms[values] != dump_terms)
-        terms[values] = dump_terms
-    terms[disputed] = -1
-    return terms
-
-
-def _offset_keys(queue: Int, offset: Int) -> Int:
-    """Return one integer for each pair of queue and offset, so that pairs can be sorted and compared."""
-    return queue * 2**40 + offset
+def _perhaps_removed_by_limit(history: History, retention: Retention, send_rows: Int) -> Int:
+    """Return those of the sends that retention may have removed, unless something else may have lost them."""
+    values = history.sends.value[send_rows]
+    is_possible: Mask = retention.doubtful[values] & ~retention.contested[values]
+    return send_rows[is_possible]
 
 
 def gather(history: History, dumps: Path | None = None, model: Any = None) -> Facts:
@@ -360,39 +335,37 @@ def _gathered(history: History, dumps: Path | None, model: Any) -> Facts:
     what retention has removed, and from those the lost messages."""
     span = phases(history)
     faults = windows(history, span)
-    load_end = span.load_end if "load-end" in span.seen else 0
-    drain = judge_readings(history) if history.meta.traits.from_programs else judge_drain(history, faults, load_end)
-    logs = queue_logs(history, cluster_faults(history, faults), drain)
+    raw_drain, logs, retention = _judge_final_read(history, faults, span)
     replicas = load_replicas(history, dumps)
-    is_acknowledged = promises(history)
-    sends = history.sends
-    queue_of_send = storing_queues(history, named_queues(history))
-    retention = judge_retention(history, faults, drain, logs)
-    is_consumed = _handed_over(history, faults, queue_of_send, sends.type == OK)
-
-    # Retention was judged by the final read. Now correct that read's result by what retention can have removed.
-    if drain.unstable and history.meta.claims.limits:  # messages may have expired between the two reads
-        drain = judge_drain(history, faults, load_end, retention.perhaps_gone)
-    removed = retention.removed[sends.value]
-    missing_otherwise = is_acknowledged & ~logs.in_final_read_by_value[sends.value] & ~removed
-    drain = _with_explained_trimming(drain, queue_of_send, removed, missing_otherwise)
+    sends = _send_states(history, faults, logs)
     observed = observe(history)
-    drain = _without_impossible_cleanup(history, faults, drain, observed)
-
-    lost = _losses(history, drain, logs, replicas, retention, queue_of_send, is_acknowledged, is_consumed)
+    drain = _with_explained_trimming(raw_drain, sends, is_removed=retention.removed[history.sends.value])
+    drain = _without_retention_doubt(drain, _queues_wrongly_reported_trimmed(history, faults, drain, observed))
+    lost = _losses(history, drain, replicas, retention, sends)
     return Facts(
         history=history,
         span=span,
         windows=faults,
-        drain=_with_doubts_of_limits(history, drain, retention, queue_of_send, lost),
+        drain=_with_doubts_of_limits(history, drain, retention, sends.queue, lost),
         logs=logs,
         replicas=replicas,
-        promised=is_acknowledged,
-        weak=(sends.type == OK) & ~is_acknowledged,
-        send_queue=queue_of_send,
-        send_term=_send_terms(history, replicas),
+        promised=sends.is_acknowledged,
+        weak=sends.is_weakly_acknowledged,
+        send_queue=sends.queue,
+        send_term=send_terms(history, replicas),
         lost=lost,
         observed=observed,
         retention=retention,
         model=model,
     )
+
+
+def _judge_final_read(history: History, faults: Sequence[Window], span: Phases) -> tuple[Drain, QueueLogs, Retention]:
+    """Evaluate the final read (drain), and derive from it what the queues held and what retention has removed."""
+    load_end = span.load_end if "load-end" in span.seen else 0
+    drain = judge_readings(history) if history.meta.traits.from_programs else judge_drain(history, faults, load_end)
+    logs = queue_logs(history, cluster_faults(history, faults), drain)
+    retention = judge_retention(history, faults, drain, logs)
+    if drain.unstable and history.meta.claims.limits:  # its two rounds differ, perhaps only by expired messages
+        drain = judge_drain(history, faults, load_end, gone_from=retention.perhaps_gone)
+    return drain, logs, retention

@@ -15,19 +15,29 @@ def has_independent_groups(meta: Meta) -> bool:
 
 
 def groups_hit(meta: Meta, fault: Window) -> frozenset[str]:
-    """Return the names of the replica groups that a fault can have disturbed directly.
+    """Return the replica groups that a fault can have disturbed directly: those of its targets and of its cut links.
 
-    They are the groups of its targets, and those whose nodes it cuts off from each other, from clients or from name
-    servers. All groups are returned if they share nodes, if a target belongs to no group, or if the fault does not say
-    what it hit.
+    If that cannot be narrowed down, all groups are returned.
     """
-    group_by_name = {node: name for name, group in meta.groups.items() for node in (name, *group.nodes)}
-    targets_only_groups = bool(fault.targets) and not fault.is_command and group_by_name.keys() >= set(fault.targets)
-    if not has_independent_groups(meta) or not targets_only_groups or fault.cut is None:
+    cut_links = fault.cut  # empty if the fault cuts nothing, None if its links are unknown
+    if cut_links is None or not _targets_only_independent_groups(meta, fault):
         return frozenset(meta.groups)
-    targeted = {group_by_name[target] for target in fault.targets}
-    group_by_host = {meta.host_of(node): group for node, group in group_by_name.items()}
-    return frozenset(targeted | _groups_with_cut_links(fault.cut, group_by_host))
+    group_by_target = _group_by_target(meta)
+    targeted = {group_by_target[target] for target in fault.targets}
+    group_by_host = {meta.host_of(target): group for target, group in group_by_target.items()}
+    return frozenset(targeted | _groups_with_cut_links(cut_links, group_by_host))
+
+
+def _group_by_target(meta: Meta) -> dict[str, str]:
+    """Return the replica group for each name that a fault can target: the group's own, and those of its nodes."""
+    return {target: name for name, group in meta.groups.items() for target in (name, *group.nodes)}
+
+
+def _targets_only_independent_groups(meta: Meta, fault: Window) -> bool:
+    """Tell whether every target of a fault belongs to a replica group, and the groups share no node."""
+    if fault.is_command or not fault.targets:  # it may have hit anything
+        return False
+    return has_independent_groups(meta) and set(fault.targets).issubset(_group_by_target(meta))
 
 
 def _groups_with_cut_links(cut_links: Iterable[tuple[str, str]], group_by_host: Mapping[str, str]) -> set[str]:

@@ -18,31 +18,52 @@ from checkers.facts.fault_windows import Window
 from checkers.facts.group_deliveries import occurrences
 from checkers.facts.outages import MIN_OUTAGE_NS
 from checkers.facts.subscriptions import unsubscribed_values
-from checkers.history.columns import HANDLE, NEVER, Int
+from checkers.history.columns import HANDLE, NEVER, History, Int
+from checkers.history.meta import Meta
 from checkers.risk import FaultRisk, Hit, RiskGap
 
 _MOVE_REPLICAS: Final = (*TAKES_STORE, Effect.ADDS_MEMBER, Effect.ADDS_GROUP)
 
 
 def fault_risks(facts: Facts) -> dict[str, FaultRisk]:
-    """Return for each fault that took effect, by its id, what it hit and whether it put any message at risk.
-
-    The result is empty if messages are missing, since any fault may have taken one that was under way. It is also empty
-    for a user's programs, whose history does not say what their consumers did, and for workloads without messages.
-    """
-    if not facts.history.meta.traits.sends_messages:  # a gate counts its writes during each fault instead
-        return {}
-    lost = facts.lost
-    if (
-        facts.history.meta.traits.from_programs
-        or not facts.windows
-        or len(lost.never_read_sends)
-        or len(lost.read_then_lost_sends)
-    ):
+    """Return for each fault that took effect, by its id, what it hit and whether it put any message at risk."""
+    if not facts.windows or not _can_judge_risks(facts):
         return {}
     run = _Run(facts)
-    effective = (window for window in facts.windows if window.is_injection_proven and window.has_hit)
-    return {window.id: run.risk_of(window) for window in effective if not window.no_effect}
+    return {fault.id: run.risk_of(fault) for fault in facts.windows if _took_effect(fault)}
+
+
+def _can_judge_risks(facts: Facts) -> bool:
+    """Tell whether a run can show that a fault put no message at risk."""
+    traits = facts.history.meta.traits
+    if not traits.sends_messages or traits.from_programs:  # users' programs do not record what their consumers did
+        return False
+    lost_count = len(facts.lost.never_read_sends) + len(facts.lost.read_then_lost_sends)
+    return lost_count == 0  # any fault may have taken a lost message
+
+
+def _took_effect(fault: Window) -> bool:
+    """Tell whether a fault is proven, found a target, and was not reported as ineffective at its healing."""
+    return fault.is_injection_proven and fault.has_hit and not fault.no_effect
+
+
+def _replica_nodes(meta: Meta) -> set[str]:
+    """Return the members and learners of all replica groups."""
+    return {node for group in meta.groups.values() for node in (*group.nodes, *group.learners)}
+
+
+def _broker_nodes(meta: Meta) -> set[str]:
+    """Return the replicas, and all other nodes that have the same role as one of them."""
+    replicas = _replica_nodes(meta)
+    return replicas | {node for peers in meta.roles.values() if replicas.intersection(peers) for node in peers}
+
+
+def _last_handled_by_group(history: History, group: str) -> Int:
+    """Return for each message when a consumer group last handled it: NEVER if it did not, 0 if it need not."""
+    handlings = occurrences(history, group, HANDLE)
+    last_event_by_value = handlings.last_events(history)  # -1 without one
+    handled_at = np.where(last_event_by_value >= 0, history.events.time[last_event_by_value], NEVER)
+    return np.where(unsubscribed_values(history, group), 0, handled_at)
 
 
 def _disturbs_nodes(step: Window) -> bool:
@@ -63,99 +84,120 @@ class _Run:
     """Computes once what the faults of one run have in common."""
 
     def __init__(self, facts: Facts) -> None:
+        """Look up the nodes and sends of a run once, to judge for each of its faults whether it put messages at
+        risk."""
         self._facts = facts
         self._history = facts.history
         self._meta = facts.history.meta
-        meta = self._meta
-        history = self._history
-        self._replicas = {node for group in meta.groups.values() for node in (*group.nodes, *group.learners)}
-        # Brokers are the replicas, and all other nodes that have the same role as one of them.
-        of_broker_roles = (nodes for nodes in meta.roles.values() if not self._replicas.isdisjoint(nodes))
-        self._brokers = self._replicas.union(*of_broker_roles)
-        self._sends = fault_sends(facts)
-        self._untested_risk_windows = untested_windows(facts)
-        self._first_send_ns = int(history.events.time[history.sends.invoked].min(initial=NEVER))
+        self._replicas = _replica_nodes(self._meta)
+        self._brokers = _broker_nodes(self._meta)
+        self._send_counts_by_fault = fault_sends(facts)
+        self._untested_risk_windows = untested_windows(facts)  # replication or fsync was blocked, and no send met that
+        self._sent_at = facts.history.events.time[facts.history.sends.invoked]
+        self._first_send_ns = int(self._sent_at.min(initial=NEVER))
 
     def risk_of(self, window: Window) -> FaultRisk:
         """Return which part of the system a fault hit, and, if it put no message at risk, the reason."""
         name = f"{window.title} at {window.inject_begin / 1e9:.1f} s"
         if hits_only_clients(self._history, window):
-            return FaultRisk(name, Hit.CLIENTS, RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None)
-        if not _disturbs_nodes(window):
-            return FaultRisk(name, Hit.NO_NODE, self._why_nothing_at_risk(window))
-        hits_brokers = (window.loses_packets or window.touches(self._brokers)) and not window.has_only(Effect.PROMOTES)
-        return FaultRisk(name, Hit.BROKERS if hits_brokers else Hit.REST_OF_CLUSTER, self._why_nothing_at_risk(window))
+            reason = RiskGap.IDLE_CONSUMER if self._kills_idle_consumer(window) else None
+            return FaultRisk(name, hit=Hit.CLIENTS, gap=reason)
+        return FaultRisk(name, hit=self._part_of_cluster_hit(window), gap=self._why_nothing_at_risk(window))
+
+    def _part_of_cluster_hit(self, fault: Window) -> Hit:
+        """Return whether a fault disturbed brokers, the rest of the cluster, or no node at all."""
+        if not _disturbs_nodes(fault):
+            return Hit.NO_NODE
+        if fault.has_only(Effect.PROMOTES):  # a promotion does no harm to its target
+            return Hit.REST_OF_CLUSTER
+        # A network cut may separate brokers even if its targets are other hosts.
+        return Hit.BROKERS if fault.loses_packets or fault.touches(self._brokers) else Hit.REST_OF_CLUSTER
 
     def _why_nothing_at_risk(self, fault: Window) -> RiskGap | None:
         """Return the first reason why a fault of the cluster put no message at risk; None if it did put one at risk."""
-        sends = self._sends[fault.id]
-        # A fault before the load's first message tests whether the cluster takes and keeps the later ones.
-        precedes_load = fault.inject_end < self._facts.idle.first_load < self._facts.span.load_end
-        if self._first_send_ns > fault.heal_end and not precedes_load:
+        return (
+            self._why_nothing_was_stored(fault)
+            or self._why_no_send_was_affected(fault)
+            or self._why_queue_had_nothing(fault)
+        )
+
+    def _precedes_load(self, fault: Window) -> bool:
+        """Tell whether a fault came before the producers started. It then tests what happens to the later messages."""
+        producers_started_at = self._facts.idle.first_load
+        return fault.inject_end < producers_started_at < self._facts.span.load_end
+
+    def _why_nothing_was_stored(self, fault: Window) -> RiskGap | None:
+        """Return why a fault's targets stored no message whose loss would show; None if they may have."""
+        if self._first_send_ns > fault.heal_end and not self._precedes_load(fault):
             return RiskGap.NOTHING_SENT
         if self._is_all_deleted_by_commands(fault):
             return RiskGap.ALL_EXCUSED
-        if not fault.is_command and self._is_all_expired(fault):
+        if fault.is_command:  # it may act on any node, and on later messages
+            return None
+        if self._is_all_expired(fault):
             return RiskGap.ALL_EXPIRED
-        if not fault.is_command and self._misses_replicas(fault):
-            return RiskGap.NO_REPLICA
+        return RiskGap.NO_REPLICA if self._misses_replicas(fault) else None
+
+    def _why_no_send_was_affected(self, fault: Window) -> RiskGap | None:
+        """For a fault that is meant to block sends, return why it blocked none; otherwise None."""
         untested = self._untested_risk_windows.get(fault.id)
         if untested is not None:  # no send waited or was acknowledged while the lab blocked replication or fsync
             return RiskGap.STUCK_WINDOW if untested.may_be_stuck else RiskGap.IDLE_WINDOW
-        if sends.held == 0:  # None unless the fault stalls the producers' connections
+        if self._send_counts_by_fault[fault.id].held == 0:  # None unless the fault stalls connections
             return RiskGap.NO_SEND_HELD
-        if _refused_writes(fault) == 0 and not self._has_disturbed_sends(fault):
+        if _refused_writes(fault) == 0 and not self._has_disturbed_sends(fault):  # None unless it fills a disk
             return RiskGap.NO_SPACE_NEEDED
-        if not self._meta.claims.consuming_removes or precedes_load:
+        return None
+
+    def _why_queue_had_nothing(self, fault: Window) -> RiskGap | None:
+        """If consumers had left no message in the queue for a fault to lose, return that as a reason; otherwise
+        None."""
+        if not self._meta.claims.consuming_removes or self._precedes_load(fault):
             return None
-        return self._why_queue_had_nothing(fault)
-
-    def _why_queue_had_nothing(self, window: Window) -> RiskGap | None:
-        """For a queue that deletes consumed messages, return why it had none for a fault to lose; None if it had."""
-        claims = self._meta.claims
-        delivery_acknowledges = bool(claims.to_acknowledge_late)
-        has_prefetch = not claims.pops_singly
-        if delivery_acknowledges and has_prefetch:  # the backlog may have left the queue for a client's buffer
-            may_have_lost_delivery = _disturbs_nodes(window) and self._has_unhandled()
+        if self._prefetch_empties_queue():
+            may_have_lost_delivery = _disturbs_nodes(fault) and self._has_unhandled()
             return None if may_have_lost_delivery else RiskGap.REMOVED_BY_DELIVERY
-        return None if self._least_backlogs[window.id] else RiskGap.EMPTY_QUEUE
+        return RiskGap.EMPTY_QUEUE if self._least_backlogs[fault.id] == 0 else None
 
-    def _is_all_deleted_by_commands(self, window: Window) -> bool:
-        """Tell whether an operator's commands deleted every acknowledged message that a fault could have lost, before
-        the consumers had handled it. If the fault is itself a command, the messages sent after it count too."""
-        sends = self._history.sends
-        is_deleted_by_value = self._facts.retention.by_commands.unverified
-        until = self._facts.span.load_end if window.is_command else window.heal_end
-        is_acknowledged = self._facts.is_acknowledged_by_send & sends.is_from_workload
-        sent_at = self._history.events.time[sends.invoked]
-        values_at_risk = sends.value[is_acknowledged & (sent_at <= until)]
-        return len(values_at_risk) > 0 and bool(is_deleted_by_value[values_at_risk].all())
+    def _prefetch_empties_queue(self) -> bool:
+        """Tell whether a backlog leaves the queue for the consumers' buffers, since they prefetch with auto-ack."""
+        claims = self._meta.claims
+        has_auto_ack = bool(claims.to_acknowledge_late)  # advice on how to turn auto-ack off
+        has_prefetch = not claims.pops_singly
+        return has_auto_ack and has_prefetch
 
-    def _is_all_expired(self, window: Window) -> bool:
-        """Tell whether retention limits deleted every acknowledged message that a fault could have lost, and none of
-        them was seen after the injection."""
-        facts = self._facts
-        if not len(facts.lost.removed):
-            return False
+    def _is_all_deleted_by_commands(self, fault: Window) -> bool:
+        """Tell whether an operator's commands deleted every acknowledged message that a fault could have lost."""
         sends = self._history.sends
-        at_stake = np.flatnonzero(
-            facts.is_acknowledged_by_send & (self._history.events.time[sends.invoked] <= window.heal_begin)
-        )
-        if not len(at_stake) or not np.isin(at_stake, facts.lost.removed).all():
+        until = self._facts.span.load_end if fault.is_command else fault.heal_end  # a command's effect may last
+        at_risk = sends.value[self._facts.is_acknowledged_by_send & sends.is_from_workload & (self._sent_at <= until)]
+        was_deleted_unhandled = self._facts.retention.by_commands.unverified[at_risk]
+        return len(at_risk) > 0 and bool(was_deleted_unhandled.all())
+
+    def _is_all_expired(self, fault: Window) -> bool:
+        """Tell whether all acknowledged sends up to a fault's healing expired, and none was seen after its
+        injection."""
+        expired_rows = self._facts.lost.removed
+        if not len(expired_rows):
             return False
-        return facts.retention.last_sighting(sends.value[at_stake]) < window.inject_end
+        rows_at_risk = np.flatnonzero(self._facts.is_acknowledged_by_send & (self._sent_at <= fault.heal_begin))
+        if not len(rows_at_risk) or not np.isin(rows_at_risk, expired_rows).all():
+            return False
+        last_seen_at = self._facts.retention.last_sighting(self._history.sends.value[rows_at_risk])
+        return last_seen_at < fault.inject_end
 
     def _has_disturbed_sends(self, fault: Window) -> bool:
-        """Tell whether a send that began during a fault was repeated, or failed or had to wait at a group that the
-        fault hit. A repeated send names only its last queue."""
-        facts = self._facts
-        sends = self._history.sends
-        failed_slow_or_retried = self._disturbed_sends
-        sent_at = self._history.events.time[sends.invoked[failed_slow_or_retried]]
-        during_fault = failed_slow_or_retried[(fault.inject_end <= sent_at) & (sent_at < fault.heal_begin)]
-        groups_not_hit = {name for name, group in self._meta.groups.items() if not fault.touches(group.nodes)}
-        addressed_groups = {facts.group_of(queue) for queue in np.unique(facts.send_queue[during_fault]).tolist()}
-        return bool(addressed_groups - groups_not_hit) or bool((sends.attempts[during_fault] > 1).any())
+        """Tell whether a send that failed, was slow or was retried during a fault may have gone to its targets."""
+        sent_at = self._sent_at[self._disturbed_sends]
+        rows = self._disturbed_sends[(fault.inject_end <= sent_at) & (sent_at < fault.heal_begin)]
+        was_retried = self._history.sends.attempts[rows] > 1  # its first attempt may have gone anywhere
+        queues = np.unique(self._facts.send_queue[rows]).tolist()
+        return bool(was_retried.any()) or any(self._may_hit_queue(fault, queue) for queue in queues)
+
+    def _may_hit_queue(self, fault: Window, queue: int) -> bool:
+        """Tell whether a fault hit the replica group of a queue, or that group is unknown."""
+        group = self._meta.groups.get(self._facts.group_of(queue))
+        return group is None or fault.touches(group.nodes)
 
     @cached_property
     def _disturbed_sends(self) -> Int:
@@ -195,24 +237,23 @@ class _Run:
         values = self._history.sends.value[self._facts.is_acknowledged_by_send]
         return bool(self._meta.consumer_groups) and bool((self._last_handled_ns[values] == NEVER).any())
 
-    def _kills_idle_consumer(self, window: Window) -> bool:
-        """Tell whether a consumer was killed when all acknowledged messages were handled, and none came again."""
-        history = self._history
-        if not (window.only_kills and self._meta.consumer_groups and hits_consumer(history, window)):
-            return False
-        is_acknowledged = self._facts.is_acknowledged_by_send
-        sent_at = history.events.time[history.sends.invoked]
-        earlier_values = history.sends.value[is_acknowledged & (sent_at < window.inject_end)]
-        return bool((self._last_handled_ns[earlier_values] < window.inject_begin).all())
+    def _kills_idle_consumer(self, fault: Window) -> bool:
+        """Tell whether a fault killed a consumer that had nothing left to do."""
+        kills_consumer = fault.only_kills and self._meta.consumer_groups and hits_consumer(self._history, fault)
+        return bool(kills_consumer) and self._was_all_handled_before(fault)
+
+    def _was_all_handled_before(self, fault: Window) -> bool:
+        """Tell whether every acknowledged message from before a fault was handled before it, and never again."""
+        # The fault struck at some time from `inject_begin` to `inject_end`.
+        was_sent = self._facts.is_acknowledged_by_send & (self._sent_at < fault.inject_end)
+        last_handled_at = self._last_handled_ns[self._history.sends.value[was_sent]]  # NEVER if unhandled
+        return bool((last_handled_at < fault.inject_begin).all())
 
     @cached_property
     def _last_handled_ns(self) -> Int:
         """For each message (by value number), when a consumer last finished handling it; NEVER if a consumer group that
         subscribes to it has not handled it."""
-        history = self._history
-        times = np.zeros(len(history.values), dtype=np.int64)
+        latest: Int = np.zeros(len(self._history.values), dtype=np.int64)
         for group in self._meta.consumer_groups:
-            events = occurrences(history, group, HANDLE).last_events(history)
-            handled = np.where(events >= 0, history.events.time[events], NEVER)
-            np.maximum(times, handled, out=times, where=~unsubscribed_values(history, group))
-        return times
+            latest = np.maximum(latest, _last_handled_by_group(self._history, group))
+        return latest

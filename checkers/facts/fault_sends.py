@@ -12,7 +12,7 @@ from checkers.facts.facts import Facts
 from checkers.facts.fault_windows import Window
 from checkers.facts.outages import MIN_OUTAGE_NS
 from checkers.facts.risk_windows import RiskWindow, Stopped
-from checkers.history.columns import INFO, NEVER, Mask
+from checkers.history.columns import INFO, NEVER, History, Int, Mask
 
 RECENT_SENDS: Final = 50
 """The usual time of an acknowledgement is the median of so many before a window."""
@@ -68,10 +68,10 @@ def _proven_risk_window(facts: Facts, fault: Window) -> RiskWindow | None:
 
     Return None if there was none, if the fault is not proven, or if the history does not show when sends began.
     """
-    return fault.risk_window if _knows_beginnings(facts) and fault.is_injection_proven else None
+    return fault.risk_window if _are_send_times_recorded(facts) and fault.is_injection_proven else None
 
 
-def _knows_beginnings(facts: Facts) -> bool:
+def _are_send_times_recorded(facts: Facts) -> bool:
     """Tell whether the history records when sends began. A user's program prints only their ends."""
     return not facts.history.meta.traits.from_programs
 
@@ -84,60 +84,65 @@ class _Counter:
         came."""
         sends = facts.history.sends
         time = facts.history.events.time
-        rows = np.flatnonzero(sends.is_from_workload)
         self._facts = facts
-        self._rows = rows = rows[np.argsort(time[sends.invoked[rows]], kind="stable")]
-        self._begin = time[sends.invoked[rows]]
-        self._end = np.where(sends.returned[rows] >= 0, time[sends.returned[rows]], NEVER)
-        self._acknowledged_at = np.where(facts.is_acknowledged_by_send[rows], self._end, NEVER)
+        self._rows = _workload_sends_in_order(facts.history)
+        answer_events = sends.returned[self._rows]
+        self._begin = time[sends.invoked[self._rows]]
+        self._end = np.where(answer_events >= 0, time[answer_events], NEVER)
+        self._acknowledged_at = np.where(facts.is_acknowledged_by_send[self._rows], self._end, NEVER)
         self._sorted_acknowledgements = np.sort(self._acknowledged_at)
 
     def of(self, fault: Window) -> FaultSends:
-        """Count the sends that were acknowledged before a fault, and those that began and were acknowledged during it.
-        If the fault first blocked replication or fsync (its risk window), or stalled connections, count those sends
-        too."""
-        window_sends = None
-        risk_window = _proven_risk_window(self._facts, fault)
-        if risk_window is not None and risk_window.groups:
-            window_sends = self.in_window(fault, risk_window)
-        stalled_count = None
-        if _knows_beginnings(self._facts) and _holds_producers(fault):
-            stalled_count = self._count_stalled(fault)
-        acknowledged_before = int(np.searchsorted(self._sorted_acknowledgements, fault.inject_end))
+        """Count the sends before and during a fault."""
         during_fault = self._begun_in(fault.inject_end, fault.heal_begin)
-        is_acknowledged = self._acknowledged_at[during_fault] <= fault.heal_begin
+        can_count_stalled = _are_send_times_recorded(self._facts) and _stalls_producers(fault)
         return FaultSends(
-            acknowledged_before=acknowledged_before,
-            begun=len(is_acknowledged),
-            acknowledged=_count(is_acknowledged),
-            window=window_sends,
-            held=stalled_count,
+            acknowledged_before=int(np.searchsorted(self._sorted_acknowledgements, fault.inject_end)),
+            begun=len(self._rows[during_fault]),
+            acknowledged=_count(self._acknowledged_at[during_fault] <= fault.heal_begin),
+            window=self._count_in_risk_window(fault),
+            held=self._count_stalled(fault) if can_count_stalled else None,
         )
+
+    def _count_in_risk_window(self, fault: Window) -> WindowSends | None:
+        """Count the sends while replication or fsync was blocked before a fault; None unless it was, in known
+        groups."""
+        risk_window = _proven_risk_window(self._facts, fault)
+        if risk_window is None or not risk_window.groups:
+            return None
+        return self.in_window(fault, risk_window)
 
     def _begun_in(self, begin: int, end: int) -> slice:
         """Return the slice of the sorted sends that began at `begin` or later, and before `end`."""
         return slice(*np.searchsorted(self._begin, [begin, end]).tolist())
 
     def in_window(self, fault: Window, window: RiskWindow) -> WindowSends:
-        """Count the sends to a fault's targets that began in `window`, while the lab blocked replication or fsync.
-
-        A send is `withheld` if it was not acknowledged in the window, although the usual latency would have allowed it.
-        """
+        """Count the sends to a fault's targets that began in `window`, while the lab blocked replication or fsync."""
         inside = self._begun_in(window.begin, window.end)
         is_acknowledged = self._acknowledged_at[inside] <= window.end
-        is_to_targets = np.ones_like(is_acknowledged)
-        if window.groups:
-            is_to_targets &= self._may_go_to(window.groups, inside, is_acknowledged)
-            is_to_targets &= ~(is_acknowledged & self._is_answered_by_others(fault, inside))
-        had_time = self._begin[inside] + self._median_latency_ns(window.begin) < window.end
-        is_withheld = is_to_targets & had_time & ~is_acknowledged
+        is_to_targets = self._may_go_to_targets(fault, window.groups, inside, is_acknowledged)
         return WindowSends(
-            window.stopped,
+            stopped=window.stopped,  # what was blocked
             length_s=round((window.end - window.begin) / 1e9, 3),
             begun=_count(is_to_targets),
             acknowledged=_count(is_to_targets & is_acknowledged),
-            withheld=0 if window.may_be_stuck else _count(is_withheld),
+            withheld=self._count_overdue(window, inside, is_waiting=is_to_targets & ~is_acknowledged),
         )
+
+    def _may_go_to_targets(self, fault: Window, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
+        """Mark the sends in `part` that may have gone to a fault's targets, which led `groups`; all if those are
+        unknown."""
+        if not groups:
+            return np.ones_like(is_acknowledged)
+        went_elsewhere = is_acknowledged & self._is_answered_by_others(fault, part)
+        return self._may_go_to(groups, part, is_acknowledged) & ~went_elsewhere
+
+    def _count_overdue(self, window: RiskWindow, part: slice, is_waiting: Mask) -> int:
+        """Count the waiting sends in `part` that at the usual latency would have been acknowledged within `window`."""
+        if window.may_be_stuck:  # they may have waited for the fsync of an older message, which proves nothing
+            return 0
+        expected_at = self._begin[part] + self._median_latency_ns(before=window.begin)
+        return _count(is_waiting & (expected_at < window.end))
 
     def _may_go_to(self, groups: tuple[str, ...], part: slice, is_acknowledged: Mask) -> Mask:
         """Return a mask of the sends in the slice `part` that went to one of these replica groups, or may have.
@@ -157,15 +162,18 @@ class _Counter:
     def _is_answered_by_others(self, fault: Window, part: slice) -> Mask:
         """Mark the sends whose answer names a replica that is no target, such as a leader that has just taken over."""
         history = self._facts.history
-        replicas = {node for group in history.meta.groups.values() for node in group.nodes}
-        others = replicas.difference(fault.targets) if history.meta.abilities.acknowledgements_name_node else set()
-        numbers = [number for number, address in enumerate(history.nodes) if history.meta.node_at(address) in others]
-        return np.isin(history.sends.node[self._rows[part]], numbers)
+        send_rows = self._rows[part]
+        if not history.meta.abilities.acknowledgements_name_node:
+            return np.zeros(len(send_rows), dtype=bool)
+        return np.isin(history.sends.node[send_rows], _untargeted_replicas(history, fault))
 
     def _median_latency_ns(self, before: int) -> int:
         """Return the median latency of the last sends that were acknowledged before an instant; 0 without any."""
-        recent = np.flatnonzero(self._acknowledged_at[self._begun_in(0, before)] < before)[-RECENT_SENDS:]
-        return int(np.median(self._end[recent] - self._begin[recent])) if len(recent) else 0
+        earlier = self._begun_in(0, before)  # a prefix of all sends, so its indices fit the whole arrays
+        acknowledged = np.flatnonzero(self._acknowledged_at[earlier] < before)
+        recent = acknowledged[-RECENT_SENDS:]
+        latencies = self._end[recent] - self._begin[recent]
+        return int(np.median(latencies)) if len(latencies) else 0
 
     def _count_stalled(self, fault: Window) -> int:
         """Count the sends that a fault held up by stalling the producers' connections: they ended with an unknown
@@ -176,11 +184,25 @@ class _Counter:
         return _count(is_given_up | (waited_ns >= MIN_OUTAGE_NS))
 
 
+def _workload_sends_in_order(history: History) -> Int:
+    """Return the rows of the workload's sends, sorted by their beginning."""
+    rows = np.flatnonzero(history.sends.is_from_workload)
+    sent_at = history.events.time[history.sends.invoked[rows]]
+    return rows[np.argsort(sent_at, kind="stable")]
+
+
+def _untargeted_replicas(history: History, fault: Window) -> list[int]:
+    """Return the replicas that a fault does not target, as indices into the address list `history.nodes`."""
+    replicas = {node for group in history.meta.groups.values() for node in group.nodes}
+    untargeted = replicas.difference(fault.targets)
+    return [index for index, address in enumerate(history.nodes) if history.meta.node_at(address) in untargeted]
+
+
 def _count(mask: Mask) -> int:
     return int(np.count_nonzero(mask))
 
 
-def _holds_producers(fault: Window) -> bool:
+def _stalls_producers(fault: Window) -> bool:
     """Tell whether the record of a fault's injection says that it stalled the connections of producers."""
     injection = fault.evidence.get("inject")
     return isinstance(injection, Mapping) and injection.get("holds_producers") is True

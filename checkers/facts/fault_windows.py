@@ -84,10 +84,12 @@ class Window:
 
     @property
     def is_orderly_stop(self) -> bool:
-        """Tell whether the fault asked its targets to shut down. Only then does its proof say how they ended."""
-        evidence = self.evidence.get("inject")
-        proofs = [evidence.get(node) for node in self.targets] if isinstance(evidence, Mapping) else []
-        return self.only_kills and any(isinstance(proof, Mapping) and "ended_by" in proof for proof in proofs)
+        """Tell whether the fault asked its targets to shut down, as opposed to killing them."""
+        proof_by_node = self.evidence.get("inject")
+        if not self.has_only(Effect.ENDS_PROCESS) or not isinstance(proof_by_node, Mapping):
+            return False
+        proofs = [proof_by_node.get(node) for node in self.targets]
+        return any(isinstance(proof, Mapping) and "ended_by" in proof for proof in proofs)  # only a shutdown records it
 
     @property
     def is_command(self) -> bool:
@@ -148,9 +150,11 @@ class Window:
 
         A network cut around one of them may also separate others, such as the clients on its side.
         """
-        if not self.targets or self.cut is None or not nodes.issuperset(self.targets):
+        cut_links = self.cut  # empty if the fault cuts nothing, None if its links are unknown
+        targets_only_these = bool(self.targets) and nodes.issuperset(self.targets)
+        if cut_links is None or not targets_only_these:
             return False
-        return all(a in nodes or b in nodes for a, b in self.cut)
+        return all(source in nodes or destination in nodes for source, destination in cut_links)
 
     @property
     def loses_packets(self) -> bool:
@@ -317,12 +321,17 @@ def _is_end(event: Event) -> bool:
 
 
 def _is_skip(history: History, event: Event) -> bool:
-    """Tell whether an event reports an injection as skipped without having done anything, for example for lack of a
-    target. That counts only in a run that allows it (`skip_missed`)."""
+    """Tell whether an event reports an injection as skipped, for example for lack of a target."""
     value = _value(event)
-    has_acted = value.get("targets") or value.get("cut") or _proof(value.get("verified")) is not Proof.FALSE
+    plan_allows_skips = history.meta.skip_missed
     is_injection = value.get("action", "inject") == "inject"
-    return history.meta.skip_missed and value.get("skipped") is True and is_injection and not has_acted
+    return plan_allows_skips and is_injection and value.get("skipped") is True and _did_nothing(value)
+
+
+def _did_nothing(injection: Mapping[str, Any]) -> bool:
+    """Tell whether an injection's event lists neither targets nor cut links, and says `verified: false`."""
+    has_hit = injection.get("targets") or injection.get("cut")
+    return not has_hit and _proof(injection.get("verified")) is Proof.FALSE
 
 
 def skipped_faults(history: History) -> list[Event]:
@@ -344,29 +353,40 @@ def _effect_begin(value: Mapping[str, Any], requested_ns: int, injected_ns: int)
 
 
 def windows(history: History, span: Phases) -> tuple[Window, ...]:
-    """Return the faults in the order of their injection."""
+    """Return one `Window`, from injection to healing, for each fault in the order of injection.
+
+    The faults are all steps of the plan but those that only pause the load, which do nothing to the cluster.
+    """
     return tuple(step for step in _steps(history, span) if not step.has_only(Effect.STOPS_LOAD))
 
 
 def idle_steps(history: History, span: Phases) -> tuple[Window, ...]:
     """Return the steps that only stop the load, in their order. They do nothing to the cluster, and are no faults."""
-    if not any(Effect.STOPS_LOAD in (_recorded_effects(_value(event)) or ()) for event in history.nemesis):
+    if not any(map(_stops_load, history.nemesis)):  # saves pairing all events, since most runs have no such step
         return ()
     return tuple(step for step in _steps(history, span) if step.has_only(Effect.STOPS_LOAD))
 
 
-def _steps(history: History, span: Phases) -> tuple[Window, ...]:
-    """Pair the events of the nemesis into windows, in order of their injection.
+def _stops_load(event: Event) -> bool:
+    """Tell whether an event of the nemesis lists stopping the load among its effects."""
+    effects = _recorded_effects(_value(event))
+    return effects is not None and Effect.STOPS_LOAD in effects
 
-    An injection whose end was never reported counts as unproven, and its end as uncertain until the load ended. The
-    same holds for a healing that was begun and never reported.
-    """
+
+def _steps(history: History, span: Phases) -> tuple[Window, ...]:
+    """Return a window for each step of the nemesis, in order of injection, with its proofs checked against the
+    probes."""
     pairing = _EventPairing(history, span)
     for event in history.nemesis:
         pairing.add(event)
     paired = pairing.windows()
-    corrected = [_correct_proofs(window, paired, probed_by=max(map(history.time_of, window.ops))) for window in paired]
+    corrected = [_correct_proofs(window, paired, probed_by=_last_event_time(history, window)) for window in paired]
     return tuple(sorted(corrected, key=lambda window: (window.inject_begin, window.ops)))
+
+
+def _last_event_time(history: History, fault: Window) -> int:
+    """Return the time of the last event that belongs to a fault."""
+    return max(history.time_of(index) for index in fault.ops)
 
 
 class _EventPairing:
@@ -426,19 +446,26 @@ class _EventPairing:
             self._window_by_id[window_id] = _with_healing(self._window_by_id[window_id], first_event, event, self._span)
 
     def _add_injection(self, name: str, request: Event | None, event: Event) -> None:
-        """Complete the window that `request` has opened, or open a new one. A repeated name gets an id like `f1#3`."""
-        if request is not None and name in self._latest_id_by_name:
-            window_id = self._latest_id_by_name[name]
-        else:
-            window_id = f"{name}#{len(self._ordered_ids)}" if name in self._window_by_id else name
-            self._latest_id_by_name[name] = window_id
-            self._ordered_ids.append(window_id)
-        window = _injected_window(window_id, request or event, event, self._span)
+        """Complete the window that `request` has opened, or open a new one."""
+        is_open = request is not None and name in self._latest_id_by_name
+        window_id = self._latest_id_by_name[name] if is_open else self._register_id(name)
+        window = _injected_window(window_id, first_event=request or event, event=event, span=self._span)
         self._window_by_id[window_id] = window
-        if "cut" not in _value(event) and window.has(Effect.CUTS_NETWORK):
-            self._ambiguous_cuts.add(window_id)
-        else:  # the event of the request did not list the cut links yet
-            self._ambiguous_cuts.discard(window_id)
+        self._track_ambiguous_cut(window, event)
+
+    def _register_id(self, name: str) -> str:
+        """Register and return the id for a new fault: its name, or one like `f1#3` if that is taken."""
+        window_id = f"{name}#{len(self._ordered_ids)}" if name in self._window_by_id else name
+        self._latest_id_by_name[name] = window_id
+        self._ordered_ids.append(window_id)
+        return window_id
+
+    def _track_ambiguous_cut(self, fault: Window, latest_event: Event) -> None:
+        """Keep a network fault marked as ambiguous for as long as its latest event does not list the cut links."""
+        if fault.has(Effect.CUTS_NETWORK) and "cut" not in _value(latest_event):
+            self._ambiguous_cuts.add(fault.id)
+        else:
+            self._ambiguous_cuts.discard(fault.id)
 
 
 def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
@@ -451,38 +478,43 @@ def _end_and_proof(event: Event, span: Phases) -> tuple[int, Proof]:
 
 
 def _injected_window(window_id: str, first_event: Event, event: Event, span: Phases) -> Window:
-    """Build the record (`Window`) of a fault from the first and the latest event of its injection.
+    """Build the record (`Window`) of a fault from the first and the latest event of its injection."""
+    fault = _unhealed_window(window_id, first_event, event, span)
+    fault = replace(fault, cut=_cut(fault.effects, _value(event)))
+    if _is_permanent(_value(event), fault.kind, fault.effects):
+        fault = replace(fault, permanent=True, healed=Proof.NOT_NEEDED)
+    return _ended_if_instantaneous(fault)
 
-    Until a healing is added, it lasts to the end of the load. A command or a lasting change of consumers ends at once.
-    """
-    value = _value(event)
-    end_time, proof = _end_and_proof(event, span)
-    kind = str(value.get("kind", event.f))
-    requested_targets = str(value.get("asked", ""))
-    recorded_effects = _recorded_effects(value)
-    effects = effects_by_name(kind, requested_targets) if recorded_effects is None else recorded_effects
-    permanent = _is_permanent(value, kind, effects)
-    ends_at_once = Effect.RUNS_COMMAND in effects or (permanent and Effect.CHANGES_CONSUMERS in effects)
-    inject_end = max(end_time, first_event.time)
-    fault_end = inject_end if ends_at_once else max(span.load_end, first_event.time)
+
+def _ended_if_instantaneous(fault: Window) -> Window:
+    """Let a command, or a permanent change of consumers, end with its injection. Other faults stay as they are."""
+    if fault.is_command or (fault.permanent and fault.has(Effect.CHANGES_CONSUMERS)):
+        return replace(fault, heal_begin=fault.inject_end, heal_end=fault.inject_end, heal_seen=True)
+    return fault
+
+
+def _unhealed_window(window_id: str, request: Event, latest_event: Event, span: Phases) -> Window:
+    """Copy the fields of an injection's events into the record of a fault that lasts to the end of the load."""
+    value = _value(latest_event)
+    injected_at, proof = _end_and_proof(latest_event, span)
+    lasts_until = max(span.load_end, request.time)
     return Window(
         id=window_id,
-        kind=kind,
-        asked=requested_targets,
+        kind=str(value.get("kind", latest_event.f)),
+        asked=str(value.get("asked", "")),
         targets=_flat_names(value.get("targets", ())),
         done=str(value.get("done", "")),
-        inject_begin=_effect_begin(value, first_event.time, end_time),
-        inject_end=inject_end,
-        heal_begin=fault_end,
-        heal_end=fault_end,
+        inject_begin=_effect_begin(value, request.time, injected_at),
+        inject_end=max(injected_at, request.time),
+        heal_begin=lasts_until,
+        heal_end=lasts_until,
         injected=proof,
-        healed=Proof.NOT_NEEDED if permanent else Proof.MISSING,
-        heal_seen=ends_at_once,
-        permanent=permanent,
-        ops=tuple(sorted({first_event.index, event.index})),
+        healed=Proof.MISSING,
+        heal_seen=False,
+        permanent=False,
+        ops=tuple(sorted({request.index, latest_event.index})),
         evidence={"inject": value.get("evidence")},
-        cut=_cut(effects, value),
-        recorded_effects=recorded_effects,
+        recorded_effects=_recorded_effects(value),
     )
 
 
@@ -495,16 +527,17 @@ def _is_permanent(injection: Mapping[str, Any], kind: str, effects: frozenset[Ef
 
 def _with_healing(window: Window, first_event: Event, event: Event, span: Phases) -> Window:
     """Return the window with its healing added. `first_event` began the healing, and `event` is its latest event."""
-    value = _value(event)
     end_time, proof = _end_and_proof(event, span)
+    event_indices = {*window.ops, first_event.index, event.index}
     return replace(
         window,
+        # A repeated healing counts from its first attempt.
         heal_begin=min(window.heal_begin, first_event.time) if window.heal_seen else first_event.time,
-        heal_end=max(end_time, first_event.time),
+        heal_end=max(end_time, first_event.time),  # never before its beginning
         healed=proof,
         heal_seen=True,
-        ops=tuple(sorted({*window.ops, first_event.index, event.index})),
-        evidence={**window.evidence, "heal": value.get("evidence")},
+        ops=tuple(sorted(event_indices)),
+        evidence={**window.evidence, "heal": _value(event).get("evidence")},
     )
 
 

@@ -13,12 +13,17 @@ LATE_GROUPS: Final = "late-groups"
 
 
 def added_at(facts: Facts, group: str) -> int:
-    """Return from when on a group had the topic: 0 if it began with it, and NEVER if it did not get it."""
-    if not any(isinstance(event.value, list) and group in event.value for event in facts.history.lab(LATE_GROUPS)):
+    """Return when a broker group was added to the topic: 0 if it served it from the start, NEVER if it never did."""
+    if not _starts_without_topic(facts, group):
         return 0
-    additions = (window for window in facts.windows if window.has(Effect.ADDS_GROUP) and window.is_injection_proven)
+    additions = (step for step in facts.windows if step.has(Effect.ADDS_GROUP) and step.is_injection_proven)
     nodes = facts.history.meta.groups[group].nodes
-    return min((window.inject_end for window in additions if window.touches(nodes)), default=int(NEVER))
+    return min((step.inject_end for step in additions if step.touches(nodes)), default=int(NEVER))
+
+
+def _starts_without_topic(facts: Facts, group: str) -> bool:
+    """Tell whether the lab has listed a broker group among those that get the topic only later."""
+    return any(isinstance(event.value, list) and group in event.value for event in facts.history.lab(LATE_GROUPS))
 
 
 def removed_at(facts: Facts, group: str) -> int:

@@ -46,9 +46,8 @@ class Occurrences:
 
     def repetitions(self) -> Occurrences:
         """Return the rows whose value has occurred before."""
-        is_again = np.ones(len(self.value), dtype=bool)
-        is_again[np.unique(self.value, return_index=True)[1]] = False
-        return Occurrences(self.value[is_again], self.event[is_again])
+        _, first_rows = np.unique(self.value, return_index=True)
+        return Occurrences(np.delete(self.value, first_rows), np.delete(self.event, first_rows))
 
 
 def reads_of(history: History, group: str) -> Mask:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -48,29 +48,59 @@ def members_of(history: History, threads: frozenset[int] | None = None) -> Membe
 
     `threads` selects some of the consumers. Push consumers are left out, since they poll while they handle.
     """
-    events = history.events
-    reads = history.reads
     if "poll" not in history.functions:
         return Members()
-    thread_of_event = events.process % history.meta.threads if history.meta.threads else events.process
-    polls = _completed_polls(history)  # here, an operation is the event index of its invocation
-    if threads is not None:
-        polls = polls[np.isin(thread_of_event[polls], list(threads))]
-    successful_polls = polls[events.type[events.partner[polls]] == OK]
-    empty_polls = np.setdiff1d(successful_polls, reads.invoked[reads.stop > reads.start])
-    fruitless_polls = np.setdiff1d(successful_polls, _polls_with_older_messages(history))
-    handlings = reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]
+    consumers = _split_by_thread(history, _consumer_operations(history, threads))
+    return Members(
+        occupied=tuple(_spans_without_polling(history, own.polls, own.empty_polls, own.handlings) for own in consumers),
+        in_vain=tuple(history.events.time[own.polls_without_backlog] for own in consumers),
+    )
 
-    spans_without_polling = []
-    fruitless_poll_times = []
-    for member in np.unique(thread_of_event[polls]).tolist():
-        own_polls = polls[thread_of_event[polls] == member]
-        own_empty_polls = empty_polls[thread_of_event[empty_polls] == member]
-        own_handlings = np.unique(handlings[thread_of_event[handlings] == member])
-        spans_without_polling.append(_spans_without_polling(history, own_polls, own_empty_polls, own_handlings))
-        own_fruitless_polls = fruitless_polls[thread_of_event[fruitless_polls] == member]
-        fruitless_poll_times.append(events.time[own_fruitless_polls])
-    return Members(tuple(spans_without_polling), tuple(fruitless_poll_times))
+
+class _Operations(NamedTuple):
+    """Operations of consumers, as the sorted event indices of their invocations."""
+
+    polls: Int
+    empty_polls: Int
+    polls_without_backlog: Int  # they got nothing, or only messages that were sent after they began
+    handlings: Int
+
+
+def _consumer_operations(history: History, threads: frozenset[int] | None) -> _Operations:
+    """Classify the polls of some threads (None: all), and collect the handlings. Each is an invocation's index."""
+    reads = history.reads
+    polls = _polls_of_threads(history, threads)
+    completions = history.events.partner[polls]
+    successful_polls = polls[history.events.type[completions] == OK]
+    reads_with_messages = reads.invoked[reads.stop > reads.start]
+    return _Operations(
+        polls=polls,
+        empty_polls=np.setdiff1d(successful_polls, reads_with_messages),
+        polls_without_backlog=np.setdiff1d(successful_polls, _polls_with_older_messages(history)),
+        handlings=np.unique(reads.invoked[(reads.kind == HANDLE) & (reads.type != INFO)]),
+    )
+
+
+def _polls_of_threads(history: History, threads: frozenset[int] | None) -> Int:
+    """Return the invocation events of the completed polls of some client threads (None: all)."""
+    polls = _completed_polls(history)
+    return polls if threads is None else polls[np.isin(_thread_by_event(history)[polls], list(threads))]
+
+
+def _thread_by_event(history: History) -> Int:
+    """Return the client thread of each event. As in Jepsen, it is the process number modulo the number of threads."""
+    processes = history.events.process.astype(np.int64)
+    return processes % history.meta.threads if history.meta.threads else processes
+
+
+def _split_by_thread(history: History, operations: _Operations) -> list[_Operations]:
+    """Return for each client thread that has polled its own part of each array of `operations`."""
+    thread_by_event = _thread_by_event(history)
+    parts = []
+    for thread in np.unique(thread_by_event[operations.polls]).tolist():
+        own_events = [events[thread_by_event[events] == thread] for events in operations]
+        parts.append(_Operations(*own_events))
+    return parts
 
 
 def _completed_polls(history: History) -> Int:
@@ -103,7 +133,7 @@ def _handling_spans(history: History, operations: Int, handlings: Int) -> tuple[
     `handlings` and all the consumer's `operations` are given as the event indices of their invocations.
     """
     events = history.events
-    completed_at = events.time[events.partner[handlings]]
+    completed_at = _completion_times(history, handlings)
     next_begin = events.time[_next_operations(history, operations, handlings)]
     return events.time[handlings], np.minimum(completed_at + ACKNOWLEDGING_NS, next_begin)
 
@@ -114,17 +144,31 @@ def _pause_spans(history: History, operations: Int, empty_polls: Int) -> tuple[I
     `empty_polls` and all the consumer's `operations` are given as the event indices of their invocations.
     """
     events = history.events
-    following = _next_operations(history, operations, empty_polls)
+    following = _next_operations(history, operations, after=empty_polls)
     pause_end = events.time[following]
-    pause_begin = np.minimum(events.time[events.partner[empty_polls]] + PAUSE_NS, pause_end)
-    # If another process goes on, the consumer was killed, which is no pause of its own choice.
-    is_pause = events.process[empty_polls] == events.process[following]
-    return pause_begin[is_pause], pause_end[is_pause]
+    backoff_end = _completion_times(history, empty_polls) + PAUSE_NS  # a short backoff still counts as polling
+    pause_begin = np.minimum(backoff_end, pause_end)
+    is_voluntary = events.process[empty_polls] == events.process[following]  # a new process means it was killed
+    return pause_begin[is_voluntary], pause_end[is_voluntary]
+
+
+def _completion_times(history: History, invocations: Int) -> Int:
+    """Return when the operations with these invocation events ended."""
+    completions = history.events.partner[invocations]
+    times: Int = history.events.time[completions]
+    return times
 
 
 def _polls_with_older_messages(history: History) -> Int:
     """Return the invocations of the reads that returned a message whose send had begun before them."""
-    send_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # one more for the value -1 (unreadable)
-    send_by_value[history.sends.value] = history.sends.invoked
-    read_by_entry: Int = history.reads.invoked[history.entries.read].astype(np.int64)
-    return read_by_entry[send_by_value[history.entries.value] < read_by_entry]
+    entries = history.entries  # a row for each message that a read returned
+    send_events = _send_event_by_value(history)[entries.value]  # -1 if unknown, which counts as older
+    read_events: Int = history.reads.invoked[entries.read].astype(np.int64)
+    return read_events[send_events < read_events]
+
+
+def _send_event_by_value(history: History) -> Int:
+    """Return for each message (by value number) the index of the event that began its send; -1 if there is none."""
+    send_events = np.full(len(history.values) + 1, -1, dtype=np.int64)  # one more for the value -1 (unreadable)
+    send_events[history.sends.value] = history.sends.invoked
+    return send_events

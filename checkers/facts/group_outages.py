@@ -5,7 +5,7 @@ Producers that retry at another group notice nothing of the first kind, while or
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 import msgspec
@@ -34,13 +34,15 @@ class GroupOutage(msgspec.Struct, frozen=True):
 
 
 def avoided_group_outages(rto: Mapping[str, Any]) -> list[GroupOutage]:
-    """Return the outages of single broker groups that producers avoided by sending to other groups.
+    """Return the outages of single broker groups that producers avoided. `rto` is the verdict's record of one fault.
 
-    `rto` is the verdict's record of one fault's downtime. Such an outage is over twice as long as that downtime's lower
-    bound.
+    If a group was down for over twice as long as the producers were, they must have sent to other groups.
     """
     outages = msgspec.convert(rto.get("groups_down", ()), list[GroupOutage])
-    return [outage for outage in outages if outage.seconds > 2 * rto["rto"][0]]
+    if not outages:
+        return []
+    producer_downtime_s = rto["rto"][0]  # the lower of two bounds
+    return [outage for outage in outages if outage.seconds > 2 * producer_downtime_s]
 
 
 def group_outages(
@@ -53,21 +55,33 @@ def group_outages(
 ) -> list[GroupOutage]:
     """Return the groups that were down during a fault while the cluster was not. `by_group` has the sends to each
     group, `in_service` the time in which it owed service, and `last_send` is when the load's last send ended."""
-    found = []
-    idle = all_sends.idle
-    other_group_count = max(1, len(by_group) - 1)
-    for group, sends in by_group.items():
+    return [
+        _outage(all_sends, group, fault, begin, end)
+        for group, (begin, end) in _longest_silences(by_group, in_service, period, last_send)
+        if _is_too_long_for_chance(all_sends, begin, end, group_count=len(by_group))
+        and _has_cluster_served(all_sends, begin, end, period, last_send)
+    ]
+
+
+def _longest_silences(
+    sends_by_group: Mapping[str, ScopeOperations], in_service: Mapping[str, Span], period: FaultPeriod, last_send: int
+) -> Iterator[tuple[str, Span]]:
+    """Yield each group that was in service during a fault's `period`, with its longest span without an
+    acknowledgement."""
+    for group, sends in sends_by_group.items():
         added_at, removed_at = in_service[group]
-        if period.end < added_at or removed_at <= period.begin:
-            continue
-        search_from = max(period.begin, added_at)
-        search_until = min(period.end, removed_at)
-        begin, end = sends.longest_gap(search_from, search_until, min(last_send, removed_at))
-        is_long = idle.non_idle_ns(begin, end) >= SHORTEST_NS
-        were_others_busy = _acknowledged_between(all_sends, begin, end) >= SENDS_PER_GROUP * other_group_count
-        if is_long and were_others_busy and _has_cluster_served(all_sends, begin, end, period, last_send):
-            found.append(_outage(all_sends, group, fault, begin, end))
-    return found
+        if added_at <= period.end and period.begin < removed_at:
+            since = max(period.begin, added_at)
+            until = min(period.end, removed_at)
+            yield group, sends.longest_gap(since, until, last_send=min(last_send, removed_at))
+
+
+def _is_too_long_for_chance(all_sends: ScopeOperations, begin: int, end: int, group_count: int) -> bool:
+    """Tell whether one group's silence spans too much time, and too many sends to others, to be the producers'
+    choice."""
+    other_group_count = max(1, group_count - 1)
+    is_long = all_sends.idle.non_idle_ns(begin, end) >= SHORTEST_NS
+    return is_long and _acknowledged_between(all_sends, begin, end) >= SENDS_PER_GROUP * other_group_count
 
 
 def _acknowledged_between(sends: ScopeOperations, begin: int, end: int) -> int:
@@ -78,23 +92,25 @@ def _acknowledged_between(sends: ScopeOperations, begin: int, end: int) -> int:
 
 def _outage(all_sends: ScopeOperations, group: str, fault: Window, begin: int, end: int) -> GroupOutage:
     """Return the record of a group that acknowledged nothing from `begin` to `end`. Idle time does not count."""
-    idle = all_sends.idle
+    includes_healing = fault.heal_seen and begin < fault.heal_begin < end
+    was_idle_at_healing = all_sends.idle.covers(fault.heal_begin)  # then the group may have recovered unnoticed
     return GroupOutage(
         group=group,
-        seconds=round(idle.non_idle_ns(begin, end) / 1e9, 3),
+        seconds=round(all_sends.idle.non_idle_ns(begin, end) / 1e9, 3),
         acknowledged_by_others=_acknowledged_between(all_sends, begin, end),
-        until_healed=fault.heal_seen and begin < fault.heal_begin < end and not idle.covers(fault.heal_begin),
+        until_healed=includes_healing and not was_idle_at_healing,
         since_s=round(begin / 1e9, 3),
     )
 
 
 def _has_cluster_served(all_sends: ScopeOperations, begin: int, end: int, period: FaultPeriod, last_send: int) -> bool:
-    """Tell whether the cluster went on acknowledging sends while one group was silent from `begin` to `end`.
-
-    It did if its own longest silence is below `CLUSTER_SHARE` of that time. Only the part up to the end of the fault's
-    `period` is compared, but at least `SHORTEST_NS`.
-    """
+    """Tell whether the cluster went on acknowledging sends while one group was silent from `begin` to `end`."""
     idle = all_sends.idle
-    compared_until = min(end, max(period.end, idle.after_load(begin, SHORTEST_NS)))
-    silent_from, silent_until = all_sends.longest_gap(begin, compared_until, last_send, is_cut=True)
-    return idle.non_idle_ns(silent_from, silent_until) < CLUSTER_SHARE * idle.non_idle_ns(begin, compared_until)
+    until = min(end, _comparison_end(all_sends, begin, period))
+    cluster_silence = all_sends.longest_gap(begin, until, last_send, is_cut=True)  # cut off at `until`
+    return idle.non_idle_ns(*cluster_silence) < CLUSTER_SHARE * idle.non_idle_ns(begin, until)
+
+
+def _comparison_end(sends: ScopeOperations, begin: int, period: FaultPeriod) -> int:
+    """Return the end of a fault's period, extended if needed to include `SHORTEST_NS` of load from `begin` on."""
+    return max(period.end, sends.idle.after_load(begin, loaded_ns=SHORTEST_NS))

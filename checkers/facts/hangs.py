@@ -49,9 +49,10 @@ def history_before(history: History, index: int) -> History:
 
 
 def _events_before(name: str, events: Sequence[Event], index: int) -> list[Event]:
-    """Return the events of one name before the event number `index`, and those that are about the whole run."""
-    if name in _STATE_EVENTS:
+    """Cut a list of events, all called `name`, off at the event number `index`. Reports on the whole run stay."""
+    if name in _STATE_EVENTS:  # snapshots of the cluster, which hold only for their own time
         return [event for event in events if event.index < index]
+    # All other events that the lab itself writes are reports on the whole run.
     return [event for event in events if event.index < index or event.process == LAB]
 
 
@@ -63,21 +64,25 @@ def _first_rows(table: Table, count: int) -> Table:
 def facts_with_restart(before: Facts, after: Facts, hangs: tuple[Hang, ...]) -> Facts:
     """Return the facts to judge for a run in which the cluster hung and the lab restarted it.
 
-    `before` is derived from the history up to the restart, and `after` from the whole history. The result is `after`,
-    in which each loss that the restart itself may have caused becomes undecided. It is `before` if `after` decides
-    less, or lacks a loss that `before` has proven.
+    `before` is derived from the history up to the restart, and `after` from all of it. The more conclusive one is used.
     """
-    may_be_lost_by_restart = ~_unaffected_by_restart(before, after, hangs[0].index)
-    doubtful_count = int(np.count_nonzero(may_be_lost_by_restart[_lost_rows(after)]))
-    recovered_groups = frozenset(hang.group for hang in hangs if _serves(after, hang.group))
-    restart = OperatorRestart(hangs, recovered_groups, doubtful_count)
-    before = replace(before, restart=restart)
-    if _decides_less(after, before):
-        return before
-    return replace(after, lost=_with_undecided(after, may_be_lost_by_restart), restart=restart, before_restart=before)
+    restart_event = hangs[0].index  # the restart follows the first hang
+    is_doubtful = _may_be_lost_by_restart(before, after, restart_event)
+    restart = _restart_summary(after, hangs, is_doubtful)
+    until_restart = replace(before, restart=restart)
+    if _is_less_conclusive(after, until_restart):
+        return until_restart
+    return replace(after, lost=_with_undecided(after, is_doubtful), restart=restart, before_restart=until_restart)
 
 
-def _decides_less(after: Facts, before: Facts) -> bool:
+def _restart_summary(facts: Facts, hangs: tuple[Hang, ...], may_be_lost_by_restart: Mask) -> OperatorRestart:
+    """Return which hung groups the lab's restart brought back, and how many of the lost sends it may have cost."""
+    doubtful_count = int(np.count_nonzero(may_be_lost_by_restart[_lost_rows(facts)]))
+    recovered_groups = frozenset(hang.group for hang in hangs if _serves(facts, hang.group))
+    return OperatorRestart(hangs, recovered_groups, doubtful_count)
+
+
+def _is_less_conclusive(after: Facts, before: Facts) -> bool:
     """Tell whether `after` leaves more queues or sends undecided than `before`, or lacks one of its losses."""
     queues_decided_before = np.flatnonzero(before.drain.is_conclusive_by_queue)
     if not after.drain.is_conclusive_by_queue[queues_decided_before].all():
@@ -88,18 +93,25 @@ def _decides_less(after: Facts, before: Facts) -> bool:
 
 
 def _with_undecided(facts: Facts, is_doubtful: Mask) -> Lost:
-    """Return the losses with the marked sends moved from lost to undecided."""
+    """Return the losses with the doubtful sends moved from lost to undecided.
+
+    Sends whose acknowledgement promised no durability (`weak`) have their own two lists.
+    """
     lost = facts.lost
-    missing = _lost_rows(facts)
-    doubtful = missing[is_doubtful[missing]]
+    is_certain = ~is_doubtful
     return replace(
         lost,
-        lost=lost.never_read_sends[~is_doubtful[lost.never_read_sends]],
-        vanished=lost.read_then_lost_sends[~is_doubtful[lost.read_then_lost_sends]],
-        undecided=np.union1d(lost.undecided, doubtful),
-        weak=lost.weak[~is_doubtful[lost.weak]],
-        weak_undecided=np.union1d(lost.weak_undecided, lost.weak[is_doubtful[lost.weak]]),
+        lost=_rows_where(lost.never_read_sends, is_certain),
+        vanished=_rows_where(lost.read_then_lost_sends, is_certain),
+        undecided=np.union1d(lost.undecided, _rows_where(_lost_rows(facts), is_doubtful)),
+        weak=_rows_where(lost.weak, is_certain),
+        weak_undecided=np.union1d(lost.weak_undecided, _rows_where(lost.weak, is_doubtful)),
     )
+
+
+def _rows_where(rows: Int, mask: Mask) -> Int:
+    """Return those of the row numbers at which a mask over the whole table is true."""
+    return rows[mask[rows]]
 
 
 def _lost_rows(facts: Facts) -> Int:
@@ -114,32 +126,38 @@ def _serves(facts: Facts, group: str) -> bool:
     return bool(facts.drain.step(DrainRule.READY, (group,)) and facts.drain.step(DrainRule.END_MARKER, queues))
 
 
-def _unaffected_by_restart(before: Facts, after: Facts, index: int) -> Mask:
-    """Return a mask of the sends whose loss cannot be due to the lab's restart at the event `index`.
+def _may_be_lost_by_restart(before: Facts, after: Facts, restart_event: int) -> Mask:
+    """Mark the sends whose loss may be due to the lab's restart: they were there before it, or it may have cut them
+    off."""
+    values = after.history.sends.value  # both facts number their sends and values alike
+    was_there_before = before.logs.in_final_read_by_value[values]
+    is_suspect: Mask = was_there_before | _may_be_truncated(after, restart_event)
+    already_lost_rows = np.concatenate([_lost_rows(before), before.lost.weak])  # with either kind of acknowledgement
+    is_suspect[already_lost_rows] = False
+    return is_suspect
 
-    Either they were proven lost `before` it, or the last read before it missed them although the restart did not
-    truncate their part of the log.
+
+def _may_be_truncated(facts: Facts, restart_event: int) -> Mask:
+    """Mark the sends that a restart may have cut off the end of a log.
+
+    That is ruled out if a later message of their queue has survived it, or if every replica still holds them.
     """
-    was_read_before = before.logs.in_final_read_by_value[after.history.sends.value]
-    is_unaffected: Mask = _not_truncated_by_restart(after, index) & ~was_read_before
-    is_unaffected[_lost_rows(before)] = True
-    is_unaffected[before.lost.weak] = True
-    return is_unaffected
-
-
-def _not_truncated_by_restart(facts: Facts, index: int) -> Mask:
-    """Return a mask of the sends that the restart at the event `index` did not cut off the end of a log: a later
-    message of their queue has survived it, or every replica still holds them."""
     sends = facts.history.sends
-    is_kept = np.zeros(len(sends), dtype=bool)
-    is_acknowledged = facts.is_acknowledged_by_send
     is_in_final_read = facts.logs.in_final_read_by_value[sends.value]
-    survives = is_acknowledged & (sends.invoked < index) & is_in_final_read
-    for queue in np.unique(facts.send_queue[survives]).tolist():
-        in_queue = facts.send_queue == queue
-        last_survivor = sends.invoked[survives & in_queue].max()
-        is_kept |= in_queue & (sends.returned < last_survivor)
-    return is_kept | _on_all_replicas_after(facts, index)
+    has_survived = facts.is_acknowledged_by_send & (sends.invoked < restart_event) & is_in_final_read
+    is_ruled_out = _precedes_in_queue(facts, has_survived) | _on_all_replicas_after(facts, restart_event)
+    return ~is_ruled_out
+
+
+def _precedes_in_queue(facts: Facts, is_marked: Mask) -> Mask:
+    """Tell for each send whether it returned before some marked send to the same queue was invoked."""
+    sends = facts.history.sends
+    precedes = np.zeros(len(sends), dtype=bool)
+    for queue in np.unique(facts.send_queue[is_marked]).tolist():
+        is_in_queue = facts.send_queue == queue
+        last_invocation = sends.invoked[is_marked & is_in_queue].max()
+        precedes |= is_in_queue & (sends.returned < last_invocation)
+    return precedes
 
 
 def _on_all_replicas_after(facts: Facts, index: int) -> Mask:

@@ -41,18 +41,27 @@ def ready_times(history: History) -> Int:
 
 
 def stuck_messages(facts: Facts) -> list[StuckMessages]:
-    """Return for each broker group the delayed or transactional messages that it stored but never moved to their queue.
-    Every replica log that was read completely must show that."""
+    """Return for each broker group the delayed or transactional messages that it stored but never moved to their
+    queue."""
+    overdue_reports = facts.history.lab(STILL_HELD)
+    last_report_by_group = {report.value["group"]: report for report in overdue_reports}
     stuck = []
-    last_event_by_group = {event.value["group"]: event for event in facts.history.lab(STILL_HELD)}
-    for group, event in last_event_by_group.items():
-        dumps = [dump for dump in facts.replicas.final.get(group, ()) if dump.complete]
-        missing_sends = facts.lost.undecided
-        for dump in dumps:
-            missing_sends = _stored_outside_their_queues(facts, dump, missing_sends)
-        if dumps and len(missing_sends):
-            stuck.append(StuckMessages(group, missing_sends, event.value["waited_s"], event.index))
+    for group, report in last_report_by_group.items():
+        send_rows = _unreleased_on_all_replicas(facts, group)
+        if len(send_rows):
+            stuck.append(StuckMessages(group, send_rows, report.value["waited_s"], report.index))
     return stuck
+
+
+def _unreleased_on_all_replicas(facts: Facts, group: str) -> Int:
+    """Return the rows of the missing sends that every completely read log of a group has only outside their queues."""
+    dumps = [dump for dump in facts.replicas.final.get(group, ()) if dump.complete]
+    if not dumps:
+        return np.zeros(0, dtype=np.int64)
+    candidates = facts.lost.undecided  # missing, but not proven lost
+    for dump in dumps:  # each log narrows them down
+        candidates = _stored_outside_their_queues(facts, dump, candidates)
+    return candidates
 
 
 def _stored_outside_their_queues(facts: Facts, dump: Dump, send_rows: Int) -> Int:

@@ -80,18 +80,22 @@ class IdleTime:
         return np.where(instants == NEVER, NEVER, times)
 
     def history_times(self, load_times: Int) -> Int:
-        """Convert times of the clock that stands still while the producers are idle back to times of the history.
+        """Convert times that leave out the idle spans back to real times, by adding each idle span that precedes them.
 
-        With an idle span from 10 to 15, the time 15 becomes 20. The time 10 stays 10, the earliest that fits.
+        With an idle span from 10 to 15, the time 15 becomes 20. The time 10 stays 10, and NEVER stays NEVER.
         """
+        is_finite = load_times < NEVER
         times = load_times.astype(np.int64)
-        for begin, end in self.spans:
-            times += np.where((times > begin) & (load_times < NEVER), end - begin, 0)
+        for begin, end in self.spans:  # in order, so `times` already includes the earlier spans
+            is_later = is_finite & (times > begin)
+            times += np.where(is_later, end - begin, 0)
         return times
 
     def after_load(self, instant: int, loaded_ns: int) -> int:
-        """Return the time at which the load has run for `loaded_ns` since an instant, not counting idle time."""
-        return max(instant, int(self.history_times(self.load_times(np.array([instant])) + loaded_ns)[0]))
+        """Add a duration to an instant, skipping idle time. With an idle span from 10 to 15, 8 plus 4 is 17."""
+        sum_without_idle = self.load_times(np.array([instant])) + loaded_ns
+        (real_time,) = self.history_times(sum_without_idle)
+        return max(instant, int(real_time))  # adding 0 inside an idle span would give that span's beginning
 
     def non_idle_seconds(self, span: Span) -> float:
         """Return the length of a span without its idle time; infinite if it ends at NEVER."""
@@ -152,13 +156,19 @@ def idle_time(history: History, span: Phases) -> IdleTime:
     A step counts only if the history proves that it took effect. `span` has the beginning and the end of the load.
     """
     steps = idle_steps(history, span)
-    step_spans = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.is_injection_proven]
-    first_step_begin = min((begin for begin, _ in step_spans), default=0)
-    # If nothing was sent before the first idle step, the time up to that step is idle as well.
-    begins_idle = first_step_begin <= _load_send_times(history).min(initial=NEVER)
-    load_begin = max(span.load_begin, first_step_begin if begins_idle else 0)
-    before_load = (0, min(load_begin, span.load_end))
-    return IdleTime(steps, _merge_spans([before_load, *step_spans]))
+    pauses = [(step.inject_end, min(step.heal_end, span.load_end)) for step in steps if step.is_injection_proven]
+    sending_from = max(span.load_begin, _initial_pause_begin(history, pauses))
+    before_load = (0, min(sending_from, span.load_end))
+    return IdleTime(steps, _merge_spans([before_load, *pauses]))
+
+
+def _initial_pause_begin(history: History, pauses: Sequence[Span]) -> int:
+    """Return when the first pause of the load began, if nothing was sent before it; otherwise 0."""
+    if not pauses:
+        return 0
+    first_pause_at = min(begin for begin, _ in pauses)
+    was_sent_earlier = _load_send_times(history) < first_pause_at
+    return 0 if was_sent_earlier.any() else first_pause_at
 
 
 def _load_send_times(history: History) -> Int:
@@ -186,9 +196,14 @@ def sends_during_idle_step(history: History, step: Window) -> Int:
     for example as a part of a transaction.
     """
     sends = history.sends
-    step_event_times = (history.time_of(index) for index in step.ops)
-    confirmed_at = min((time for time in step_event_times if time >= step.inject_end), default=step.inject_end)
-    is_due_later = history.intended_times() > confirmed_at + UNDER_WAY_NS
-    is_inside = is_due_later & (history.events.time[sends.invoked] < step.heal_begin)
-    invoked: Int = sends.invoked[is_inside & sends.is_from_workload]
+    due_at = history.intended_times()
+    stopped_at = _confirmed_at(history, step) + UNDER_WAY_NS  # a client may record a send so much later
+    began_before_resuming = history.events.time[sends.invoked] < step.heal_begin
+    invoked: Int = sends.invoked[sends.is_from_workload & (due_at > stopped_at) & began_before_resuming]
     return invoked
+
+
+def _confirmed_at(history: History, step: Window) -> int:
+    """Return when all hosts had confirmed a step: at its first event from the end of its injection on."""
+    event_times = (history.time_of(index) for index in step.ops)
+    return min((time for time in event_times if time >= step.inject_end), default=step.inject_end)
