@@ -43,21 +43,28 @@ class _Count(NamedTuple):
 
 
 def counted_loss(facts: Facts, records: Sequence[Record], unhandled: int) -> Sentence | None:
-    """Return the verdict's first sentence if another check has found more loss than the final read; otherwise None.
+    """Return the verdict's first sentence if other checks show more loss, certain or possible, than the final read.
 
     `unhandled` is the number of messages that no consumer has handled.
     """
     acknowledged = int(np.count_nonzero(facts.is_acknowledged_by_send))
     known_missing = proven_lost_count(facts, records) + unhandled
-    other_check = _largest_count(records, LOST_MESSAGES)
-    lost_writes = _largest_count(records, _LOST_WRITES).violations
-    # An equal count is reported too if it explains why messages were not handled: the log had lost them.
-    explains_unhandled = unhandled > 0 and lost_writes == known_missing
-    if other_check.violations > known_missing or explains_unhandled:
-        verb = "is" if other_check.violations == 1 else "are"
-        text = f"At least {other_check.violations:,} of {acknowledged:,} acknowledged messages {verb} lost to readers."
-        return Sentence(SentenceKind.RESULT, text, other_check.check, other_check.finding)
+    largest = _largest_count(records, LOST_MESSAGES)
+    if largest.violations > known_missing or (unhandled > 0 and _has_log_lost_exactly(records, known_missing)):
+        return _certain_loss(largest, acknowledged)
     return None if known_missing else _possible_loss(facts, records, acknowledged)
+
+
+def _has_log_lost_exactly(records: Sequence[Record], count: int) -> bool:
+    """Tell whether the checks found `count` lost writes. That explains why so many messages were never handled."""
+    return _largest_count(records, _LOST_WRITES).violations == count
+
+
+def _certain_loss(lost: _Count, acknowledged: int) -> Sentence:
+    """Return the sentence that says how many of the acknowledged messages a check has found lost."""
+    verb = "is" if lost.violations == 1 else "are"
+    text = f"At least {lost.violations:,} of {acknowledged:,} acknowledged messages {verb} lost to readers."
+    return Sentence(SentenceKind.RESULT, text, lost.check, lost.finding)
 
 
 def _possible_loss(facts: Facts, records: Sequence[Record], acknowledged: int) -> Sentence | None:
@@ -82,13 +89,15 @@ def proven_lost_count(facts: Facts, records: Sequence[Record]) -> int:
     )
 
 
-def _largest_count(records: Sequence[Record], findings: Mapping[str, tuple[str, ...]]) -> _Count:
-    """Return the count, check and name of the most frequent among `findings`, which lists names by check; a count of 0
-    if none occurred. Counts are not added, since they may cover the same messages."""
-    counts = [_Count(0, "", "")]
-    for record in records:
-        counts += [_Count(record.counts.get(name, 0), record.name, name) for name in findings.get(record.checker, ())]
-    return max(counts)
+def _largest_count(records: Sequence[Record], findings_by_check: Mapping[str, tuple[str, ...]]) -> _Count:
+    """Return the most frequent of the listed findings. Counts are not added, since they may cover the same messages."""
+    counts = [
+        _Count(violations=record.counts.get(finding, 0), check=record.name, finding=finding)
+        for record in records
+        for finding in findings_by_check.get(record.checker, ())
+    ]
+    none_found = _Count(violations=0, check="", finding="")
+    return max([none_found, *counts])  # compares `violations` first
 
 
 def _unread_count(facts: Facts) -> int:

@@ -16,7 +16,7 @@ from checkers.facts.fault_effects import TAKES_COPIES, Effect
 from checkers.facts.fault_windows import Window
 from checkers.facts.replica_dumps import Dump
 from checkers.history import event
-from checkers.history.columns import FAIL, OK, Int
+from checkers.history.columns import FAIL, OK, Int, Mask
 from checkers.node_logs.traces import DAMAGED, DIVERGED, FLIPPED_BIT, TORN_WRITE, LossTrace
 
 DAMAGED_MAX: Final = 100
@@ -66,13 +66,16 @@ def damaged_name(facts: Facts, row: int) -> str:
 
 
 def _trace(facts: Facts, outcome: str, cause: str, rows: list[int], faults: Sequence[Window]) -> LossTrace:
-    """Return the evidence about the sends at `rows`, in the form that is matched against known defects."""
-    sent = _times_of_sends(facts)[rows]
+    """Return the evidence about the sends at `rows`, in the form that is matched against known defects.
+
+    `outcome` is what happened to them, such as `DAMAGED`. `cause` is why, such as `TORN_WRITE`.
+    """
+    sent_at = _times_of_sends(facts)[rows]
     return LossTrace(
         outcome=outcome,
         cause=cause,
-        first_sent=int(sent.min()),
-        last_ack=int(sent.max()),
+        first_sent=int(sent_at.min()),
+        last_ack=int(sent_at.max()),  # a damaged message need not have been acknowledged
         rows=rows,
         claims=facts.history.meta.claims,
         faults=tuple(map(traced_fault, faults)),
@@ -84,23 +87,28 @@ def _times_of_sends(facts: Facts) -> Int:
 
 
 def _is_torn_by(facts: Facts, row: int, fault: Window) -> bool:
-    """Tell whether a fault is a power cut that came while a damaged message was being written.
+    """Tell whether a fault is a power cut that came while the damaged message of the send `row` was being written."""
+    return (
+        _is_power_cut_with_unsynced_data(fault)
+        and _lies_between_send_and_damage(facts, row, fault)
+        and not _was_answered_or_read_intact(facts, row)
+        and not _was_later_send_acknowledged(facts, row, until=fault.inject_begin)
+    )
 
-    The send has no answer, nobody has read the message whole or before the cut, and no later send to its queue was
-    acknowledged before the cut.
-    """
+
+def _was_answered_or_read_intact(facts: Facts, row: int) -> bool:
+    """Tell whether a send got a definite answer, or somebody read its message undamaged."""
     sends = facts.history.sends
-    time = facts.history.events.time
-    if not _met_unsynced_bytes(fault) or not _lies_between_send_and_damage(facts, row, fault):
-        return False
-    was_answered = sends.type[row] in (OK, FAIL)
-    was_read_intact = facts.logs.was_read_by_value[sends.value[row]]
-    if was_answered or was_read_intact:
-        return False
+    return sends.type[row] in (OK, FAIL) or bool(facts.logs.was_read_by_value[sends.value[row]])
+
+
+def _was_later_send_acknowledged(facts: Facts, row: int, until: int) -> bool:
+    """Tell whether a send to the same queue began after this one had ended, and was acknowledged by `until`."""
+    sends = facts.history.sends
     is_same_queue = facts.send_queue == facts.send_queue[row]
     is_later = sends.invoked > sends.returned[row]
-    later_ack_times = time[sends.returned[facts.is_acknowledged_by_send & is_same_queue & is_later]]
-    return not (later_ack_times <= fault.inject_begin).any()
+    acknowledgements = sends.returned[facts.is_acknowledged_by_send & is_same_queue & is_later]
+    return bool((facts.history.events.time[acknowledgements] <= until).any())
 
 
 def _is_changed_by(facts: Facts, row: int, flip: Window, group: str) -> bool:
@@ -112,17 +120,21 @@ def _is_changed_by(facts: Facts, row: int, flip: Window, group: str) -> bool:
 
 def _lies_between_send_and_damage(facts: Facts, row: int, fault: Window) -> bool:
     """Tell whether a fault came after a send had begun, and before its message was first read with a damaged body."""
+    sent_at = facts.history.events.time[facts.history.sends.invoked[row]]
+    # The fault struck at some time from `inject_begin` to `inject_end`.
+    return bool(sent_at <= fault.inject_end and (_damaged_read_times(facts, row) > fault.inject_begin).all())
+
+
+def _damaged_read_times(facts: Facts, row: int) -> Int:
+    """Return the times at which reads returned the message of a send with a damaged body."""
     history = facts.history
-    time = history.events.time
-    if time[history.sends.invoked[row]] > fault.inject_end:
-        return False
     damaged_value = history.value_numbers[damaged_name(facts, row)]
-    damaged_reads = history.entries.read[history.entries.value == damaged_value]
-    read_times = time[history.reads.returned[damaged_reads]]
-    return bool((read_times > fault.inject_begin).all())
+    read_rows = history.entries.read[history.entries.value == damaged_value]
+    read_times: Int = history.events.time[history.reads.returned[read_rows]]
+    return read_times
 
 
-def _met_unsynced_bytes(fault: Window) -> bool:
+def _is_power_cut_with_unsynced_data(fault: Window) -> bool:
     """Tell whether a fault is a power cut that recorded unsynced bytes on some node, and so may have torn a write. A
     power cut that drops all unsynced data records none."""
     evidence = fault.evidence.get("inject")
@@ -153,16 +165,23 @@ def _taken_by_flips(facts: Facts, group: str, faults: Sequence[Window]) -> list[
 
 
 def _sends_in_gaps(facts: Facts, replica: Dump, whole: Dump, flips: Sequence[Window]) -> list[int]:
-    """Return the rows of the sends that the log `whole` has and `replica` lacks, if each gap can be paired with its own
-    bit flip that came after the gap's first message was sent; otherwise an empty list."""
-    sent_values = facts.history.sends.value
-    is_missing = ~np.isin(whole.digest, replica.digest) & (whole.value >= 0)  # for each record of `whole`
-    begins_gap = np.diff(is_missing.astype(int), prepend=0) > 0
-    is_first_send_of_gap = np.isin(sent_values, whole.value[begins_gap])
-    if not _each_has_later_fault(_times_of_sends(facts)[is_first_send_of_gap], flips):
+    """Return the sends that the log `whole` has and `replica` lacks, if each gap has its own later bit flip."""
+    is_message = whole.value >= 0  # for each record
+    is_missing = is_message & ~np.isin(whole.digest, replica.digest)
+    first_sends_of_gaps = _sends_of_values(facts, whole.value[_run_starts(is_missing)])
+    if not _each_has_later_fault(_times_of_sends(facts)[first_sends_of_gaps], flips):
         return []
-    is_missing_send = np.isin(sent_values, whole.value[is_missing])
-    return [int(row) for row in np.flatnonzero(is_missing_send)]
+    return _sends_of_values(facts, whole.value[is_missing])
+
+
+def _run_starts(mask: Mask) -> Mask:
+    """Mark the first element of each run of true values: 0 1 1 0 1 gives 0 1 0 0 1."""
+    return np.diff(mask.astype(int), prepend=0) > 0
+
+
+def _sends_of_values(facts: Facts, values: Int) -> list[int]:
+    """Return the rows of the sends that carried these messages."""
+    return [int(row) for row in np.flatnonzero(np.isin(facts.history.sends.value, values))]
 
 
 def _each_has_later_fault(times: Int, faults: Sequence[Window]) -> bool:

@@ -23,15 +23,23 @@ _STATES: Final = {"ENOSPC": "was full", "EROFS": "was read-only", "EIO": "return
 def restart_on_failing_disk(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """Return an explanation of the loss if a node was restarted while its disk failed, and was the first leader
     afterwards; otherwise None."""
-    for stop in faults_in_reach(facts, loss, [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], group.nodes):
-        node = group.nodes[0] if len(group.nodes) == 1 else first_leader_after(facts, loss.group, stop)
-        if node in stop.targets and stop.heal_seen and _disk_fault(facts, stop, node) is not None:
-            story = (
-                f"{sent_text(loss)}, and {node} {struck_text(stop)} at {at(stop.inject_end)}.",
-                f"{node} came back without {pronoun(loss)} at {at(stop.heal_end)}.",
-            )
-            return with_failing_disk(facts, LossExplanation(RESTART_ON_FAILING_DISK, story, faults=(stop,)), node)
+    stops_near_loss = faults_in_reach(facts, loss, [Effect.ENDS_PROCESS, Effect.RESTARTS_PROCESS], group.nodes)
+    for stop in stops_near_loss:
+        leader = group.nodes[0] if len(group.nodes) == 1 else first_leader_after(facts, loss.group, stop)
+        was_restarted = stop.heal_seen
+        if leader in stop.targets and was_restarted and _disk_fault(facts, stop, leader) is not None:
+            return _explain_restart(facts, loss, stop, leader)
     return None
+
+
+def _explain_restart(facts: Facts, loss: Loss, stop: Window, node: str) -> LossExplanation:
+    """Return the sentences that a node was stopped while its disk failed, and came back without the lost messages."""
+    story = (
+        f"{sent_text(loss)}, and {node} {struck_text(stop)} at {at(stop.inject_end)}.",
+        f"{node} came back without {pronoun(loss)} at {at(stop.heal_end)}.",
+    )
+    explanation = LossExplanation(RESTART_ON_FAILING_DISK, story, faults=(stop,))
+    return with_failing_disk(facts, explanation, node)  # adds a clause such as "while its disk was full"
 
 
 def with_failing_disk(facts: Facts, explanation: LossExplanation, node: str) -> LossExplanation:

@@ -27,18 +27,29 @@ STALE_LEADER: Final = "stale-leader"
 def stale_leader(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | None:
     """Return an explanation of the loss if the next leader was down or paused when the messages were acknowledged, and
     could not copy them before it took over; otherwise None."""
-    leader = reported_successor(facts, loss) if loss.is_anonymous else successor(facts, loss)
+    leader = next_leader(facts, loss)
     if leader is None or leader.node not in group.nodes:
         return None
-    if _may_have_lost_copies(facts, loss, group, until=leader.since):
+    if _may_have_lost_copies(facts, loss, group, until=leader.since):  # that would explain the loss as well
         return None
-    old_leader_stop = fatal_fault(facts, loss)
-    if old_leader_stop is not None and old_leader_stop.inject_begin > leader.since:
-        old_leader_stop = None  # it came after the takeover, so it did not cause it
+    stop = _stop_of_old_leader(facts, loss, until=leader.since)
     for fault in reversed(facts.windows):
-        if _kept_away(facts, loss, leader, fault, old_leader_stop):
-            return _explanation(loss, leader, fault, old_leader_stop)
+        if _kept_away(fault, loss, leader) and _had_no_time_to_copy(facts, loss, leader, absence=fault, stop=stop):
+            return _explanation(loss, leader, absence=fault, stop=stop)
     return None
+
+
+def next_leader(facts: Facts, loss: Loss) -> Successor | None:
+    """Return the node that took over without the lost messages, or None."""
+    if loss.is_anonymous:  # acknowledgements name no node, so only the nodes' own reports show who led
+        return reported_successor(facts, loss)
+    return successor(facts, loss)
+
+
+def _stop_of_old_leader(facts: Facts, loss: Loss, until: int) -> Window | None:
+    """Return the fault that stopped the leader which had the lost messages, if it began by `until`."""
+    stop = fatal_fault(facts, loss)
+    return stop if stop is not None and stop.inject_begin <= until else None
 
 
 def _may_have_lost_copies(facts: Facts, loss: Loss, group: GroupMeta, until: int) -> bool:
@@ -62,19 +73,30 @@ def _explanation(loss: Loss, leader: Successor, absence: Window, stop: Window | 
     return LossExplanation(STALE_LEADER, (sent, ending), faults=(absence, stop))
 
 
-def _kept_away(facts: Facts, loss: Loss, leader: Successor, fault: Window, stop: Window | None) -> bool:
-    """Tell whether `fault` kept the next `leader` down or paused, so that it could not copy the lost messages before it
-    took over. `stop` is the fault that stopped the old leader, which held them."""
-    stopped_next_leader = fault.is_injection_proven and fault.has(*SILENCES) and leader.node in fault.targets
-    if not stopped_next_leader or fault.inject_begin > loss.first_ack or fault.heal_begin > leader.since:
-        return False
-    statuses_until_takeover = facts.answers.statuses(leader.node, fault.inject_end, leader.since + 1)
-    statuses = [status for status in statuses_until_takeover if status.group == loss.group]
+def _kept_away(fault: Window, loss: Loss, leader: Successor) -> bool:
+    """Tell whether a fault stopped the next `leader` before the lost messages came, and was healed before it led."""
+    kills_or_pauses = fault.is_injection_proven and fault.has(*SILENCES)
+    fits_in_time = fault.inject_begin <= loss.first_ack and fault.heal_begin <= leader.since
+    return kills_or_pauses and leader.node in fault.targets and fits_in_time
+
+
+def _had_no_time_to_copy(facts: Facts, loss: Loss, leader: Successor, absence: Window, stop: Window | None) -> bool:
+    """Tell whether the next `leader` could not copy the lost messages after its `absence`.
+
+    Either the fault `stop` had already taken the old leader away, or the node led as soon as it was back.
+    """
+    statuses = _statuses_until_takeover(facts, loss.group, leader, after=absence.inject_end)
     if any(_could_copy(status, loss, stop) for status in statuses):
         return False
-    old_leader_stopped_before_return = stop is not None and stop.inject_begin <= fault.heal_end
+    was_old_leader_gone = stop is not None and stop.inject_begin <= absence.heal_end
     led_as_soon_as_back = bool(statuses) and statuses[0].leads
-    return old_leader_stopped_before_return or led_as_soon_as_back
+    return was_old_leader_gone or led_as_soon_as_back
+
+
+def _statuses_until_takeover(facts: Facts, group: str, leader: Successor, after: int) -> list[Status]:
+    """Return a new leader's status answers about a group, up to and including the time at which it took over."""
+    statuses = facts.answers.statuses(leader.node, after=after, before=leader.since + 1)
+    return [status for status in statuses if status.group == group]
 
 
 def _could_copy(status: Status, loss: Loss, old_leader_stop: Window | None) -> bool:

@@ -18,29 +18,38 @@ TERM_FINDINGS: Final = ("term-table-mismatch", "prefix-violation", "unreconciled
 
 
 def term_traces(facts: Facts, read_logs: Callable[[str], Sequence[LogEntry]]) -> Iterator[LossTrace]:
-    """Yield a trace for each group whose replicas differ in their tables of terms, and in nothing else.
+    """Yield the evidence for each group whose replicas have the same records, but different tables of terms (epochs).
 
-    If the lab has restarted all nodes, the records must have been the same before that, too.
     `read_logs` returns the log of the node with a given name.
     """
     for group, dumps in facts.replicas.final.items():
-        distinct_term_tables = {dump.epochs for dump in dumps}
-        if len(distinct_term_tables) < 2:
-            continue
-        dumps_before_restart = (facts.before_restart or facts).replicas.final.get(group, ())
-        replica_pairs = [*pairwise(dumps_before_restart), *pairwise(dumps)]
-        if not all(_have_same_records(left, right) for left, right in replica_pairs):
-            continue
-        yield LossTrace(
-            outcome=TERMS_DIFFER,
-            cause="",
-            first_sent=dumps[0].time,
-            last_ack=dumps[0].time,
-            claims=facts.history.meta.claims,
-            logs={dump.node: read_logs(dump.node) for dump in dumps},
-            group=group,
-            term_starts={dump.node: _term_starts(dump) for dump in dumps},
-        )
+        distinct_tables = {dump.epochs for dump in dumps}
+        if len(distinct_tables) > 1 and _are_records_equal(facts, group):
+            yield _term_trace(facts, group, read_logs)
+
+
+def _are_records_equal(facts: Facts, group: str) -> bool:
+    """Tell whether a group's replicas have the same records, and had so before the lab restarted a hung cluster."""
+    pairs = list(pairwise(facts.replicas.final[group]))
+    if facts.before_restart:
+        pairs += pairwise(facts.before_restart.replicas.final.get(group, ()))
+    return all(_have_same_records(left, right) for left, right in pairs)
+
+
+def _term_trace(facts: Facts, group: str, read_logs: Callable[[str], Sequence[LogEntry]]) -> LossTrace:
+    """Return the logs and term tables of a group's replicas, in the form that is matched against known defects."""
+    dumps = facts.replicas.final[group]
+    dumped_at = dumps[0].time  # stands in for the times of messages, since none is affected
+    return LossTrace(
+        outcome=TERMS_DIFFER,
+        cause="",
+        first_sent=dumped_at,
+        last_ack=dumped_at,
+        claims=facts.history.meta.claims,
+        logs={dump.node: read_logs(dump.node) for dump in dumps},
+        group=group,
+        term_starts={dump.node: _term_starts(dump) for dump in dumps},
+    )
 
 
 def _have_same_records(left: Dump, right: Dump) -> bool:

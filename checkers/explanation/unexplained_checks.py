@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 import numpy as np
@@ -14,7 +14,7 @@ from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.loss_consequences import LostMessages
 from checkers.explanation.term_traces import TERM_FINDINGS
 from checkers.facts.facts import Facts
-from checkers.history.columns import Int
+from checkers.history.columns import Int, Mask
 from checkers.node_logs import traces
 from checkers.node_logs.traces import LossTrace, Recognized
 from checkers.verdict import Anomaly, Record, Severity, Validity, Verdict
@@ -54,16 +54,21 @@ _OUTAGES: Final = frozenset({traces.UNREACHABLE, traces.STALLED})
 
 
 def unexplained_checks(facts: Facts, verdict: Verdict, matches: Matches) -> tuple[str, ...]:
-    """Return the names of the failed checks that report more than the recognized defects and their consequences.
+    """Return the names of the failed checks that report more than known defects of the broker explain.
 
-    ``matches`` has the evidence of each loss, crash and stall, with the defects that it shows.
+    `matches` pairs the evidence of each loss, crash and stall with the known defects that it shows.
     """
-    recognized = [trace for trace, defects in matches if defects]
-    unexplained_outcomes = {trace.outcome for trace, defects in matches if not defects}
-    unexplained_outcomes |= _outcomes_with_further_messages(facts, verdict, recognized)
-    consequences = _Consequences(facts, recognized, unexplained_outcomes, _shifted_groups(facts, matches))
+    consequences = _consequences_of_defects(facts, verdict, matches)
     failed = (record for record in verdict.records if record.valid is Validity.INVALID)
-    return tuple(record.name for record in failed if not consequences.include(record))
+    return tuple(record.name for record in failed if not consequences.explain(record))
+
+
+def _consequences_of_defects(facts: Facts, verdict: Verdict, matches: Matches) -> _Consequences:
+    """Split the evidence (traces) into what known defects explain, and the outcomes, such as "lost", that remain."""
+    recognized = [trace for trace, defects in matches if defects]
+    unmatched = {trace.outcome for trace, defects in matches if not defects}
+    partly_explained = _outcomes_with_further_messages(facts, verdict, recognized)
+    return _Consequences(facts, recognized, unmatched | partly_explained, _OffsetShifts(facts, matches))
 
 
 def _outcomes_with_further_messages(facts: Facts, verdict: Verdict, recognized: Sequence[LossTrace]) -> set[str]:
@@ -80,20 +85,68 @@ def _outcomes_with_further_messages(facts: Facts, verdict: Verdict, recognized: 
     return outcomes
 
 
-def _shifted_groups(facts: Facts, matches: Matches) -> dict[str, int]:
-    """Return the broker groups in which a known defect has lost messages and moved others to new offsets, each with the
-    earliest time at which it can have: that of the first fault after the lost messages began to be sent."""
-    shifted: dict[str, int] = {}
+def _offset_shifts(facts: Facts, matches: Matches) -> Iterator[tuple[str, int]]:
+    """Yield a broker group and a time for each loss in which a known defect moved other messages to new offsets."""
     for trace, defects in matches:
         shifts_offsets = trace.outcome == traces.LOST and any(defect.shifts_positions for defect in defects)
         later_fault_times = [fault.begin for fault in trace.faults if fault.begin >= trace.first_sent]
-        if not shifts_offsets or not later_fault_times:
-            continue
-        since = min(later_fault_times)
-        queues_with_loss = np.unique(facts.send_queue[list(trace.rows)]).tolist()
-        for group in map(facts.group_of, queues_with_loss):
-            shifted[group] = min(since, shifted.get(group, since))
-    return shifted
+        if shifts_offsets and later_fault_times:
+            for group in _groups_of_sends(facts, list(trace.rows)):
+                yield group, min(later_fault_times)
+
+
+def _groups_of_sends(facts: Facts, sends: list[int] | Mask) -> set[str]:
+    """Return the broker groups to which some sends went. They are given as rows or as a mask."""
+    return {facts.group_of(queue) for queue in np.unique(facts.send_queue[sends]).tolist()}
+
+
+class _OffsetShifts:
+    """Knows in which broker groups, and since when, known defects have moved messages to new offsets."""
+
+    def __init__(self, facts: Facts, matches: Matches) -> None:
+        queues = range(len(facts.history.queues))
+        self._group_by_queue = {facts.queue_name(queue): facts.group_of(queue) for queue in queues}
+        self._event_times = facts.history.events.time
+        self._shifts = list(_offset_shifts(facts, matches))
+
+    def explain(self, check: str, violation: Anomaly) -> bool:
+        """Tell whether a violation is about offsets that a known defect had changed by then."""
+        changed_at = self._first_shift_time(violation.scope)
+        if changed_at is None or violation.type not in _POSITION_FINDINGS_BY_CHECK.get(check, ()):
+            return False
+        if check == CheckCode.NO_DIRTY_READS:  # it compares with the final log, so earlier reads differ too
+            return True
+        return any(self._event_times[index] >= changed_at for index in violation.ops)
+
+    def _first_shift_time(self, scope: str) -> int | None:
+        """Return when offsets first changed in the group of `scope`, which is a queue's name or "group/…"."""
+        prefix, _, _ = scope.partition("/")
+        wanted_group = self._group_by_queue.get(scope, prefix)
+        return min((time for group, time in self._shifts if group == wanted_group), default=None)
+
+
+def _finding_types(recognized: Sequence[LossTrace]) -> set[str]:
+    """Return the types of finding with which checks report the outcomes of these traces."""
+    return {finding for trace in recognized for finding in _FINDINGS_OF_OUTCOME.get(trace.outcome, ())}
+
+
+class _AffectedServers:
+    """The nodes and replica groups that known defects have affected."""
+
+    def __init__(self, facts: Facts, recognized: Sequence[LossTrace]) -> None:
+        """Collect the nodes and groups from the evidence that was `recognized` as known defects."""
+        self._crashed_nodes = {trace.crash.node for trace in recognized if trace.crash is not None}
+        self._diverged_groups = _groups_diverged_only_by_defects(facts, recognized)
+        self._groups_with_unequal_terms = {trace.group for trace in recognized if trace.outcome == traces.TERMS_DIFFER}
+
+    def explain(self, check: str, violation: Anomaly) -> bool:
+        """Tell whether a known defect explains a violation by its scope, which names a node or a replica group."""
+        if violation.type in TERM_FINDINGS and violation.scope in self._groups_with_unequal_terms:
+            return True
+        if check == CheckCode.PROCESSES_HEALTHY:
+            return violation.scope in self._crashed_nodes
+        group, _, _ = violation.scope.partition("/")
+        return check in _REPLICA_CHECKS and group in self._diverged_groups
 
 
 def _damaged_rows(recognized: Sequence[LossTrace]) -> set[int]:
@@ -115,30 +168,18 @@ class _Consequences:
     has a trace without a defect."""
 
     def __init__(
-        self,
-        facts: Facts,
-        recognized: Sequence[LossTrace],
-        unexplained_outcomes: set[str],
-        shifted_since: Mapping[str, int],
+        self, facts: Facts, recognized: Sequence[LossTrace], unexplained_outcomes: set[str], shifts: _OffsetShifts
     ) -> None:
-        """Collect the findings, messages, nodes and groups that the traces of known defects account for."""
-        outcomes = {trace.outcome for trace in recognized}
-        self._shifted_since = shifted_since
-        queues = range(len(facts.history.queues))
-        self._group_of_queue = {facts.queue_name(queue): facts.group_of(queue) for queue in queues}
-        self._event_times = facts.history.events.time
+        """Collect the messages, servers and findings that known defects account for. `recognized` is their evidence."""
+        self._offset_shifts = shifts
         self._lost = LostMessages(facts)
         self._damaged_values = {damaged_name(facts, row) for row in _damaged_rows(recognized)}
-        self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
-        self._crashed_nodes = {trace.crash.node for trace in recognized if trace.crash is not None}
-        self._explained_findings = {
-            finding for outcome in outcomes for finding in _FINDINGS_OF_OUTCOME.get(outcome, ())
-        }
+        self._affected_servers = _AffectedServers(facts, recognized)
+        self._explained_findings = _finding_types(recognized)
         self._explains_outages = _defects_explain_outages(recognized, unexplained_outcomes)
-        self._groups_with_explained_differences = _groups_that_differ_only_there(facts, recognized)
-        self._groups_with_other_terms = {trace.group for trace in recognized if trace.outcome == traces.TERMS_DIFFER}
+        self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
 
-    def include(self, record: Record) -> bool:
+    def explain(self, record: Record) -> bool:
         """Return whether known defects explain all violations of a failed check."""
         if record.checker in _AVAILABILITY_CHECKS:
             return self._explains_outages
@@ -148,44 +189,32 @@ class _Consequences:
         return all(self._is_explained(record.checker, violation) for violation in violations)
 
     def _is_explained(self, check: str, violation: Anomaly) -> bool:
-        """Return whether a known defect explains a violation: by its type, its messages, its node or its group."""
-        if violation.type in self._explained_findings or self._lost.covers(violation):
-            return True
-        if violation.values and self._damaged_values.issuperset(violation.values):
-            return True
-        if self._follows_from_shift(check, violation):
-            return True
-        if violation.type in TERM_FINDINGS and violation.scope in self._groups_with_other_terms:
-            return True
-        if check == CheckCode.PROCESSES_HEALTHY:
-            return violation.scope in self._crashed_nodes
-        group, _, _ = violation.scope.partition("/")
-        return check in _REPLICA_CHECKS and group in self._groups_with_explained_differences
-
-    def _follows_from_shift(self, check: str, violation: Anomaly) -> bool:
-        """Return whether a violation is about positions in a queue that a known defect had shifted by then."""
-        group_of_replica, _, _ = violation.scope.partition("/")  # the scope names a queue, or begins with a group
-        group = self._group_of_queue.get(violation.scope, group_of_replica)
-        since = self._shifted_since.get(group)
-        if since is None or violation.type not in _POSITION_FINDINGS_BY_CHECK.get(check, ()):
-            return False
-        if check == CheckCode.NO_DIRTY_READS:  # it compares a read with the final log
-            return True
-        return any(self._event_times[index] >= since for index in violation.ops)
+        """Tell whether a known defect explains a violation: by its type, its messages, its offsets or its servers."""
+        return (
+            violation.type in self._explained_findings
+            or self._lost.covers(violation)
+            or (bool(violation.values) and self._damaged_values.issuperset(violation.values))
+            or self._offset_shifts.explain(check, violation)
+            or self._affected_servers.explain(check, violation)
+        )
 
 
-def _groups_that_differ_only_there(facts: Facts, recognized: Sequence[LossTrace]) -> set[str]:
-    """Return the groups that known defects have affected, and whose replicas agree on all other acknowledged messages.
+def _groups_diverged_only_by_defects(facts: Facts, recognized: Sequence[LossTrace]) -> set[str]:
+    """Return the groups that known defects have affected, and whose replicas agree on all other acknowledged
+    messages."""
+    # The logs are compared here, since a finding names only their first difference.
+    is_affected = _sends_that_replicas_may_lack(facts, recognized)
+    other_values = facts.history.sends.value[facts.is_acknowledged_by_send & ~is_affected]
+    return {group for group in _groups_of_sends(facts, is_affected) if _replicas_agree_on(facts, group, other_values)}
 
-    A finding about replicas names only their first difference, so it does not show this.
-    """
+
+def _sends_that_replicas_may_lack(facts: Facts, recognized: Sequence[LossTrace]) -> Mask:
+    """Mark the sends that known defects have affected, unless they only changed the message's body."""
     is_affected = np.zeros_like(facts.is_acknowledged_by_send)
     for trace in recognized:
         if trace.outcome != traces.DAMAGED:
             is_affected[list(trace.rows)] = True
-    unaffected_values = facts.history.sends.value[facts.is_acknowledged_by_send & ~is_affected]
-    affected_groups = {facts.group_of(queue) for queue in np.unique(facts.send_queue[is_affected]).tolist()}
-    return {group for group in affected_groups if _replicas_agree_on(facts, group, unaffected_values)}
+    return is_affected
 
 
 def _replicas_agree_on(facts: Facts, group: str, values: Int) -> bool:

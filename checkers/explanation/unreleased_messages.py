@@ -56,14 +56,22 @@ def held_back(facts: Facts, loss: Loss, group: GroupMeta) -> LossExplanation | N
     topics = _other_topics_holding(facts, loss)
     if topics is None:
         return None
-    story = f"{sent_text(loss)}, and every log holds {pronoun(loss)} only in {joined(topics)}."
-    if (fault := _failover_after_release(facts, loss)) is None:
-        return LossExplanation(HELD_BACK, (story, f"No log has {pronoun(loss)} in the topic that readers read."))
-    failover = (
-        f"{loss.holder} had released {pronoun(loss)}, and {struck_text(fault)} at {at(fault.inject_end)}; "
-        f"{first_leader_after(facts, loss.group, fault)} took over, and did not release {pronoun(loss)} again."
+    them = pronoun(loss)
+    opening = f"{sent_text(loss)}, and every log holds {them} only in {joined(topics)}."
+    failover = _failover_after_release(facts, loss)  # it may have undone a release
+    if failover is None:
+        return LossExplanation(HELD_BACK, (opening, f"No log has {them} in the topic that readers read."))
+    return LossExplanation(HELD_BACK, (opening, _failover_text(facts, loss, failover)), faults=(failover,))
+
+
+def _failover_text(facts: Facts, loss: Loss, fault: Window) -> str:
+    """Return the sentence that the old leader had released the lost messages to readers, and the new one did not."""
+    them = pronoun(loss)
+    new_leader = first_leader_after(facts, loss.group, fault)
+    return (
+        f"{loss.holder} had released {them}, and {struck_text(fault)} at {at(fault.inject_end)}; "
+        f"{new_leader} took over, and did not release {them} again."
     )
-    return LossExplanation(HELD_BACK, (story, failover), faults=(fault,))
 
 
 def _failover_after_release(facts: Facts, loss: Loss) -> Window | None:
@@ -74,12 +82,17 @@ def _failover_after_release(facts: Facts, loss: Loss) -> Window | None:
     lost_values = facts.history.sends.value[loss.rows]
     if not facts.logs.was_read_by_value[lost_values].all():
         return None
-    leaders = [leader for leader in leaderships(facts, loss.group) if leader.last > loss.sent]
-    successors = [leader for leader in leaders if leader.node != loss.holder]
-    faults = proven_faults(facts, STOPS_WORK, [loss.holder], max(loss.last_ack, loss.last_read))
-    if len(successors) != 1 or len(faults) != 1:
-        return None
-    (successor,) = successors
-    (fault,) = faults
-    led_only_afterwards = successor.first >= fault.inject_begin
-    return fault if led_only_afterwards and first_leader_after(facts, loss.group, fault) == successor.node else None
+    stops = proven_faults(facts, STOPS_WORK, nodes=[loss.holder], since=max(loss.last_ack, loss.last_read))
+    return stops[0] if len(stops) == 1 and _caused_only_leader_change(facts, loss, stops[0]) else None
+
+
+def _caused_only_leader_change(facts: Facts, loss: Loss, fault: Window) -> bool:
+    """Tell whether exactly one other node led after the lost messages were sent, and took over right after `fault`."""
+    # A period of leadership lasts from the time `first` to the time `last`.
+    periods = [
+        period for period in leaderships(facts, loss.group) if period.last > loss.sent and period.node != loss.holder
+    ]
+    if len(periods) != 1:
+        return False
+    (takeover,) = periods
+    return takeover.first >= fault.inject_begin and takeover.node == first_leader_after(facts, loss.group, fault)

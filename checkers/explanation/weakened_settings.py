@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from checkers.explanation.loss_evidence import Loss, destroys_disk, fatal_fault, reported_successor, successor
+from checkers.explanation.loss_evidence import Loss, destroys_disk, fatal_fault
 from checkers.explanation.loss_sentences import sent_text, struck_text
 from checkers.explanation.loss_story import LossExplanation
+from checkers.explanation.stale_leaders import next_leader
 from checkers.facts.changed_settings import ChangedSettings, Safeguard, changed_settings
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import Effect
@@ -57,12 +58,16 @@ def _earliest_change_time(step: Window) -> int:
 def _unprotected_fault(facts: Facts, loss: Loss, change: ChangedSettings) -> Window | None:
     """Return the fault that can have lost the messages only because `change` dropped a safeguard, or None: a crash
     without writes, a power cut without syncs, or a failover or a lost disk without copies."""
-    for safeguard, effect in ((Safeguard.WRITE, Effect.ENDS_PROCESS), (Safeguard.SYNC, Effect.LOSES_UNSYNCED)):
-        fault = fatal_fault(facts, loss, [effect])
+    for safeguard, threat in ((Safeguard.WRITE, Effect.ENDS_PROCESS), (Safeguard.SYNC, Effect.LOSES_UNSYNCED)):
+        fault = fatal_fault(facts, loss, effects=[threat])
+        # Neither writes nor syncs would have helped against the loss of the disk.
         if safeguard in change.dropped and fault is not None and not destroys_disk(fault):
             return fault
-    if Safeguard.COPIES not in change.dropped:
-        return None
+    return _failover_or_disk_loss(facts, loss) if Safeguard.COPIES in change.dropped else None
+
+
+def _failover_or_disk_loss(facts: Facts, loss: Loss) -> Window | None:
+    """Return the fault that stopped the node with the lost messages, if another took over or its disk was destroyed."""
     fault = fatal_fault(facts, loss)
-    next_leader = reported_successor(facts, loss) if loss.is_anonymous else successor(facts, loss)
-    return fault if next_leader is not None or destroys_disk(fault) else None
+    has_failed_over = next_leader(facts, loss) is not None
+    return fault if has_failed_over or destroys_disk(fault) else None
