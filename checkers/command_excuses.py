@@ -22,28 +22,34 @@ from checkers.facts.rivals import faults_in_reach
 from checkers.text.formatting import at, joined
 from checkers.verdict import Record, Severity, Validity
 
-_ABOUT_THE_RUN: Final = (CheckCode.FAULTS_PROVEN, CheckCode.HISTORY_SOUND)
+_CHECKS_NEEDING_ALL_STEPS: Final = (CheckCode.FAULTS_PROVEN, CheckCode.HISTORY_SOUND)
 """These checks judge whether the run has followed its plan, so they need all its steps."""
-_ABOUT_POSITIONS: Final = (CheckCode.READ_AS_WRITTEN, CheckCode.LOG_FOLLOWS_TIME)
+_OFFSET_CHECKS: Final = (CheckCode.READ_AS_WRITTEN, CheckCode.LOG_FOLLOWS_TIME)
 
 
 def judge_with_commands(check: Callable[[Facts], Record], facts: Facts) -> Record:
-    """Run a check, and return its record. Checks demand less around an operator's command, so a check that passes is
-    repeated without the commands. If it then fails, the record gets an excuse (a justification) that names them."""
+    """Run a check, and return its record. Checks demand less around an operator's command, so a pass is rechecked."""
     record = check(facts)
-    commands = [window for window in facts.windows if window.is_command]
-    if not commands or record.valid is not Validity.VALID or record.checker in _ABOUT_THE_RUN:
-        return record
-    if record.checker in _ABOUT_POSITIONS and (failed := _failure_before_deletion(check, facts)) is not None:
-        return failed
-    without_commands = check(_with_commands(facts, ()))
-    if without_commands.valid:
-        return record
-    return record.with_excuse(_excuse_by_effects(check, facts, commands, without_commands))
+    commands = [step for step in facts.windows if step.is_command]
+    if commands and record.valid is Validity.VALID and record.checker not in _CHECKS_NEEDING_ALL_STEPS:
+        return _recheck(check, facts, commands, passed=record)
+    return record
+
+
+def _recheck(check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], passed: Record) -> Record:
+    """Repeat a passed check without allowing for operators' commands. If it fails then, note them as its excuse."""
+    if passed.checker in _OFFSET_CHECKS:  # a command that deletes the topic hides earlier errors in offsets
+        hidden_failure = _failure_before_deletion(check, facts)
+        if hidden_failure is not None:
+            return hidden_failure
+    strict_result = check(_with_commands(facts, commands=()))
+    if strict_result.valid:
+        return passed
+    return passed.with_excuse(_excuse_by_effects(check, facts, commands, strict_result))
 
 
 def _excuse_by_effects(
-    check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], without_commands: Record
+    check: Callable[[Facts], Record], facts: Facts, commands: Sequence[Window], failure: Record
 ) -> Excuse:
     """Return the justification for a check that passes only if operators' `commands` count as faults.
 
@@ -51,12 +57,11 @@ def _excuse_by_effects(
     effects are the evidence. Otherwise there is no evidence, which leaves the run unknown.
     """
     effects = command_effects(facts)
-    commands_with_effects = [effect.command for effect in effects]
-    with_effects = check(_with_commands(facts, commands_with_effects)) if effects else without_commands
-    if not with_effects.valid:
-        return _excuse(facts, with_effects, commands, evidence=())
-    evidence = sorted({effect.evidence for effect in effects})
-    return _excuse(facts, without_commands, commands_with_effects, evidence)
+    effective_commands = [effect.command for effect in effects]
+    repeated = check(_with_commands(facts, effective_commands)) if effects else failure
+    if repeated.valid:
+        return _excuse(facts, failure, effective_commands, evidence=sorted({effect.evidence for effect in effects}))
+    return _excuse(facts, failed=repeated, commands=commands, evidence=())
 
 
 def _failure_before_deletion(check: Callable[[Facts], Record], facts: Facts) -> Record | None:
@@ -80,26 +85,38 @@ def _with_commands(facts: Facts, commands: Sequence[Window]) -> Facts:
 
 
 def _excuse(facts: Facts, failed: Record, commands: Sequence[Window], evidence: Sequence[int]) -> Excuse:
-    """Return the justification that operators' `commands` give for a check that has `failed` without them.
+    """Return the record that blames operators' `commands` for the worst finding of a `failed` check.
 
-    Without `evidence`, it lists the faults at the time of the worst finding as `rivals`: other possible causes.
+    Without `evidence`, it also lists other possible causes (`rivals`).
     """
-    harm, finding_times = _worst_finding(facts, failed)
-    rivals: Sequence[Window] = []
-    if finding_times and not evidence:
-        rivals = faults_in_reach(facts.cluster_windows, min(finding_times), max(finding_times))
+    finding, finding_times = _worst_finding(facts, failed)
     command_ids = tuple(dict.fromkeys(command.id for command in commands))
-    begin_ns = min(command.inject_begin for command in commands)
-    end_ns = max(command.inject_end for command in commands)
     return Excuse(
         kind=ExcuseKind.COMMAND,
-        source=f"the {'command' if len(command_ids) == 1 else 'commands'} {joined(list(command_ids), 3)}",
-        harm=f"{harm} at {at(min(finding_times))}" if finding_times else harm,
+        source=_commands_text(command_ids),
+        harm=f"{finding} at {at(min(finding_times))}" if finding_times else finding,
         evidence=tuple(evidence[:LISTED]),
         steps=command_ids,
-        span_s=span_s(begin_ns, end_ns),
-        rivals=tuple(fault.id for fault in rivals),
+        span_s=span_s(*_overall_span(commands)),
+        rivals=() if evidence else _fault_ids_around(facts, finding_times),
     )
+
+
+def _commands_text(ids: Sequence[str]) -> str:
+    """Return a phrase such as "the commands f1 and f2"."""
+    return f"the {'command' if len(ids) == 1 else 'commands'} {joined(ids, limit=3)}"
+
+
+def _overall_span(commands: Sequence[Window]) -> tuple[int, int]:
+    """Return when the first of the commands began, and when the last ended."""
+    return min(command.inject_begin for command in commands), max(command.inject_end for command in commands)
+
+
+def _fault_ids_around(facts: Facts, times: Sequence[int]) -> tuple[str, ...]:
+    """Return the ids of the cluster's faults that can have caused events at these times."""
+    if not times:
+        return ()
+    return tuple(fault.id for fault in faults_in_reach(facts.cluster_windows, begin=min(times), end=max(times)))
 
 
 def _worst_finding(facts: Facts, failed: Record) -> tuple[str, list[int]]:

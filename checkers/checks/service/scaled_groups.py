@@ -30,31 +30,35 @@ def service_periods(facts: Facts, by_group: Mapping[str, ScopeOperations]) -> di
 def limit_to_service_periods(
     measured: Sequence[Recovery], periods: Mapping[str, Span], by_group: Mapping[str, ScopeOperations], last_send: int
 ) -> list[Recovery]:
-    """Return the recovery times, corrected for groups that were part of the cluster only during their `periods`.
+    """Correct the `measured` recovery times for broker groups that were in the cluster only during their `periods`.
 
-    A row without an outage is dropped if it reaches outside that period. The endless outage of a removed group ends
-    when the producers stop sending to it.
+    `by_group` has the sends to each group. `last_send` is the time of the last send to any group.
     """
-    kept = []
-    for row in measured:
-        begin, end = periods.get(row.group, (0, int(NEVER)))
-        was_removed = end < NEVER
-        sends_never_recovered = row.state == RecoveryState.NEVER_BACK and not row.scope.startswith(DELIVERY)
-        if not row.has_outage and not row.began_before:
-            is_within_period = begin <= row.possible_begin and row.possible_end <= end
-            if is_within_period:
-                kept.append(row)
-        elif was_removed and sends_never_recovered:
-            kept.append(_ended_with_last_use(row, by_group[row.group], last_send))
-        else:
-            kept.append(row)
-    return kept
+    corrected = []
+    for recovery in measured:
+        added, removed = periods.get(recovery.group, (0, int(NEVER)))
+        if removed < NEVER and _is_endless_send_outage(recovery):
+            corrected.append(_ended_with_last_use(recovery, by_group[recovery.group], load_end=last_send))
+        elif _saw_outage(recovery) or (added <= recovery.possible_begin and recovery.possible_end <= removed):
+            corrected.append(recovery)
+    return corrected
 
 
-def _ended_with_last_use(row: Recovery, sends: ScopeOperations, last_send: int) -> Recovery:
-    """Return the open outage of a removed group, ended with the last send to that group if the load went on."""
-    last_use = int(sends.end.max())
-    if last_use > last_send - MIN_OUTAGE_NS:
-        return row
-    possible = (row.possible_begin, last_use)
-    return replace(row, state=RecoveryState.RECOVERED, possible_span=possible, gap=possible)
+def _saw_outage(recovery: Recovery) -> bool:
+    """Tell whether a fault caused an outage, or met one that had begun before."""
+    return bool(recovery.has_outage or recovery.began_before)
+
+
+def _is_endless_send_outage(recovery: Recovery) -> bool:
+    """Tell whether a measurement shows an outage of sends, not of deliveries, that never ended."""
+    is_about_sends = not recovery.scope.startswith(DELIVERY)
+    return _saw_outage(recovery) and is_about_sends and recovery.state == RecoveryState.NEVER_BACK
+
+
+def _ended_with_last_use(outage: Recovery, group_sends: ScopeOperations, load_end: int) -> Recovery:
+    """Return the endless outage of a removed broker group as one that ended when producers stopped using the group."""
+    last_used_at = int(group_sends.end.max())
+    if last_used_at > load_end - MIN_OUTAGE_NS:  # they never stopped
+        return outage
+    span = (outage.possible_begin, last_used_at)
+    return replace(outage, state=RecoveryState.RECOVERED, possible_span=span, gap=span)

@@ -46,10 +46,11 @@ class Stall:
 
 
 def fault_of_stall(facts: Facts, stall: Stall) -> str | None:
-    """Return the id of the first fault that was in force when a stall began, unless the service had stopped before."""
+    """Return the id of the first fault that was active when a stall began. A fault is not blamed if the service had
+    stopped well before its injection."""
+    service_stopped_at = stall.onset  # may precede `stall.begin`, which counts only while service is required
     for fault in facts.cluster_windows:
-        had_stopped_before = stall.onset < fault.inject_begin - STALL_THRESHOLD_NS
-        if fault.inject_begin <= stall.begin <= fault.heal_end and not had_stopped_before:
+        if fault.covers(stall.begin) and fault.inject_begin - service_stopped_at <= STALL_THRESHOLD_NS:
             return fault.id
     return None
 
@@ -99,21 +100,27 @@ def starvation_excuse(facts: Facts, stall: Stall) -> str:
 
 
 def machine_pause_excuse(facts: Facts, stall: Stall, pauses: Sequence[Span]) -> str:
-    """Return a text that excuses a stall because the machine was paused; empty if that does not explain it.
-
-    All timers have run out after a pause, so that groups elect anew. What remains of the stall without the pauses, and
-    a grace period after each, must be no longer than a window.
-    """
-    settings = facts.history.meta.progress
-    grace = round(settings.grace_s * 1e9)
-    near_pauses = [(begin, end) for begin, end in pauses if begin < stall.end and end + grace > stall.begin]
-    excused = merge_spans((begin, end + grace) for begin, end in near_pauses)
-    remaining = subtract_spans(excused, stall.begin, stall.end)
-    is_still_too_long = any(end - begin > settings.window_s * 1e9 for begin, end in remaining)
-    if not near_pauses or is_still_too_long:
+    """Return a clause for the end of a stall's report if pauses of the test machine explain the stall; otherwise ""."""
+    causes = _pauses_that_explain(facts.history.meta, stall, pauses)
+    if not causes:
         return ""
-    pause_text = f"stalled for {total_seconds(near_pauses):.1f} s until {seconds_text(near_pauses[-1][1])}"
+    _, resumed_at = causes[-1]
+    pause_text = f"stalled for {total_seconds(causes):.1f} s until {seconds_text(resumed_at)}"
     return f"; but this machine {pause_text}: the machine may be the reason"
+
+
+def _pauses_that_explain(meta: Meta, stall: Stall, pauses: Sequence[Span]) -> list[Span]:
+    """Return the machine's pauses that overlap a stall; none if the stall is too long even without them."""
+    grace_ns = round(meta.progress.grace_s * 1e9)  # extends each pause, since an election follows it
+    overlapping = [(begin, end) for begin, end in pauses if begin < stall.end and end + grace_ns > stall.begin]
+    excused = merge_spans((begin, end + grace_ns) for begin, end in overlapping)
+    return [] if _has_part_longer_than(stall, meta.progress.window_s, outside=excused) else overlapping
+
+
+def _has_part_longer_than(stall: Stall, seconds: float, outside: Sequence[Span]) -> bool:
+    """Tell whether a stall has an unbroken part of more than `seconds` that lies outside the given spans."""
+    remaining_parts = subtract_spans(outside, begin=stall.begin, end=stall.end)
+    return any(end - begin > seconds * 1e9 for begin, end in remaining_parts)
 
 
 def overload_excuse(facts: Facts, stall: Stall) -> str:
@@ -128,11 +135,16 @@ def overload_excuse(facts: Facts, stall: Stall) -> str:
 
 
 def _has_stopped_committing(facts: Facts, stall: Stall) -> bool:
-    """Tell whether, in a stall and the grace period before it, a group committed no message for longer than it may
-    take to elect a leader and to sync."""
+    """Tell whether a group went too long without a commit, in a stall and the grace period before it."""
+    members = participants(facts, stall.group, stall.begin)
+    begin = stall.begin - round(facts.history.meta.progress.grace_s * 1e9)
+    gap_ns = longest_without_commit(facts, stall.group, members.voters, members.quorum, span=(begin, stall.end))
+    return gap_ns > _allowed_commit_gap_ns(facts, begin, stall.end)
+
+
+def _allowed_commit_gap_ns(facts: Facts, begin: int, end: int) -> float:
+    """Return how long a group may commit nothing in a span: for an election, a slow sync, and while nobody sends."""
     settings = facts.history.meta.progress
-    roles = participants(facts, stall.group, stall.begin)
-    begin = stall.begin - round(settings.grace_s * 1e9)
-    without_load_ns = facts.idle.idle_ns(max(begin, facts.span.load_begin), stall.end)
-    allowed_ns = (settings.grace_s + settings.window_s + SYNC_S) * 1e9 + without_load_ns
-    return longest_without_commit(facts, stall.group, roles.voters, roles.quorum, (begin, stall.end)) > allowed_ns
+    election_s = settings.grace_s + settings.window_s
+    idle_ns = facts.idle.idle_ns(max(begin, facts.span.load_begin), end)
+    return (election_s + SYNC_S) * 1e9 + idle_ns

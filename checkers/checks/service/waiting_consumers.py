@@ -78,69 +78,90 @@ class Readers:
         `low` and `high` are the begin and the end of a time without any delivery. `window` is the longest acceptable
         wait.
         """
-        delivered_at = self.first  # for each message
-        ready_at = self.acked
-        requests = self.asked
-        undelivered = delivered_at >= high
-        if not undelivered.any():
+        is_undelivered = self.first >= high  # `first` has each message's first delivery time
+        if not is_undelivered.any():
             return high, 0
-        backlog = int(np.count_nonzero(ready_at[undelivered] < high))
+        due_count = int(np.count_nonzero(self.acked[is_undelivered] < high))
+        return self._waiting_since(is_undelivered, begin=low, end=high, allowed_ns=window), due_count
+
+    def _waiting_since(self, is_undelivered: Mask, begin: int, end: int, allowed_ns: int) -> int:
+        """Return since when in a span readers waited too long for the undelivered messages; `end` if they did not."""
+        requests = self.asked
         if requests is not None:
-            available_since = self._available_since(requests.queue, undelivered, low)
-            return _first_request_in_vain(requests, available_since, high, window), backlog
+            available_since = self._available_since(requests.queue, is_undelivered, earliest=begin)
+            return _first_request_in_vain(requests, available_since, until=end, allowed_ns=allowed_ns)
         # Without recorded requests, the wait begins with the oldest undelivered message.
-        oldest_ready = int(ready_at[undelivered].min())
-        begin = min(max(low, oldest_ready), high)
-        if self._have_all_members_waited(begin, high, window):
-            return begin, backlog
-        return high, backlog
+        oldest_due_at = int(self.acked[is_undelivered].min())
+        since = min(max(begin, oldest_due_at), end)
+        return since if self._have_all_members_waited(since, end, allowed_ns) else end
 
     def _have_all_members_waited(self, begin: int, end: int, allowed_ns: int) -> bool:
-        """Tell whether every member asked for longer than `allowed_ns`, without a break or repeatedly in vain. All must
-        have, since the waiting messages may be meant for any one of them."""
-        asking_ns = min(self._members.asking_ns(begin, end))
-        in_vain_ns = min(self._members.in_vain_ns(begin, end))
-        return asking_ns > allowed_ns or (asking_ns >= STALL_THRESHOLD_NS and in_vain_ns > allowed_ns)
+        """Tell whether every consumer waited for longer than `allowed_ns` in a span. All must have, since a message may
+        be meant for any one of them."""
+        time_in_polls_ns = min(self._members.asking_ns(begin, end))
+        first_to_last_empty_poll_ns = min(self._members.in_vain_ns(begin, end))
+        if time_in_polls_ns > allowed_ns:
+            return True
+        # Repeated empty polls count as one wait, unless the consumer hardly polled at all.
+        return first_to_last_empty_poll_ns > allowed_ns and time_in_polls_ns >= STALL_THRESHOLD_NS
 
     def _available_since(self, queues: Int, undelivered: Mask, earliest: int) -> Int:
         """Return for each of `queues` since when, from `earliest` on, it held an undelivered message; else NEVER."""
-        last_queue = max(int(self.queue.max()), int(queues.max(initial=0)))
-        since = np.full(last_queue + 1, NEVER, dtype=np.int64)
-        np.minimum.at(since, self.queue[undelivered], np.maximum(self.acked[undelivered], earliest))
-        return since[queues]
+        queue_by_message = self.queue
+        due_times = np.maximum(self.acked[undelivered], earliest)
+        queue_count = max(int(queue_by_message.max()), int(queues.max(initial=0))) + 1
+        return _earliest_by_key(due_times, keys=queue_by_message[undelivered], key_count=queue_count)[queues]
+
+
+def _earliest_by_key(times: Int, keys: Int, key_count: int) -> Int:
+    """Group `times` by their `keys`, and return the minimum for each key; NEVER for a key that does not occur."""
+    earliest = np.full(key_count, NEVER, dtype=np.int64)
+    np.minimum.at(earliest, keys, times)
+    return earliest
 
 
 def _first_request_in_vain(requests: Questions, available_since: Int, until: int, allowed_ns: int) -> int:
-    """Return when a request first waited in vain for a message that was available; `until` if none did.
+    """Return when a read request first waited in vain for an available message; `until` if none did.
 
-    A request counts if it waited for longer than `allowed_ns`, or if requests kept returning nothing for a while.
+    Nothing was delivered before `until`, so a request that ended earlier came back empty.
     """
     waiting_since = np.maximum(requests.begin, available_since)
-    is_in_vain = (requests.end - waiting_since > allowed_ns) & (available_since < until)
-    got_nothing = (requests.begin >= available_since) & (requests.end < until)
-    begins = requests.begin[got_nothing]
-    kept_getting_nothing = len(begins) > 0 and int(begins.max() - begins.min()) >= AGAIN * allowed_ns
-    if kept_getting_nothing:
-        is_in_vain |= got_nothing
-    return int(waiting_since[is_in_vain].min(initial=until))
+    waited_too_long = (requests.end - waiting_since > allowed_ns) & (available_since < until)
+    came_back_empty = (requests.begin >= available_since) & (requests.end < until)
+    is_persistent = _are_far_apart(requests.begin[came_back_empty], allowed_ns)
+    return int(waiting_since[waited_too_long | (came_back_empty & is_persistent)].min(initial=until))
+
+
+def _are_far_apart(times: Int, allowed_ns: int) -> bool:
+    """Tell whether the first and the last of the times are at least the share `AGAIN` of `allowed_ns` apart."""
+    return len(times) > 0 and int(times.max() - times.min()) >= AGAIN * allowed_ns
 
 
 def readers_of(facts: Facts, of_group: Mask) -> list[Readers]:
     """Return the readers of one broker group, whose queues `of_group` marks: one item for each consumer group, and one
     for all other readers together."""
     history = facts.history
-    reads = facts.history.reads
-    other_reads = np.ones(len(reads), dtype=bool)
-    result = []
+    readers = [
+        _readers(facts, of_group, reads_of(history, name), consumer_group=name) for name in history.meta.consumer_groups
+    ]
+    if history.lab("transaction"):  # an open transaction may block the other readers for any time
+        return readers
+    return readers + _standalone_readers(facts, is_wanted_queue=of_group)
+
+
+def _standalone_readers(facts: Facts, is_wanted_queue: Mask) -> list[Readers]:
+    """Return one item for all readers outside consumer groups, if they read a wanted queue during the load."""
+    is_standalone = _reads_outside_consumer_groups(facts.history)
+    is_relevant = is_standalone & reads_under_load(facts) & is_wanted_queue[facts.history.reads.queue]
+    return [_readers(facts, is_wanted_queue, is_standalone, consumer_group="")] if is_relevant.any() else []
+
+
+def _reads_outside_consumer_groups(history: History) -> Mask:
+    """Mark the reads that no member of a consumer group made."""
+    is_by_member = np.zeros(len(history.reads), dtype=bool)
     for consumer_group in history.meta.consumer_groups:
-        group_reads = reads_of(history, consumer_group)
-        result.append(_readers(facts, of_group, group_reads, consumer_group))
-        other_reads &= ~group_reads
-    # An open transaction may block the other readers for as long as its producer likes, so they are not judged then.
-    has_transactions = bool(history.lab("transaction"))
-    if not has_transactions and (other_reads & reads_under_load(facts) & of_group[reads.queue]).any():
-        result.append(_readers(facts, of_group, other_reads, consumer_group=""))
-    return result
+        is_by_member |= reads_of(history, consumer_group)
+    return ~is_by_member
 
 
 def reads_under_load(facts: Facts) -> Mask:
@@ -153,87 +174,116 @@ def reads_under_load(facts: Facts) -> Mask:
 
 def _may_still_exist(facts: Facts) -> Mask:
     """Mark the sends whose messages are neither lost, nor missing after a fault that may have taken them."""
-    lost = facts.lost
-    sends = facts.history.sends
-    last_fault = max((window.heal_end for window in facts.cluster_windows), default=-1)
-    may_exist = np.ones(len(sends), dtype=bool)
-    may_exist[lost.never_read_sends] = may_exist[lost.read_then_lost_sends] = False
-    possibly_lost = lost.undecided
-    sent_at = facts.history.events.time[sends.invoked[possibly_lost]]
-    may_exist[possibly_lost] = sent_at > last_fault
+    may_exist = np.ones(len(facts.history.sends), dtype=bool)
+    for lost_rows in (facts.lost.never_read_sends, facts.lost.read_then_lost_sends):
+        may_exist[lost_rows] = False
+    missing_rows = facts.lost.undecided
+    may_exist[missing_rows] = _began_after_all_faults(facts, missing_rows)
     return may_exist
+
+
+def _began_after_all_faults(facts: Facts, send_rows: Int) -> Mask:
+    """Tell for each of these sends whether it began after the last fault of the cluster was healed."""
+    all_healed_at = max((fault.heal_end for fault in facts.cluster_windows), default=-1)
+    sent_at: Int = facts.history.events.time[facts.history.sends.invoked[send_rows]]
+    return sent_at > all_healed_at
 
 
 def _readers(facts: Facts, is_group_queue: Mask, own_reads: Mask, consumer_group: str) -> Readers:
     """Collect which messages some readers should get from one broker group, when they asked, and when they got them.
 
-    `own_reads` marks their rows of `history.reads`, and `is_group_queue` is indexed by queue. An entry is one message
-    that a read has returned.
+    `own_reads` marks their rows of `history.reads`, and `is_group_queue` is indexed by queue.
     """
     history = facts.history
-    reads = history.reads
-    entries = history.entries
-    under_load = own_reads & reads_under_load(facts)
-    queue_of_entry = _entry_queues(history, consumer_group)
-    is_delivery = own_reads[entries.read] & (entries.value >= 0) & is_group_queue[queue_of_entry]
-    first_under_load = first_delivery_times(history, is_delivery & under_load[entries.read])
-    first_ever = first_delivery_times(history, is_delivery)
+    first_under_load, first_ever = _first_deliveries(facts, is_group_queue, own_reads, consumer_group)
     was_delivered = first_ever < NEVER
-
-    requests = under_load & is_group_queue[reads.queue]
-    # A read by offset is progress even if others have read its messages before.
-    by_offset = requests & (reads.kind == READ) & (reads.type == OK) & (reads.stop > reads.start)
-    progress_times = [first_under_load[first_under_load < NEVER], history.events.time[reads.returned[by_offset]]]
-
-    queue_of_send = delivering_queues(history, facts.send_queue, consumer_group)
-    was_send_delivered = was_delivered[history.sends.value]
-    expected_sends = _owed_sends(facts, is_group_queue, consumer_group, queue_of_send, was_send_delivered)
+    owed_sends, owed_queues = _owed_sends(facts, is_group_queue, consumer_group, was_delivered[history.sends.value])
+    requests = own_reads & reads_under_load(facts) & is_group_queue[history.reads.queue]
+    offset_reads = requests & _nonempty_offset_reads(history)
     return Readers(
         history,
         consumer_group,
-        got=distinct(np.concatenate(progress_times)),
+        got=_progress_times(history, first_under_load, offset_reads),
         last_got=int(first_ever[was_delivered].max(initial=-1)),
-        queue=queue_of_send[expected_sends],
-        acked=ready_times(history)[expected_sends],
-        first=first_under_load[history.sends.value[expected_sends]],
-        asked=_recorded_requests(facts, requests & (reads.kind != HANDLE)),
-        usual_ns=_usual_read_ns(history, by_offset),
+        queue=owed_queues,
+        acked=ready_times(history)[owed_sends],
+        first=first_under_load[history.sends.value[owed_sends]],
+        asked=_recorded_requests(facts, polls=requests & (history.reads.kind != HANDLE)),
+        usual_ns=_usual_read_ns(history, offset_reads),
     )
 
 
+def _first_deliveries(
+    facts: Facts, is_wanted_queue: Mask, is_wanted_read: Mask, consumer_group: str
+) -> tuple[Int, Int]:
+    """Return for each message when a wanted read first got it from a wanted queue: during the load, and at all."""
+    history = facts.history
+    entries = history.entries  # a row for each message that a read returned
+    is_wanted = (
+        is_wanted_read[entries.read] & (entries.value >= 0) & is_wanted_queue[_entry_queues(history, consumer_group)]
+    )
+    is_under_load = reads_under_load(facts)[entries.read]
+    return first_delivery_times(history, is_wanted & is_under_load), first_delivery_times(history, is_wanted)
+
+
+def _nonempty_offset_reads(history: History) -> Mask:
+    """Mark the successful reads by offset that returned a message."""
+    reads = history.reads
+    has_messages = reads.stop > reads.start
+    is_nonempty: Mask = (reads.kind == READ) & (reads.type == OK) & has_messages
+    return is_nonempty
+
+
+def _progress_times(history: History, first_deliveries: Int, offset_reads: Mask) -> Int:
+    """Return the sorted times at which a message was first delivered, or one of the marked reads returned."""
+    read_times = history.events.time[history.reads.returned[offset_reads]]
+    return distinct(np.concatenate([first_deliveries[first_deliveries < NEVER], read_times]))
+
+
 def _entry_queues(history: History, consumer_group: str) -> Int:
-    """Return the queue of each delivered message. Its send decides, since a delivery need not name its queue."""
+    """Return the queue of each delivered message (entry): that of its send if known, or else that of its read."""
+    send_queues = _queue_by_value(history, consumer_group)[history.entries.value]
+    read_queues = history.reads.queue[history.entries.read]
+    return np.where(send_queues >= 0, send_queues, read_queues)
+
+
+def _queue_by_value(history: History, consumer_group: str) -> Int:
+    """Return for each message, by value number, the queue from which a consumer group gets it; -1 if unknown."""
     sends = history.sends
-    queue_of_value = np.full(len(history.values) + 1, -1, dtype=np.int64)  # the last element serves the value -1
-    queue_of_value[sends.value] = delivering_queues(history, sends.queue.astype(np.int64), consumer_group)
-    sent_to = queue_of_value[history.entries.value]
-    return np.where(sent_to >= 0, sent_to, history.reads.queue[history.entries.read])
+    queues = np.full(len(history.values) + 1, -1, dtype=np.int64)  # unreadable messages index the extra element
+    queues[sends.value] = delivering_queues(history, sends.queue.astype(np.int64), consumer_group)
+    return queues
 
 
 def first_delivery_times(history: History, marked: Mask) -> Int:
     """Return for each value when one of the marked entries first delivered it, or NEVER."""
     entries = history.entries
     delivered_ns = history.events.time[history.reads.returned[entries.read[marked]]]
-    times = np.full(len(history.values), NEVER, dtype=np.int64)
-    np.minimum.at(times, entries.value[marked], delivered_ns)
-    return times
+    return _earliest_by_key(delivered_ns, keys=entries.value[marked], key_count=len(history.values))
 
 
-def _owed_sends(
-    facts: Facts, is_group_queue: Mask, consumer_group: str, queue_of_send: Int, was_delivered: Mask
-) -> Int:
-    """Return the rows of the acknowledged sends to a broker group for whose messages readers may have waited.
+def _owed_sends(facts: Facts, is_wanted_queue: Mask, consumer_group: str, was_delivered: Mask) -> tuple[Int, Int]:
+    """Return the rows and the queues of the acknowledged sends that readers should get from the wanted queues.
 
-    Lost messages are left out, and so are those that a consumer group has skipped: other checks report both.
+    Lost and skipped messages are left out, since other checks report them.
     """
     history = facts.history
+    queue_by_send = delivering_queues(history, facts.send_queue, consumer_group)
     was_stored = facts.is_acknowledged_by_send & (_may_still_exist(facts) | was_delivered)
-    rows = np.flatnonzero(was_stored & is_group_queue[queue_of_send] & history.sends.is_from_workload)
+    rows = np.flatnonzero(was_stored & is_wanted_queue[queue_by_send] & history.sends.is_from_workload)
     if consumer_group:
-        rows = rows[subscribed_sends(history, consumer_group)[rows]]
-        was_passed = passed_by_consumers(history, queue_of_send, rows, consumer_group) < NEVER
-        rows = rows[~was_passed | was_delivered[rows]]
-    return rows
+        rows = _subscribed_and_not_skipped(history, consumer_group, rows, queue_by_send, was_delivered)
+    return rows, queue_by_send[rows]
+
+
+def _subscribed_and_not_skipped(
+    history: History, consumer_group: str, send_rows: Int, queue_by_send: Int, was_delivered: Mask
+) -> Int:
+    """Return those of the sends to which a consumer group subscribes, without those that it skipped for later ones."""
+    subscribed: Int = send_rows[subscribed_sends(history, consumer_group)[send_rows]]
+    got_later_message = passed_by_consumers(history, queue_by_send, subscribed, consumer_group) < NEVER
+    was_skipped: Mask = got_later_message & ~was_delivered[subscribed]
+    return subscribed[~was_skipped]
 
 
 def _usual_read_ns(history: History, marked: Mask) -> int:

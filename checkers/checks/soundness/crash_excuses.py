@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from msgspec.structs import replace
+
 from checkers.excuses import Excuse, ExcuseKind, span_s
 from checkers.facts.command_effects import command_effects
 from checkers.facts.crash_outcomes import CrashOutcome
@@ -20,20 +22,23 @@ _SOURCES: Final = {
 
 
 def crash_excuse(facts: Facts, outcome: CrashOutcome, ground: Ground) -> Excuse:
-    """Return the record of why a failed start, or a topic or group that vanished after a crash, is no violation.
-
-    If the reason (`ground`) is an operator's command, the crash is listed as another possible cause (`rivals`), unless
-    the command is recorded to have deleted the topic.
-    """
+    """Return the verdict's record of why damage after a crash (`outcome`) is no violation. `ground` is the reason."""
     crash = outcome.crash
-    is_by_command = ground is Ground.COMMAND
-    effects = command_effects(facts) if is_by_command else []
-    deletions = [effect.evidence for effect in effects if effect.is_deletion and effect.evidence < outcome.index]
-    return Excuse(
-        kind=ExcuseKind.COMMAND if is_by_command else ExcuseKind.CRASH_DAMAGE,
+    excuse = Excuse(
+        kind=ExcuseKind.CRASH_DAMAGE,
         source=_SOURCES[ground],
         harm=f"the finding {outcome.finding} of {crash.node}",
-        evidence=(*deletions, crash.index, outcome.index),
+        evidence=(crash.index, outcome.index),
         span_s=span_s(crash.time, outcome.time),
-        rivals=(crash.fault,) if is_by_command and not deletions else (),
+    )
+    return _blamed_on_command(facts, outcome, excuse) if ground is Ground.COMMAND else excuse
+
+
+def _blamed_on_command(facts: Facts, outcome: CrashOutcome, excuse: Excuse) -> Excuse:
+    """Return the excuse with an operator's command as the cause, and earlier deletions of the topic as evidence."""
+    deletion_indices = [effect.evidence for effect in command_effects(facts) if effect.is_deletion]
+    earlier_deletions = [index for index in deletion_indices if index < outcome.index]
+    other_possible_causes = () if earlier_deletions else (outcome.crash.fault,)
+    return replace(
+        excuse, kind=ExcuseKind.COMMAND, evidence=(*earlier_deletions, *excuse.evidence), rivals=other_possible_causes
     )

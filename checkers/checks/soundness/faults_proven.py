@@ -8,7 +8,7 @@ unknown if no fault of a broker put messages at risk (`checkers/risk.py`).
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -28,7 +28,8 @@ from checkers.facts.observations import as_strings
 from checkers.facts.restarts import Roll, rolls
 from checkers.facts.serving_conditions import answers_across_cut, answers_to_clients, answers_while_down, surely_down
 from checkers.facts.text import names_text, seconds_text
-from checkers.history.columns import INVOKE
+from checkers.history.columns import INVOKE, History
+from checkers.history.event import Event
 from checkers.history.meta import Meta
 from checkers.risk import NOTHING_AT_RISK, Hit, lacks_risk
 from checkers.verdict import Anomaly, Findings, Record, Severity
@@ -55,7 +56,7 @@ def check_fault_proof(facts: Facts) -> Record:
     for fault in facts.windows:
         _judge_injection(facts, findings, fault)
         _report_contradiction(facts, findings, fault)
-        _report_missed_data(facts, findings, fault)
+        _report_disk_fault_without_data(facts, findings, fault)
         _report_no_effect(facts, findings, fault)
         _report_hidden_losses(facts, findings, fault)
         _judge_healing(facts, findings, fault)
@@ -116,12 +117,8 @@ def _report_no_effect(facts: Facts, findings: Findings, fault: Window) -> None:
 
 
 def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> None:
-    """Report a fault whose losses would not show, since a command was allowed to remove the same messages."""
-    is_removable = facts.retention.by_commands.hidden.get(fault.id)  # for each message
-    if is_removable is None:
-        return
-    is_acknowledged = facts.logs.is_acknowledged_by_value
-    count = int(np.count_nonzero(is_acknowledged & is_removable))
+    """Report a fault whose losses cannot be told from the removals that an operator's command was allowed to make."""
+    count = _count_removable_at_risk(facts, fault)
     if count:
         text = (
             f"{fault.title} at {seconds_text(fault.inject_begin)} may have cost up to {count:,} of the messages that "
@@ -130,13 +127,23 @@ def _report_hidden_losses(facts: Facts, findings: Findings, fault: Window) -> No
         findings.found(_undecided_fault(HIDDEN_BY_COMMAND, text, fault))
 
 
+def _count_removable_at_risk(facts: Facts, fault: Window) -> int:
+    """Count the acknowledged messages that either this fault or an operator's command may have removed."""
+    is_ambiguous_by_value = facts.retention.by_commands.hidden.get(fault.id)
+    if is_ambiguous_by_value is None:
+        return 0
+    return int(np.count_nonzero(facts.logs.is_acknowledged_by_value & is_ambiguous_by_value))
+
+
 def _report_nothing_at_risk(facts: Facts, findings: Findings) -> None:
     """Report the faults of the cluster that put no message at risk, if too few others did."""
-    risks = fault_risks(facts)
-    if not lacks_risk([*risks.values()], facts.history.meta.gate_values().faults_with_risk):
+    risk_by_fault = fault_risks(facts)
+    required_count = facts.history.meta.gate_values().faults_with_risk
+    if not lacks_risk([*risk_by_fault.values()], required_count):
         return
     for fault in facts.windows:
-        if (risk := risks.get(fault.id)) and risk.gap and risk.hit is not Hit.CLIENTS:
+        risk = risk_by_fault.get(fault.id)
+        if risk and risk.hit is not Hit.CLIENTS and risk.gap:  # `gap` says why no message was at risk
             findings.found(_undecided_fault(NOTHING_AT_RISK, f"{risk.name} tested no message ({risk.gap})", fault))
 
 
@@ -158,16 +165,27 @@ def _is_skipped(facts: Facts, roll: Roll) -> bool:
 
 def _report_unfinished_rolls(facts: Facts, findings: Findings) -> None:
     """Report the rolling restarts that stopped before their end, and those whose end is not recorded."""
-    ended = {roll.id: roll for roll in rolls(facts.history)}
-    for roll in (roll for roll in ended.values() if not roll.is_complete):
-        text = f"{roll.kind} {roll.asked} ({roll.id}) restarted {len(roll.restarted)} of its nodes: {roll.reason}"
-        kind, severity = (
-            ("skipped-fault", Severity.NOTE) if _is_skipped(facts, roll) else (UNFINISHED, Severity.UNDECIDED)
-        )
-        findings.found(Anomaly(kind, severity, text, ops=(roll.index,), core=(roll.index,)))
-    last_steps = {window.roll: window for window in facts.windows if window.roll and window.roll not in ended}
-    for window in last_steps.values():
-        findings.found(_undecided_fault(UNFINISHED, f"the end of the roll {window.roll} is not recorded", window))
+    recorded_by_id = {roll.id: roll for roll in rolls(facts.history)}
+    for roll in recorded_by_id.values():
+        if not roll.is_complete:
+            findings.found(_incomplete_roll_finding(facts, roll))
+    for roll_id, last_step in _last_step_by_roll(facts).items():
+        if roll_id not in recorded_by_id:
+            findings.found(_undecided_fault(UNFINISHED, f"the end of the roll {roll_id} is not recorded", last_step))
+
+
+def _last_step_by_roll(facts: Facts) -> dict[str, Window]:
+    """Return the last step of each rolling restart, by the id of the restart."""
+    return {step.roll: step for step in facts.windows if step.roll}  # later steps overwrite earlier ones
+
+
+def _incomplete_roll_finding(facts: Facts, roll: Roll) -> Anomaly:
+    """Return the finding for a rolling restart that stopped early; only a note if it was allowed to be skipped."""
+    text = f"{roll.kind} {roll.asked} ({roll.id}) restarted {len(roll.restarted)} of its nodes: {roll.reason}"
+    events = (roll.index,)
+    if _is_skipped(facts, roll):
+        return Anomaly(SKIPPED_FAULT, Severity.NOTE, text, ops=events, core=events)
+    return Anomaly(UNFINISHED, Severity.UNDECIDED, text, ops=events, core=events)
 
 
 def _report_young_stores(facts: Facts, findings: Findings) -> None:
@@ -199,14 +217,21 @@ def _judge_injection(facts: Facts, findings: Findings, fault: Window) -> None:
 
 
 def _judge_healing(facts: Facts, findings: Findings, fault: Window) -> None:
-    """Report a fault whose healing is not proven. One that acted only on nodes that are gone needs no healing."""
-    if fault.is_healing_proven or (fault.healed is Proof.MISSING and fault.gone_with(facts.drain.excluded)):
+    """Report a fault whose healing is not proven."""
+    if fault.is_healing_proven or _needs_no_healing(facts, fault):
         return
-    if fault.healed is Proof.MISSING and not fault.heal_seen:
+    was_never_attempted = fault.healed is Proof.MISSING and not fault.heal_seen
+    if was_never_attempted:
         text = f"{fault.kind} ({fault.id}) on {', '.join(fault.targets) or 'all'} was never healed"
         findings.found(_undecided_fault("unhealed", text, fault))
     else:
-        _report_unproven(findings, fault, "unproven-heal", "healing", fault.healed, fault.heal_begin)
+        _report_unproven(findings, fault, "unproven-heal", operation="healing", proof=fault.healed, at=fault.heal_begin)
+
+
+def _needs_no_healing(facts: Facts, fault: Window) -> bool:
+    """Tell whether a fault has no recorded healing, but acted only on nodes that the plan has destroyed."""
+    destroyed_nodes = facts.drain.excluded
+    return fault.healed is Proof.MISSING and fault.gone_with(destroyed_nodes)
 
 
 def has_effective_fault(facts: Facts) -> bool:
@@ -216,18 +241,29 @@ def has_effective_fault(facts: Facts) -> bool:
 
 def _report_skipped(facts: Facts, findings: Findings) -> None:
     """Count and list the faults that were skipped, and report a run that has no other."""
-    skipped = skipped_faults(facts.history)
-    findings.counts["skipped"] = len(skipped)
-    for event in skipped:
-        value = event.value if isinstance(event.value, dict) else {}
-        evidence = value.get("evidence")
-        reason = evidence.get("reason", "") if isinstance(evidence, dict) else ""
-        text = f"{event.f} {value.get('asked', '')} ({value.get('id')}) at {seconds_text(event.time)}: {reason}"
-        findings.found(Anomaly(SKIPPED_FAULT, Severity.NOTE, text, ops=(event.index,), core=(event.index,)))
+    skip_events = skipped_faults(facts.history)
+    findings.counts["skipped"] = len(skip_events)
+    for event in skip_events:
+        findings.found(
+            Anomaly(SKIPPED_FAULT, Severity.NOTE, _skip_text(event), ops=(event.index,), core=(event.index,))
+        )
     if not has_effective_fault(facts):
-        count = len(skipped) + sum(bool(window.no_effect) for window in facts.windows)
-        text = f"no fault was proven, and {count} {'was' if count == 1 else 'were'} skipped"
-        findings.found(Anomaly("missing-fault", Severity.UNDECIDED, text))
+        findings.found(_no_fault_finding(facts, len(skip_events)))
+
+
+def _skip_text(event: Event) -> str:
+    """Describe a skipped fault by its event, as in "kill leader (f1) at 12 s: no leader"."""
+    fields = event.value if isinstance(event.value, dict) else {}
+    evidence = fields.get("evidence")
+    reason = evidence.get("reason", "") if isinstance(evidence, dict) else ""
+    return f"{event.f} {fields.get('asked', '')} ({fields.get('id')}) at {seconds_text(event.time)}: {reason}"
+
+
+def _no_fault_finding(facts: Facts, skipped_count: int) -> Anomaly:
+    """Return the finding for a run without a proven fault. Its text counts faults without an effect as skipped too."""
+    count = skipped_count + sum(bool(fault.no_effect) for fault in facts.windows)
+    text = f"no fault was proven, and {count} {'was' if count == 1 else 'were'} skipped"
+    return Anomaly("missing-fault", Severity.UNDECIDED, text)
 
 
 def _report_unproven(findings: Findings, fault: Window, kind: str, operation: str, proof: Proof, at: int) -> None:
@@ -276,54 +312,67 @@ def _any_hit_working_consumer(facts: Facts, faults: Sequence[Window]) -> bool:
     return False
 
 
-def _report_missed_data(facts: Facts, findings: Findings, fault: Window) -> None:
-    """Report a disk fault as undecided unless the run shows that the broker keeps its data in `node.store`, the only
-    folder that such a fault hits."""
-    if not fault.is_injection_proven or not fault.has(*LOSES_DATA, *HARMS_STORE):
+def _report_disk_fault_without_data(facts: Facts, findings: Findings, fault: Window) -> None:
+    """Report a disk fault that may have hit no data. It acts only on the folder `node.store`, and the broker may keep
+    its data elsewhere."""
+    is_disk_fault = fault.has(*LOSES_DATA, *HARMS_STORE)
+    if not (is_disk_fault and fault.is_injection_proven):
         return
     reason, evidence = _why_data_was_missed(facts, fault.targets)
-    if reason:
+    if reason:  # such as "reached no data: node.store of a is empty at the end"
         text = f"{fault.title} ({fault.id}) {reason}, and only that folder loses its power, fails or is destroyed"
-        ops = (*fault.ops, *evidence)
-        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=ops, core=ops, fault=fault.id))
+        events = (*fault.ops, *evidence)
+        findings.found(Anomaly("no-effect", Severity.UNDECIDED, text, ops=events, core=events, fault=fault.id))
 
 
 def _why_data_was_missed(facts: Facts, targets: Sequence[str]) -> tuple[str, tuple[int, ...]]:
     """Return why a disk fault on these nodes may have reached no data, and the indices of the events that show it.
     The reason is "" if there is no such doubt."""
-    meta = facts.history.meta
     empty_reports = facts.history.lab("stores-empty")
     if empty_reports:
         return "reached no data: node.store is empty on every node at the end", (empty_reports[-1].index,)
-    if not meta.abilities.stores_need_evidence:
-        return "", ()
-    inspections = facts.history.lab("stores")
+    may_store_elsewhere = facts.history.meta.abilities.stores_need_evidence
+    return _doubt_after_inspection(facts.history, targets) if may_store_elsewhere else ("", ())
+
+
+def _doubt_after_inspection(history: History, targets: Sequence[str]) -> tuple[str, tuple[int, ...]]:
+    """Return why the last inspection of the data folders shows no data on these nodes (or ""), and its event index."""
+    meta = history.meta
+    inspections = history.lab("stores")
     if inspections:
         return _missing_data_text(meta, targets, inspections[-1].value), (inspections[-1].index,)
-    if any(meta.group_of_node(node) or meta.stores_data(node) for node in targets):
-        return _NO_EVIDENCE_OF_DATA, ()
-    return "", ()
+    should_have_data = any(meta.group_of_node(node) or meta.stores_data(node) for node in targets)
+    return (_NO_EVIDENCE_OF_DATA if should_have_data else ""), ()
 
 
-def _missing_data_text(meta: Meta, targets: Sequence[str], stores: Any) -> str:
-    """Return why the event `stores` does not show that a disk fault has reached data; "" if a target had some.
+def _missing_data_text(meta: Meta, targets: Sequence[str], event_value: Any) -> str:
+    """Return a complaint if an inspection of the data folders found nothing on a disk fault's targets; otherwise "".
 
-    If the targets include brokers, one of those must hold messages. Otherwise any data on a storing node is enough.
+    If the targets include brokers, only those count.
     """
-    stores = stores if isinstance(stores, dict) else {}
+    inspection = event_value if isinstance(event_value, dict) else {}
     brokers = _brokers_among(meta, targets)
     nodes = brokers or [node for node in targets if meta.stores_data(node)]
-    has_data = any(_has_data(meta, node, stores, is_broker=bool(brokers)) for node in nodes)
-    if has_data or not nodes:
+    if not nodes or any(_has_data(meta, node, inspection, is_broker=bool(brokers)) for node in nodes):
         return ""
-    inspected_roles = set(map(meta.role_of, as_strings(stores.get("asked"))))
-    if inspected_roles.isdisjoint(map(meta.role_of, nodes)):
+    return _empty_store_text(meta, nodes, inspection, are_brokers=bool(brokers))
+
+
+def _empty_store_text(meta: Meta, nodes: Sequence[str], inspection: dict[str, Any], *, are_brokers: bool) -> str:
+    """Return the text for a disk fault on nodes in whose data folders an inspection found nothing."""
+    if not _was_role_inspected(meta, nodes, inspection):
         return _NO_EVIDENCE_OF_DATA
-    if not brokers:
+    if not are_brokers:
         return f"reached no data: node.store of {names_text(nodes)} is empty at the end"
-    how = f" ({stores['how']})" if stores.get("how") else ""
-    stored = "messages" if meta.traits.sends_messages else "values"
-    return f"reached no data: the {stored} are not in node.store of {names_text(nodes)}{how}"
+    method = f" ({inspection['how']})" if inspection.get("how") else ""
+    noun = "messages" if meta.traits.sends_messages else "values"
+    return f"reached no data: the {noun} are not in node.store of {names_text(nodes)}{method}"
+
+
+def _was_role_inspected(meta: Meta, nodes: Sequence[str], inspection: dict[str, Any]) -> bool:
+    """Tell whether an inspection looked at any node with the same role as one of these."""
+    inspected_roles = {meta.role_of(node) for node in as_strings(inspection.get("asked"))}
+    return any(meta.role_of(node) in inspected_roles for node in nodes)
 
 
 def _brokers_among(meta: Meta, nodes: Sequence[str]) -> list[str]:
@@ -367,21 +416,29 @@ def _contradiction(facts: Facts, fault: Window) -> tuple[str, tuple[int, ...]] |
 
 
 def _event_of_stopped_client(facts: Facts, fault: Window) -> int | None:
-    """Return the first invocation by a client that a fault had stopped, None if there is none."""
-    if fault.has(Effect.CHANGES_CONSUMERS):
+    """Return the event index of an operation that a client began although a fault had stopped it, or None."""
+    if fault.has(Effect.CHANGES_CONSUMERS):  # stops single consumers
         return work_of_absent_member(facts.history, fault)
-    if not stops_clients(fault):
-        return None
-    history = facts.history
-    events = history.events
-    for host in absent_hosts(history, fault):
-        for begin, end in surely_down(facts, host):
-            is_while_down = (events.time > max(begin, fault.inject_end)) & (events.time < min(end, fault.heal_begin))
-            invocations = np.flatnonzero(is_while_down & (events.type == INVOKE))
-            on_host = invocations[runs_on(history, events.process[invocations], [host])]
-            if len(on_host):
-                return int(on_host[0])
+    if stops_clients(fault):  # kills or pauses whole hosts
+        return next(_invocations_on_stopped_hosts(facts, fault), None)
     return None
+
+
+def _invocations_on_stopped_hosts(facts: Facts, fault: Window) -> Iterator[int]:
+    """Yield the event indices of the operations that began on a client host while a fault kept it down."""
+    for host in absent_hosts(facts.history, fault):
+        for down_from, down_until in surely_down(facts, host):
+            begin = max(down_from, fault.inject_end)
+            end = min(down_until, fault.heal_begin)
+            yield from _invocations_on_host(facts.history, host, begin, end)
+
+
+def _invocations_on_host(history: History, host: str, begin: int, end: int) -> Iterator[int]:
+    """Return the event indices of the operations that began on a host between two times."""
+    events = history.events
+    invocations = np.flatnonzero((events.type == INVOKE) & (events.time > begin) & (events.time < end))
+    is_on_host = runs_on(history, events.process[invocations], [host])
+    return map(int, invocations[is_on_host])
 
 
 def _unknown_targets(facts: Facts, fault: Window) -> list[str]:

@@ -3,17 +3,19 @@ a topic or a consumer group, and did a node log a line that it must never log?""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from checkers.check_names import CheckCode
 from checkers.checks.declaration import Checker
 from checkers.checks.soundness.crash_excuses import crash_excuse
+from checkers.excuses import Excuse
 from checkers.facts.commands import MAX_EFFECT_DELAY_NS
 from checkers.facts.crash_outcomes import CrashOutcome, crash_outcomes, is_repaired
 from checkers.facts.crash_texts import excuse_text, vanished_text
 from checkers.facts.facts import Facts
 from checkers.facts.fault_effects import HARMS_MACHINE, Effect
+from checkers.facts.fault_windows import Window
 from checkers.facts.restarts import CLEAN_EXITS, FAILED_START, FailedStart, failed_starts
 from checkers.facts.serving_conditions import restarts
 from checkers.facts.text import seconds_text
@@ -53,15 +55,23 @@ def _report_crash_damage(facts: Facts, start_failures: Sequence[FailedStart], fi
     """Report the nodes that failed to start, and the topics and consumer groups that vanished in a crash. Where the
     plan or the settings justify that, also record the justification (excuse)."""
     outcomes = crash_outcomes(facts)
-    start_excuse_by_event = _excuses_of_starts(facts, outcomes)
+    excused_starts = _excuses_of_starts(facts, outcomes)
     for failure in start_failures:
-        findings.found(_failed_start(facts, failure, start_excuse_by_event.get(failure.index, "")))
+        findings.found(_failed_start(facts, failure, excuse=excused_starts.get(failure.index, "")))
     for outcome in outcomes:
-        has_vanished = outcome.finding != FAILED_START
-        if has_vanished:
+        if outcome.finding != FAILED_START:  # those were reported above
             findings.found(_vanished(facts, outcome))
-        if outcome.excuse is not None and (has_vanished or outcome.index in start_excuse_by_event):
-            findings.excuses.append(crash_excuse(facts, outcome, outcome.excuse))
+    findings.excuses.extend(_accepted_excuses(facts, outcomes, excused_starts))
+
+
+def _accepted_excuses(
+    facts: Facts, outcomes: Sequence[CrashOutcome], excused_starts: Mapping[int, str]
+) -> Iterator[Excuse]:
+    """Yield the justification of each crash outcome that has one. A failed start must also be in `excused_starts`."""
+    for outcome in outcomes:
+        is_rejected = outcome.finding == FAILED_START and outcome.index not in excused_starts
+        if outcome.excuse is not None and not is_rejected:
+            yield crash_excuse(facts, outcome, outcome.excuse)
 
 
 def _fields(event: Event) -> dict[str, Any]:
@@ -72,19 +82,23 @@ def _report_exits(facts: Facts, findings: Findings) -> list[FailedStart]:
     """Report the exits of processes that the lab had not stopped, and return the failed starts that are left to report.
     A process that exits during its start gets only one of the two findings."""
     failures = {(failure.node, str(failure.pid)): failure for failure in failed_starts(facts.history)}
-    for event in facts.history.lab("node-exit"):
-        fields = _fields(event)
-        node = str(fields.get("node", "?"))
-        if _was_stopped_by_lab(facts, node, event):
-            continue
-        has_machine_fault = _is_explained(facts, node, event.time, HARMS_MACHINE)
-        process = (node, str(fields.get("pid")))
-        if has_machine_fault or fields.get("signal") == "SIGKILL":
+    for node, event in _unintended_exits(facts):
+        process = (node, str(_fields(event).get("pid")))
+        has_machine_fault = _is_explained(facts, node, event.time, effects=HARMS_MACHINE)
+        if has_machine_fault or _fields(event).get("signal") == "SIGKILL":
             failures.pop(process, None)  # the finding about its exit says more
-        elif process in failures and failures[process].ending:
-            continue  # the finding about its failed start says how it ended
-        findings.found(_exit_anomaly(facts, node, event, has_machine_fault))
+        is_reported_as_failed_start = process in failures and failures[process].ending
+        if not is_reported_as_failed_start:
+            findings.found(_exit_anomaly(facts, node, event, has_machine_fault))
     return list(failures.values())
+
+
+def _unintended_exits(facts: Facts) -> Iterator[tuple[str, Event]]:
+    """Yield the node and the event of each exit that the lab had not ordered."""
+    for event in facts.history.lab("node-exit"):
+        node = str(_fields(event).get("node", "?"))
+        if not _was_stopped_by_lab(facts, node, event):
+            yield node, event
 
 
 def _was_stopped_by_lab(facts: Facts, node: str, exit_event: Event) -> bool:
@@ -154,17 +168,21 @@ def _vanished(facts: Facts, outcome: CrashOutcome) -> Anomaly:
 def _failed_start(facts: Facts, failure: FailedStart, excuse: str) -> Anomaly:
     """Return the finding about a node that did not start again. `excuse` is a sentence that justifies this, or
     empty."""
-    has_exited = bool(failure.ending)  # a node that still runs may only be slow
-    supervisor_may_retry = failure.node in facts.history.meta.supervised and not failure.is_final
-    if failure.awaited or (has_exited and not supervisor_may_retry and not excuse):
-        severity = Severity.VIOLATION
-    elif excuse and is_repaired(facts, failure):
-        severity = Severity.NOTE
-    else:
-        severity = Severity.UNDECIDED  # even with an excuse, since nobody can read what the node has kept
+    severity = _failed_start_severity(facts, failure, is_excused=bool(excuse))
     ops = (failure.index,)
     text = f"{failure.sentence} {failure.quotation} {excuse}".rstrip()
     return Anomaly(FAILED_START, severity, text, scope=failure.node, ops=ops, core=ops, fault=failure.fault or None)
+
+
+def _failed_start_severity(facts: Facts, failure: FailedStart, *, is_excused: bool) -> Severity:
+    """Return how serious it is that a node did not start again."""
+    if failure.awaited:  # it could not start without nodes that were to start after it
+        return Severity.VIOLATION
+    if is_excused:  # without a repair, nobody can read what the node has kept
+        return Severity.NOTE if is_repaired(facts, failure) else Severity.UNDECIDED
+    has_exited = bool(failure.ending)  # a node that still runs may only be slow
+    supervisor_may_retry = failure.node in facts.history.meta.supervised and not failure.is_final
+    return Severity.VIOLATION if has_exited and not supervisor_may_retry else Severity.UNDECIDED
 
 
 def _recent_fault(facts: Facts, time: int) -> str:
@@ -173,12 +191,17 @@ def _recent_fault(facts: Facts, time: int) -> str:
     grace_ns = round(facts.history.meta.progress.grace_s * 1e9)
     node_starts = restarts(facts)
     for fault in reversed(facts.cluster_windows):
-        fault_end = fault.inject_end if fault.permanent and not fault.heal_seen else fault.heal_end
-        ready_times = [ready_at for _, started_at, ready_at in node_starts if started_at == fault.heal_end]
-        recovered_at = max([fault_end, *ready_times])
-        if fault.inject_begin <= time <= recovered_at + grace_ns:
+        if fault.inject_begin <= time <= _recovered_at(fault, node_starts) + grace_ns:
             return f"{fault.title} ({fault.id})"
     return ""
+
+
+def _recovered_at(fault: Window, node_starts: Sequence[tuple[str, int, int]]) -> int:
+    """Return when a fault was over, and the nodes that its healing had started were ready."""
+    is_never_healed = fault.permanent and not fault.heal_seen
+    fault_end = fault.inject_end if is_never_healed else fault.heal_end
+    ready_times = [ready_at for _, started_at, ready_at in node_starts if started_at == fault.heal_end]
+    return max([fault_end, *ready_times])
 
 
 def _recent_command(facts: Facts, time: int) -> str:

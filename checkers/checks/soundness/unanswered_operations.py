@@ -1,0 +1,148 @@
+"""Finds the operations of clients that got no answer although no fault acted. A part of C0."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import numpy as np
+
+from checkers.facts.client_absences import disturbed
+from checkers.facts.command_effects import disturbing_steps
+from checkers.facts.facts import Facts
+from checkers.facts.registrations import registered_at
+from checkers.facts.serving_conditions import exits, merge_spans, restarts
+from checkers.history.columns import DRAIN, INFO, INVOKE, NEVER, OK, History, Int, Mask, Reads
+
+UNANSWERED_LEAST: Final = 2
+"""A single unanswered send may be chance, whatever share of the sends it is."""
+
+
+def operations(history: History) -> tuple[Int, Int, Int]:
+    """Return three arrays with an element for each client operation: the index of its invocation, its outcome (INFO if
+    it never ended), and the index of its name in `history.functions`."""
+    events = history.events
+    invoked = np.flatnonzero((events.type == INVOKE) & (events.process >= 0))
+    partner = events.partner[invoked]
+    outcome = np.where(partner >= 0, events.type[partner], INFO)
+    return invoked, outcome.astype(np.int64), events.f[invoked].astype(np.int64)
+
+
+def inside_windows(facts: Facts, begin: Int, end: Int) -> Mask:
+    """Mark the time intervals `[begin, end]` that overlap a fault of the cluster or the restart of a node.
+
+    A restart, after a fault or by a supervisor, lasts until the node is ready and listed in the routes again.
+    """
+    inside = np.zeros(len(begin), dtype=bool)
+    for fault in disturbing_steps(facts):
+        inside |= (begin <= fault.heal_end) & (end > fault.disturbs_from)
+    for since, until in merge_spans(_restart_spans(facts)):
+        inside |= (begin <= until) & (end > since)
+    return inside
+
+
+def _restart_spans(facts: Facts) -> list[tuple[int, int]]:
+    """Return for each restart of a server, by the lab or by a supervisor after an exit, when it began and when the node
+    was listed in the routes again."""
+    meta = facts.history.meta
+    starts = [(node, since, ready_at) for node, since, ready_at in restarts(facts) if node not in meta.clients]
+    if meta.supervised:
+        for node, exited_at, ready_at in exits(facts):
+            if node in meta.supervised and ready_at < NEVER:
+                starts.append((node, exited_at, ready_at))
+    return [(since, registered_at(facts, node, since, ready_at)) for node, since, ready_at in starts]
+
+
+def unanswered_outside_faults(facts: Facts) -> tuple[Int, int]:
+    """Return the invocations that got no answer although no fault acted, and out of how many operations.
+
+    The result is for the set with the worst share: all operations, the sends, or the sends before the first fault. So
+    neither many reads nor many faults hide a broker that leaves sends unanswered.
+    """
+    invoked, outcome, _ = operations(facts.history)
+    is_undisturbed, send_subsets = _undisturbed_operations(facts, invoked)
+    is_unanswered = is_undisturbed & _got_no_answer(facts.history.reads, invoked, outcome)
+    worst_set = _set_with_most_unanswered(is_unanswered, whole=is_undisturbed, subsets=send_subsets)
+    return invoked[is_unanswered & worst_set], int(np.count_nonzero(worst_set))
+
+
+def _undisturbed_operations(facts: Facts, invoked: Int) -> tuple[Mask, list[Mask]]:
+    """Mark the operations, given by their invocation events, that met no fault. Also return subsets of their sends."""
+    history = facts.history
+    ended_at = _end_times(history, invoked)
+    is_send = np.isin(invoked, history.sends.invoked[history.sends.is_from_workload])
+    is_undisturbed = _is_outside_faults(facts, invoked, ended_at, is_send)
+    if not history.meta.abilities.has_positions:  # without offsets, it is normal that a final read needs a retry
+        is_undisturbed &= ~np.isin(invoked, _repeated_drains(history.reads))
+    return is_undisturbed, _send_subsets(facts, invoked, ended_at, is_send=is_undisturbed & is_send)
+
+
+def _end_times(history: History, invoked: Int) -> Int:
+    """Return when the operations with these invocation events ended; NEVER for one that did not."""
+    completions = history.events.partner[invoked]
+    return np.where(completions >= 0, history.events.time[completions], NEVER)
+
+
+def _send_subsets(facts: Facts, invoked: Int, ended_at: Int, is_send: Mask) -> list[Mask]:
+    """Return two masks of the sends after the first acknowledgement: those that ended before any fault, and all."""
+    first_fault_at = min((fault.inject_begin for fault in disturbing_steps(facts)), default=int(NEVER))
+    is_counted = is_send & _began_after_first_acknowledgement(facts, invoked)
+    return [is_counted & (ended_at < first_fault_at), is_counted]
+
+
+def _got_no_answer(reads: Reads, invoked: Int, outcome: Int) -> Mask:
+    """Mark the operations, given by their invocation events, whose outcome is unknown (INFO). Final reads (drains) that
+    returned messages are left out: they were answered, even if they missed their end marker."""
+    has_messages = reads.stop > reads.start
+    answered_drains = reads.invoked[(reads.kind == DRAIN) & has_messages]
+    is_unanswered: Mask = (outcome == INFO) & ~np.isin(invoked, answered_drains)
+    return is_unanswered
+
+
+def _began_after_first_acknowledgement(facts: Facts, invoked: Int) -> Mask:
+    """Mark the invocation events that came after the run's first acknowledgement of a send. Earlier operations may
+    have waited for connections and routes."""
+    time = facts.history.events.time
+    acknowledgements = facts.history.sends.returned[facts.is_acknowledged_by_send]
+    is_later: Mask = time[invoked] > time[acknowledgements].min(initial=NEVER)
+    return is_later
+
+
+def _set_with_most_unanswered(is_unanswered: Mask, whole: Mask, subsets: list[Mask]) -> Mask:
+    """Return the set with the highest share of unanswered operations: the `whole`, or one of the `subsets` that has at
+    least `UNANSWERED_LEAST` of them. Each set is a mask over the operations."""
+    significant = [subset for subset in subsets if (is_unanswered & subset).sum() >= UNANSWERED_LEAST]
+    return max([whole, *significant], key=lambda members: (is_unanswered & members).sum() / max(members.sum(), 1))
+
+
+def _is_outside_faults(facts: Facts, invoked: Int, end: Int, is_send: Mask) -> Mask:
+    """Mark the operations that overlap neither a fault of the cluster or of their client, nor the time allowed for the
+    recovery from it. `invoked` has their event indices, and `end` the times of their answers."""
+    events = facts.history.events
+    # Moving an operation's beginning back has the same effect as extending every fault.
+    begin = _minus_recovery_time(facts, events.time[invoked], is_send)
+    meets_cluster_fault = inside_windows(facts, begin, end)
+    meets_client_fault = disturbed(facts.history, facts.windows, events.process[invoked], begin=begin, end=end)
+    return ~(meets_cluster_fault | meets_client_fault)
+
+
+def _minus_recovery_time(facts: Facts, times: Int, is_send: Mask) -> Int:
+    """Subtract the allowed recovery time from the times of operations.
+
+    For sends, time in which the producers were idle is skipped, since they learn of a fault only by sending.
+    """
+    recovery_ns = facts.history.meta.recovery_ns
+    earlier = times - recovery_ns
+    earlier_skipping_idle = facts.idle.history_times(facts.idle.load_times(times) - recovery_ns)
+    return np.where(is_send, np.minimum(earlier, earlier_skipping_idle), earlier)
+
+
+def _repeated_drains(reads: Reads) -> Int:
+    """Return the invocation events of the final reads (drains) that got no answer (INFO), but succeeded on a retry.
+
+    That is normal for a queue without offsets, which must first take back the messages of the previous reader.
+    """
+    attempt = reads.queue.astype(np.int64) * 256 + reads.round  # one key for each pair of queue and round
+    is_drain = reads.kind == DRAIN
+    has_succeeded = np.isin(attempt, attempt[is_drain & (reads.type == OK)])
+    repeated: Int = reads.invoked[is_drain & (reads.type == INFO) & has_succeeded].astype(np.int64)
+    return repeated
