@@ -1,9 +1,9 @@
 """The lab's side of the step deploy: it keeps each consumer's orders, and sends them to the workers."""
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 
-from lab.generator.threads import Kind, Threads
+from lab.generator.threads import Kind, Thread, Threads
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Load
 from lab.workers.messages import MemberOrder, OrderMembers
@@ -16,26 +16,17 @@ class WorkerConsumers:
     """Implements `nemesis.consumer_lever.Consumers`."""
 
     def __init__(self, pool: WorkerPool, threads: Threads, load: Load) -> None:
-        """Begin with a group member for each consumer thread, with its filter on the load's first topic."""
+        """Begin with one group member for each consumer thread."""
         routes = routes_of(load)
         self.filters_are_disjoint = load.sharing == DISJOINT
         self.lock = asyncio.Lock()
         self._pool = pool
         self._threads = threads
-        self._has_bindings = bool(routes.bound)
+        self._has_bindings = bool(routes.bound)  # of queues to an exchange, as in RabbitMQ
         self._refiltered: set[int] = set()  # the threads whose filter has ever changed
-        self._orders: dict[int, MemberOrder] = {}
-        self._members = {
-            thread.number: Member(
-                thread=thread.number,
-                consumer=thread.consumer,
-                host=thread.host,
-                group=thread.subscriptions[0].group,
-                duty=Duty.SPARE if thread.is_spare else Duty.CONSUMING,
-                labels=next((one.labels for one in thread.subscriptions if one.topic in routes.first_topics), None),
-            )
-            for thread in threads.of(Kind.PULL, Kind.PUSH)
-        }
+        self._last_order_by_thread: dict[int, MemberOrder] = {}
+        consumer_threads = threads.of(Kind.PULL, Kind.PUSH)
+        self._members = {thread.number: _initial_member(thread, routes.first_topics) for thread in consumer_threads}
 
     def members(self) -> Sequence[Member]:
         """Return all members with their last orders."""
@@ -49,20 +40,22 @@ class WorkerConsumers:
             if has_new_filter:
                 self._refiltered.add(member.thread)
         self._members.update({member.thread: member for member in members})
-        last_number = max((order.number for order in self._orders.values()), default=0)
+        last_number = max((order.number for order in self._last_order_by_thread.values()), default=0)
         for member in members:
-            self._orders[member.thread] = self._order_for(member, last_number + 1)
-        self._pool.send(OrderMembers(dict(self._orders)))
+            self._last_order_by_thread[member.thread] = self._order_for(member, last_number + 1)
+        self._pool.send(OrderMembers(dict(self._last_order_by_thread)))
 
     def _order_for(self, member: Member, number: int) -> MemberOrder:
         """Return the command that tells a worker whether this consumer shall run, and which labels it shall filter for.
         Once its filter has changed, it must also renew its queue's bindings, if the system has any."""
+        is_in_group = member.duty is not Duty.SPARE
+        filter_labels = member.labels if is_in_group else None
         return MemberOrder(
             number=number,
             consumes=member.duty is Duty.CONSUMING,
-            labels=() if member.duty is Duty.SPARE else member.labels or (),
+            labels=filter_labels or (),
             rebinds=self._has_bindings and member.thread in self._refiltered,
-            unserved=self._unserved_queues(member),
+            unserved=self._queues_without_consumer(member),
         )
 
     def presence(self, member: Member) -> Presence | None:
@@ -70,14 +63,27 @@ class WorkerConsumers:
         order."""
         progress = self._pool.progress.get(member.host)
         report = None if progress is None else progress.members.get(member.thread)
-        if report is None or report.order != self._orders[member.thread].number:
+        if report is None or report.order != self._last_order_by_thread[member.thread].number:
             return None
         return report.presence
 
-    def _unserved_queues(self, member: Member) -> tuple[str, ...]:
+    def _queues_without_consumer(self, member: Member) -> tuple[str, ...]:
         """Return those of a member's queues that no consuming member of its group can read."""
         queues = set(self._threads.all[member.thread].queues)
         for other in self._members.values():
             if other.group == member.group and other.duty is Duty.CONSUMING:
                 queues.difference_update(self._threads.all[other.thread].queues)
         return tuple(sorted(map(str, queues)))
+
+
+def _initial_member(thread: Thread, filtered_topics: Container[str]) -> Member:
+    """Describe a consumer thread as a group member. Its `labels` are its filter; None if it reads no filtered topic."""
+    filters = (subscription.labels for subscription in thread.subscriptions if subscription.topic in filtered_topics)
+    return Member(
+        thread=thread.number,
+        consumer=thread.consumer,
+        host=thread.host,
+        group=thread.subscriptions[0].group,  # a thread is in only one group
+        duty=Duty.SPARE if thread.is_spare else Duty.CONSUMING,
+        labels=next(filters, None),
+    )

@@ -22,7 +22,7 @@ class RunningMember:
         self._work = work
         self._process = work.process
         self._newest_order = MemberOrder(consumes=not thread.is_spare)
-        self._applied_order = self._newest_order
+        self._current_order = self._newest_order
 
     @property
     def consumes(self) -> bool:
@@ -39,40 +39,45 @@ class RunningMember:
     def report(self) -> MemberReport:
         """Return the number of the last order carried out, and whether the consumer is starting, has joined or has
         left."""
-        if not self._applied_order.consumes:
-            return MemberReport(self._applied_order.number, Presence.LEFT)
+        if not self._current_order.consumes:
+            return MemberReport(self._current_order.number, Presence.LEFT)
         has_joined = self._process.membership.has_joined
-        return MemberReport(self._applied_order.number, Presence.JOINED if has_joined else Presence.STARTING)
+        return MemberReport(self._current_order.number, Presence.JOINED if has_joined else Presence.STARTING)
 
     async def run(self, clock: LoadClock) -> None:
-        """Run the consumer or keep it stopped, as the newest order says, and start over at each order until the load
-        ends."""
+        """Consume or stay idle, as the lab's newest command (order) says, until the load ends.
+
+        A new order ends the membership. That makes both waits return, and the loop starts over.
+        """
         while not clock.stopped.is_set():
-            order = self._applied_order = self._newest_order
-            self._process.membership = Membership(is_absence=not order.consumes, must_rebind=order.rebinds)
-            if order.number:  # 0 is the initial state, which changes nothing
-                self._apply_order(order)
+            order = self._newest_order
+            self._switch_to(order)
             if order.consumes:
                 await self._work.run()
             await self._process.membership.await_end(clock)
 
-    def _apply_order(self, order: MemberOrder) -> None:
-        """Carry out a command to start, stop or change the consumer: replace its client, set its filter (labels) on the
-        load's first topic, and record the change in the history."""
+    def _switch_to(self, order: MemberOrder) -> None:
+        """Prepare the consumer for a command to join or leave its group, with a new membership and filter."""
+        self._current_order = order
+        self._process.membership = Membership(is_absence=not order.consumes, must_rebind=order.rebinds)
+        if order.number:  # 0 is the initial state, which changes nothing
+            self._process.retire()  # the next operation belongs to a new process of the history
+            self._set_filter(order.labels)
+            self._record_change(order)
+
+    def _set_filter(self, labels: tuple[str, ...]) -> None:
+        """Make the consumer's subscriptions to the load's first topics select only messages with these labels."""
+        topics = routes_of(self._process.context.plan.load).first_topics
+        self._process.subscriptions = tuple(
+            msgspec.structs.replace(subscription, labels=labels) if subscription.topic in topics else subscription
+            for subscription in self._process.subscriptions
+        )
+
+    def _record_change(self, order: MemberOrder) -> None:
+        """Record that the consumer starts, with its queues, or stops, with those that nobody reads now."""
         process = self._process
-        filtered_topics = routes_of(process.context.plan.load).first_topics
-        process.retire()
-        subscriptions = []
-        for subscription in process.subscriptions:
-            if subscription.topic in filtered_topics:
-                subscription = msgspec.structs.replace(subscription, labels=order.labels)
-            subscriptions.append(subscription)
-        process.subscriptions = tuple(subscriptions)
+        queues = tuple(map(str, self.thread.queues)) if order.consumes else order.unserved
         change = MemberChange(
-            thread=process.thread,
-            group=process.group,
-            consumes=order.consumes,
-            labels=order.labels,
-            queues=tuple(map(str, self.thread.queues)) if order.consumes else order.unserved,
+            thread=process.thread, group=process.group, consumes=order.consumes, labels=order.labels, queues=queues
         )
         process.context.journal.write(LAB, "info", MEMBER_CHANGE, msgspec.to_builtins(change))

@@ -64,14 +64,21 @@ class FileSource:
             raise PlanError(self.error_text(error, method)) from None
 
     def failure(self, error: BaseException, method: Callable[..., Any]) -> CallFailedError:
-        """Return the failure of a call to a running cluster that raised this exception."""
-        frames = traceback.extract_tb(error.__traceback__)
-        was_raised_in_file = bool(frames) and frames[-1].filename == str(self.path)
-        text = self.error_text(error, getattr(method, "__name__", ""), self.place(method))
-        failure = CallFailedError(text, is_mistake=was_raised_in_file and isinstance(error, PROGRAMMING_ERRORS))
+        """Wrap an exception that a `method` of the user's file has raised.
+
+        The result tells a bug in that file (`is_mistake`) from an error that a server has sent (`is_refusal`).
+        """
+        text = self.error_text(error, method=getattr(method, "__name__", ""), place=self.place(method))
+        failure = CallFailedError(text, is_mistake=self._is_bug_in_file(error))
         failure.code = error_code(error)
         failure.is_refusal = is_answer(error) and not failure.is_mistake
         return failure
+
+    def _is_bug_in_file(self, error: BaseException) -> bool:
+        """Return whether the user's file itself, and no library, has raised an error such as NameError."""
+        frames = traceback.extract_tb(error.__traceback__)
+        was_raised_in_file = bool(frames) and frames[-1].filename == str(self.path)
+        return was_raised_in_file and isinstance(error, PROGRAMMING_ERRORS)
 
     def wrong_result(self, method: Callable[..., Any], result: object, expected: str) -> CallFailedError:
         """Return the failure of a call whose result the contract does not allow."""
@@ -108,14 +115,21 @@ class FileSource:
         `place` replaces ``FILE:LINE`` if the traceback does not pass this file. For a driver that the lab ships, only
         the message is returned, unless the exception looks like a bug.
         """
-        text, own_place = self._message_and_place(error)
+        message, raised_at = self._message_and_place(error)
+        if self._is_expected_driver_error(error):
+            return visible_line(self._masked_excerpt(_plain_message(error, message, method)))
+        location = raised_at or place or self.name
+        parts = (location, f"{method}()" if method else "", _type_name(error), self._masked_excerpt(message))
+        return visible_line(": ".join(filter(None, parts)))
+
+    def _is_expected_driver_error(self, error: BaseException) -> bool:
+        """Return whether this file is one of the lab's own drivers, and the exception does not look like a bug."""
         is_labs_code = self._is_shipped or not self.source  # a compose file's driver has no source
-        if is_labs_code and not isinstance(error, (*PROGRAMMING_ERRORS, KeyError, IndexError)):
-            return visible_line(self.masked(_message_of(error, text, method))[:TEXT_MAX])
-        place = own_place or place or self.name
-        kind = TimeoutError if isinstance(error, NoReturnError) else type(error)
-        parts = (place, f"{method}()" if method else "", kind.__name__, self.masked(text)[:TEXT_MAX])
-        return visible_line(": ".join(part for part in parts if part))
+        return is_labs_code and not isinstance(error, (*PROGRAMMING_ERRORS, KeyError, IndexError))
+
+    def _masked_excerpt(self, text: str) -> str:
+        """Return the beginning of a text. Passwords are masked first, so that the cut leaves no part of one."""
+        return self.masked(text)[:TEXT_MAX]
 
     def _message_and_place(self, error: BaseException) -> tuple[str, str]:
         """Return an exception's message, and its innermost ``FILE:LINE`` in this file; each is empty if it has none."""
@@ -187,7 +201,12 @@ def takes(method: Callable[..., Any], arguments: tuple[str, ...]) -> bool:
     return True
 
 
-def _message_of(error: BaseException, text: str, method: str) -> str:
+def _type_name(error: BaseException) -> str:
+    """Return the name of an exception's class. Users see the internal error for a hanging call as TimeoutError."""
+    return "TimeoutError" if isinstance(error, NoReturnError) else type(error).__name__
+
+
+def _plain_message(error: BaseException, text: str, method: str) -> str:
     """Return an exception's message for users. Without a text, a class such as ``NoLeader`` gives "no leader"."""
     if isinstance(error, TimeoutError):
         return f"the request {method!r} timed out" + (f": {text}" if text else "")

@@ -5,26 +5,29 @@ from typing import Final
 from msgspec.structs import replace
 
 from lab.plans.plan import Plan
+from lab.systems.system_files.api import Promise
 from lab.systems.system_files.system_file import SystemFile
 from lab.workload_catalogue.declaration import BOUND, OVERLAPPING, SHARINGS, UNSHARED
 from nemesis.command_lever import Removal
 
-_METHODS_THAT_KNOW_LABELS: Final = ("create", "declare", "client", "consumer")
+_TOPIC_AND_CLIENT_FACTORIES: Final = ("create", "declare", "client", "consumer")
 
 
 def with_possible_routes(file: SystemFile, plan: Plan) -> Plan:
-    """Return the plan with two options limited to what the system can do: whether consumers filter messages
-    (load.filters), and how several consumer groups share a topic (load.sharing).
-
-    A topic with a retention limit gets no filters, since its checks need consumers that get all messages in order.
-    """
-    if not plan.load.declared.has_routes:
+    """Return the plan with ``load.filters`` and ``load.sharing`` limited to what the system supports."""
+    if not plan.load.declared.has_routes:  # this workload uses neither option
         return plan
     promise = file.promise(plan)
-    default_sharing = UNSHARED if promise.consuming_removes else OVERLAPPING
-    filters = plan.load.filters and _can_filter(file) and not promise.limits
-    sharing = _usable_sharing(file, plan, promise.sharing or default_sharing, has_filters=filters)
+    has_retention_limit = bool(promise.limits)  # its checks need consumers that get all messages
+    filters = plan.load.filters and _can_filter(file) and not has_retention_limit
+    sharing = _usable_sharing(file, plan, _supported_sharing(promise), has_filters=filters)
     return replace(plan, load=replace(plan.load, filters=filters, sharing=sharing))
+
+
+def _supported_sharing(promise: Promise) -> str:
+    """Return how consumer groups can share a topic. By default they cannot if consuming removes a message."""
+    default = UNSHARED if promise.consuming_removes else OVERLAPPING
+    return promise.sharing or default
 
 
 def _usable_sharing(file: SystemFile, plan: Plan, supported: str, *, has_filters: bool) -> str:
@@ -33,27 +36,33 @@ def _usable_sharing(file: SystemFile, plan: Plan, supported: str, *, has_filters
     `BOUND` (a queue for each group, bound to an exchange) mixes with no other way. If it cannot be used, nothing is
     shared.
     """
-    stricter = max(plan.load.sharing, supported, key=SHARINGS.index)
-    if BOUND not in (stricter, supported):
-        return stricter
-    can_use_bindings = stricter == supported and has_filters and _can_bind(file, plan)
-    return BOUND if can_use_bindings else UNSHARED
+    stricter = max(plan.load.sharing, supported, key=SHARINGS.index)  # overlapping < bound < disjoint < unshared
+    if stricter == supported == BOUND:
+        return BOUND if has_filters and _can_bind(file, plan) else UNSHARED  # the filters are the binding keys
+    if BOUND in (stricter, supported):
+        return UNSHARED
+    return stricter
 
 
 def _can_bind(file: SystemFile, plan: Plan) -> bool:
-    """Return whether the checks can judge copies of a message in several queues. Those of positions, partitions and
-    removing commands expect each message in one queue."""
+    """Return whether each consumer group can get its own queue, bound to an exchange by the system's rebind().
+
+    That copies messages. The checks of offsets, partitions and removals expect each message in only one queue.
+    """
     is_plain_queue = not file.has_positions and plan.load.queues == 1
     has_removals = any(step.may_remove not in (None, Removal.NOTHING) for step in plan.fault)
     return file.has("rebind") and is_plain_queue and not has_removals
 
 
 def _can_filter(file: SystemFile) -> bool:
-    """Return whether the system has filtered_consumer(). An inherited one does not count in a class that makes its own
-    topics or clients, since those know no labels."""
-    for ancestor in type(file.system).__mro__:
-        if "filtered_consumer" in vars(ancestor):
-            return file.has("filtered_consumer")
-        if any(name in vars(ancestor) for name in _METHODS_THAT_KNOW_LABELS):
-            break
+    """Return whether the system has a usable filtered_consumer().
+
+    An inherited one is not usable if a subclass overrides how topics or clients are made, which may break filters.
+    """
+    for cls in type(file.system).__mro__:
+        defined_here = vars(cls)
+        if "filtered_consumer" in defined_here:
+            return file.has("filtered_consumer")  # it may be set to None
+        if any(name in defined_here for name in _TOPIC_AND_CLIENT_FACTORIES):
+            return False
     return False

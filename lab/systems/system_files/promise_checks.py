@@ -19,11 +19,12 @@ def promise_mistakes(
 ) -> Iterator[str]:
     """Validate the guarantees that a system file's promise() has returned, and yield a message for each invalid field.
     ``is_setting`` tells which names of settings exist, and may thus be advised as a remedy."""
-    yield from _count_mistakes(promise, settings, node_count)
+    yield from _replication_mistakes(promise, node_count)
+    yield from _needed_node_mistakes(promise, settings, node_count)
     yield from _type_mistakes(promise)
     for name in ADVICE:
         advice = getattr(promise, name)
-        if not _is_advice(advice, is_setting):
+        if not _is_valid_remedy(advice, is_setting):
             yield f"advises {short(advice)}; a table of its `settings` is expected"
     if promise.stall_s is not None and not is_duration(promise.stall_s):
         yield f"says stall_s={short(promise.stall_s)}; seconds up to a day are expected"
@@ -35,15 +36,19 @@ def promise_mistakes(
         yield f"says successor={short(promise.successor)}; known: {', '.join(SUCCESSORS)}"
 
 
-def _count_mistakes(promise: Promise, settings: Settings, node_count: int) -> Iterator[str]:
-    """Yield a message for each number of nodes in a system's promise that does not fit the cluster's size."""
+def _replication_mistakes(promise: Promise, node_count: int) -> Iterator[str]:
+    """Yield a message unless 1 <= copies (of an acknowledged message) <= replicas (in all) <= `node_count`."""
     if not _is_between(promise.copies, 1, node_count):
         yield f"says copies={number_text(promise.copies)}; the cluster has {node_count} node(s)"
     elif promise.replicas is not None and not _is_between(promise.replicas, promise.copies, node_count):
         yield f"says replicas={number_text(promise.replicas)}; {promise.copies} to {node_count} is expected"
-    counts = {REPLICA: node_count, **settings.roles}
-    if not _are_valid_node_counts(promise.needs, counts):
-        yield f"says needs={short(promise.needs)}; the cluster has {counts}"
+
+
+def _needed_node_mistakes(promise: Promise, settings: Settings, node_count: int) -> Iterator[str]:
+    """Yield a message if `promise.needs`, the number of nodes of each role that must run, does not fit the cluster."""
+    node_count_by_role = {REPLICA: node_count, **settings.roles}
+    if not _are_valid_node_counts(promise.needs, node_count_by_role):
+        yield f"says needs={short(promise.needs)}; the cluster has {node_count_by_role}"
 
 
 def _type_mistakes(promise: Promise) -> Iterator[str]:
@@ -79,13 +84,13 @@ def _are_valid_node_counts(needs: object, counts: Mapping[str, int]) -> bool:
     return all(role in counts and _is_between(count, 0, counts[role]) for role, count in needs.items())
 
 
-def _is_advice(advice: object, is_setting: Callable[[str], bool]) -> bool:
-    """Return whether a value is a table of known settings and of changes to the topology, whose counts are numbers."""
+def _is_valid_remedy(advice: object, is_setting: Callable[[str], bool]) -> bool:
+    """Return whether `advice` is a table of recommended changes, with only known settings and numeric node counts."""
     if not isinstance(advice, Mapping):
         return False
     remedy = Remedy.from_table({str(key): value for key, value in advice.items()})
-    has_numbers = all(value.isdecimal() for key, value in remedy.topology.items() if key != MODE)
-    return has_numbers and all(map(is_setting, remedy.settings))
+    count_texts = [text for key, text in remedy.topology.items() if key != MODE]  # the mode is a name
+    return all(text.isdecimal() for text in count_texts) and all(map(is_setting, remedy.settings))
 
 
 def _is_list_of(values: object, is_item: Callable[[object], bool]) -> bool:

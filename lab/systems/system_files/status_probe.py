@@ -13,29 +13,31 @@ class StatusProbe:
     """``call`` takes a node, the name of a method, a time limit and the topic, and calls that method of the file."""
 
     def __init__(self, call: Callable[[str, str, float, str], Awaitable[object]], hosts: Hosts, topic: str) -> None:
-        self._call = call
+        """``call(node, method_name, timeout_s, topic)`` calls a method of the system's driver."""
+        self._call_driver = call
         self._hosts = hosts
         self._topic = topic
-        self._has_answered: set[str] = set()
+        self._nodes_that_answered: set[str] = set()
 
     async def answers(self, spec: NodeSpec, timeout_s: float) -> bool:
-        """Return whether a broker answers in time.
-
-        A new broker does not have the topic yet, so status() may raise anything. For its first answer, an error from
-        the server or an open port is therefore enough. So is a mistake in the file, which the next step reports.
-        """
+        """Return whether a broker answers a status request in time."""
         try:
-            await self._call(spec.name, "status", timeout_s, self._topic)
+            await self._call_driver(spec.name, "status", timeout_s, self._topic)
         except NoSuchTopic:
-            pass
+            pass  # that is an answer, too
         except CallFailedError as failure:
-            if spec.name in self._has_answered:
+            if not await self._counts_as_first_answer(failure, spec, timeout_s):
                 return False
-            counts_as_answer = failure.is_refusal or failure.is_mistake or await self._is_port_open(spec, timeout_s)
-            if not counts_as_answer:
-                return False
-        self._has_answered.add(spec.name)
+        self._nodes_that_answered.add(spec.name)
         return True
+
+    async def _counts_as_first_answer(self, failure: CallFailedError, spec: NodeSpec, timeout_s: float) -> bool:
+        """Return whether a new broker counts as up although status() has failed, as it may before the topic exists."""
+        if spec.name in self._nodes_that_answered:
+            return False
+        server_sent_error = failure.is_refusal
+        driver_has_bug = failure.is_mistake  # waiting would not help, and the next step reports it
+        return server_sent_error or driver_has_bug or await self._is_port_open(spec, timeout_s)
 
     async def _is_port_open(self, spec: NodeSpec, timeout_s: float) -> bool:
         return await probe_port(self._hosts, spec.host, spec.port, b"", timeout_s) is PortState.ANSWERS

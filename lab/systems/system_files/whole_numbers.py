@@ -32,20 +32,29 @@ def with_plain_numbers(value: Value) -> Value:
 def _plain(value: Any) -> Any:
     """Return a value with subclasses of int and float converted to those types, recursively. A container without any is
     returned as the same object."""
-    if is_whole(value) and not isinstance(value, Signals):
-        return int(value)
+    if is_whole(value):
+        return value if isinstance(value, Signals) else int(value)  # a signal must keep its name
     if isinstance(value, float):
         return float(value)
     if isinstance(value, list | tuple) and (changes := _converted_members(enumerate(value))):
-        items = [changes.get(index, item) for index, item in enumerate(value)]
-        return items if isinstance(value, list) else tuple(items)
+        return _with_replaced_items(value, changes)
     if isinstance(value, dict) and (changes := _converted_members(value.items())):
         return {**value, **changes}
-    if dataclasses.is_dataclass(value) and not isinstance(value, type):
-        names = [field.name for field in dataclasses.fields(value) if field.init]
-        if changes := _converted_members((name, getattr(value, name)) for name in names):
-            return dataclasses.replace(value, **changes)
-    return value
+    is_dataclass_instance = dataclasses.is_dataclass(value) and not isinstance(value, type)
+    return _plain_dataclass(value) if is_dataclass_instance else value
+
+
+def _with_replaced_items(sequence: list[Any] | tuple[Any, ...], new_by_index: dict[int, Any]) -> Any:
+    """Return a copy of a list or tuple with new items at some indexes."""
+    items = [new_by_index.get(index, item) for index, item in enumerate(sequence)]
+    return items if isinstance(sequence, list) else tuple(items)
+
+
+def _plain_dataclass(instance: Any) -> Any:
+    """Return a dataclass with int and float in place of their subclasses; the same object if it holds none."""
+    names = [field.name for field in dataclasses.fields(instance) if field.init]
+    changes = _converted_members((name, getattr(instance, name)) for name in names)
+    return dataclasses.replace(instance, **changes) if changes else instance
 
 
 def _converted_members(members: Iterable[tuple[Any, Any]]) -> dict[Any, Any]:

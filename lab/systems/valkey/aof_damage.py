@@ -1,7 +1,7 @@
 """The evidence of the defects that follow from a torn write to the append-only file."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -12,7 +12,7 @@ from checkers.node_logs.traces import DAMAGED, LOST, TORN_WRITE, LossTrace
 TRUNCATED: Final = re.compile(r"Truncating the AOF (\S+) at offset (\d+)")
 _ANALYZED: Final = re.compile(r"AOF analyzed: (?:filename=(\S+), )?size=\d+, ok_up_to=(\d+)")
 _ZEROED_LINE_END: Final = re.compile(r"0x *([0-9a-f]+): Expected \\r\\n, got: (?:00|0d)00")
-_ONLY_FILE: Final = "appendonly.aof"  # before Redis 7
+_FILE_BEFORE_REDIS_7: Final = "appendonly.aof"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -23,7 +23,7 @@ class _Truncation:
     time: int
     file: str
     size: int
-    logged: LogEntry | None = None  # only by a start
+    server_log_line: LogEntry | None = None  # only by a start
     zeros_offset: int | None = None  # the offset of a value after which the repair found zeros for a line end
 
     def found_zeros_before(self, offset: int) -> bool:
@@ -38,35 +38,52 @@ def torn_message_loaded(trace: LossTrace) -> Sequence[LogEntry] | None:
 
 
 def repair_cut_at_loaded_damage(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Recognize a loss by a repair that truncated the append-only file at a zero-filled value from an earlier crash.
+    """Recognize this defect: the server loads a value that a crash has filled with zeros, and appends more messages.
+    Later the repair tool truncates the append-only file at that value, which loses them.
 
-    Return an empty sequence for a match, since no log line shows it, and otherwise None.
+    Return None without a match. A match returns its log lines, of which this defect has none.
     """
-    for repair in _repairs_after_sends(trace):
-        for crash in trace.crashes:
-            if crash.node != repair.node:
-                continue
-            sizes_by_name = {path.rpartition("/")[2]: size for path, size in crash.file_sizes.items()}
-            size_at_crash = sizes_by_name.get(repair.file, 0)
-            if repair.found_zeros_before(size_at_crash) and _drops_all_since(trace, repair, crash.time):
-                return ()
-    return None
+    is_match = any(_truncated_at_zeros_of_crash(trace, repair) for repair in _repairs_after_sends(trace))
+    return () if is_match else None
+
+
+def _truncated_at_zeros_of_crash(trace: LossTrace, repair: _Truncation) -> bool:
+    """Return whether a repair found zeros in what an earlier crash had left, and cut off the messages behind them."""
+    crashes_of_node = [crash for crash in trace.crashes if crash.node == repair.node]
+    for crash in crashes_of_node:
+        size_at_crash = _size_of(repair.file, crash.file_sizes)
+        if repair.found_zeros_before(size_at_crash) and _removed_lost_messages(trace, repair, started_at=crash.time):
+            return True
+    return False
+
+
+def _size_of(file_name: str, size_by_path: Mapping[str, int]) -> int:
+    """Return the size of the file with this name in any folder; 0 if there is none."""
+    size_by_name = {path.rpartition("/")[2]: size for path, size in size_by_path.items()}
+    return size_by_name.get(file_name, 0)
 
 
 def repair_cut_at_open_transaction(trace: LossTrace) -> Sequence[LogEntry] | None:
-    """Recognize a loss by a repair that truncated the append-only file at an unfinished transaction.
+    """Recognize this defect: a starting server truncates its append-only file, but leaves an unfinished transaction.
+    Later the repair tool truncates the file at that transaction, which loses all newer messages.
 
-    The sign is that an earlier start truncated the file at a higher offset, and kept no zero-filled value. Return that
-    start's log line, or None without a match.
+    Return the server's log line about the first truncation, or None without a match.
     """
     for repair in _repairs_after_sends(trace):
         for earlier in _truncations_of_file(trace, repair):
-            start_line = earlier.logged  # None if another repair made this truncation
-            if start_line is None or repair.found_zeros_before(earlier.size):
+            if earlier.server_log_line is None or not _left_open_transaction(earlier, repair):
                 continue
-            if repair.size < earlier.size and _drops_all_since(trace, repair, earlier.time):
-                return [start_line]
+            if _removed_lost_messages(trace, repair, started_at=earlier.time):
+                return [earlier.server_log_line]
     return None
+
+
+def _left_open_transaction(earlier: _Truncation, repair: _Truncation) -> bool:
+    """Return whether an earlier truncation has left an unfinished transaction in the file.
+
+    The sign is that a later repair made the file still shorter, and not because of zero-filled data.
+    """
+    return repair.size < earlier.size and not repair.found_zeros_before(earlier.size)
 
 
 def _repairs_after_sends(trace: LossTrace) -> list[_Truncation]:
@@ -76,13 +93,18 @@ def _repairs_after_sends(trace: LossTrace) -> list[_Truncation]:
     return [repair for repair in _repairs(trace) if repair.time > trace.last_ack]
 
 
-def _drops_all_since(trace: LossTrace, repair: _Truncation, started: int) -> bool:
-    """Return whether a repair has cut off all lost messages: they were written after the node's start at ``started``,
-    and no other truncation had removed the place of the cut since."""
-    down_since = _down_since(trace, repair.node, started)  # a send may have begun while the node was down
-    were_written_after_start = down_since <= trace.first_sent and started < trace.last_ack
-    other_cuts = [other for other in _truncations_of_file(trace, repair) if down_since < other.time < repair.time]
-    return were_written_after_start and all(other.size > repair.size for other in other_cuts)
+def _removed_lost_messages(trace: LossTrace, repair: _Truncation, *, started_at: int) -> bool:
+    """Return whether a repair explains the lost messages: they were appended after the node had started with a
+    damaged file, and the damage stayed until the repair cut the file there."""
+    crashed_at = _down_since(trace, repair.node, started_at)  # a send may have begun while the node was down
+    were_appended_after_start = crashed_at <= trace.first_sent and started_at < trace.last_ack
+    return were_appended_after_start and _is_deepest_cut(trace, repair, since=crashed_at)
+
+
+def _is_deepest_cut(trace: LossTrace, repair: _Truncation, *, since: int) -> bool:
+    """Return whether a repair left its file shorter than each earlier truncation after the time `since` did."""
+    earlier_cuts = [cut for cut in _truncations_of_file(trace, repair) if since < cut.time < repair.time]
+    return all(repair.size < cut.size for cut in earlier_cuts)
 
 
 def _down_since(trace: LossTrace, node: str, started: int) -> int:
@@ -96,22 +118,28 @@ def _repairs(trace: LossTrace) -> Iterator[_Truncation]:
     size=90, ok_up_to=70``."""
     for run in trace.repairs:
         output = "\n".join(run.output)
-        if files := _ANALYZED.findall(output):
-            file, size = files[-1]
-            zeroed = _ZEROED_LINE_END.search(output)
+        if analyzed_files := _ANALYZED.findall(output):
+            name, ok_up_to = analyzed_files[-1]  # the tool truncates only the last file
+            file = name or _FILE_BEFORE_REDIS_7
             yield _Truncation(
-                node=run.node,
-                time=run.time,
-                file=file or _ONLY_FILE,
-                size=int(size),
-                zeros_offset=int(zeroed[1], 16) if zeroed else None,
+                node=run.node, time=run.time, file=file, size=int(ok_up_to), zeros_offset=_offset_of_zeros(output)
             )
 
 
+def _offset_of_zeros(repair_output: str) -> int | None:
+    """Return the file offset at which the repair tool reports zeros in place of a line end; None if it does not."""
+    match = _ZEROED_LINE_END.search(repair_output)
+    return int(match[1], 16) if match else None
+
+
 def _truncations_of_file(trace: LossTrace, repair: _Truncation) -> list[_Truncation]:
-    """Return each truncation of the repaired file, by starts and by repairs."""
-    by_starts = [
-        _Truncation(node=repair.node, time=time, file=match[1], size=int(match[2]), logged=entry)
-        for time, match, entry in trace.logged(repair.node, TRUNCATED)
-    ]
-    return [other for other in (*by_starts, *_repairs(trace)) if (other.node, other.file) == (repair.node, repair.file)]
+    """Return all truncations of the same file as `repair`, whether a starting server or the repair tool made them."""
+    truncations = [*_truncations_by_server(trace, repair.node), *_repairs(trace)]
+    return [other for other in truncations if other.node == repair.node and other.file == repair.file]
+
+
+def _truncations_by_server(trace: LossTrace, node: str) -> Iterator[_Truncation]:
+    """Yield a truncation for each line "Truncating the AOF FILE at offset N" in a node's log."""
+    for time, match, log_line in trace.logged(node, TRUNCATED):
+        file, offset = match.groups()
+        yield _Truncation(node=node, time=time, file=file, size=int(offset), server_log_line=log_line)

@@ -41,9 +41,11 @@ class Lock:
                 yield Operation("release", key=key, value=token)
 
     def client(self, node: Node) -> "Client":
+        """Connect to a node. The setting ``wait`` says how many replicas must confirm each acquisition."""
         server = server_of(node)
-        server.ping()
-        return Client(server, number(node.settings.resolved(DECLARED), "wait"))
+        server.ping()  # the library connects lazily, and a failure to connect must not look like an unknown outcome
+        settings = node.settings.resolved(DECLARED)
+        return Client(server, replicas=number(settings, "wait"))
 
 
 class Client:

@@ -73,12 +73,10 @@ class NodeConnection:
         """Turn an exception of the user's ``method`` into a reply. `Rejected` (the server said no) and `NotApplied` are
         definite failures. Any other exception gets the given kind: "fail", or "info" for an unknown outcome."""
         if isinstance(error, Rejected):
-            details = fault_text(REJECTED, "request", self._file.masked(str(error)))
-            return Reply(Completion("fail", {"error": details}), is_served=True)
-        failure = self._file.failure(error, method)
+            return _rejected(reason=self._file.masked(str(error)))
+        failure: CallFailedError = self._file.failure(error, method)
         if isinstance(error, NotApplied):
-            failure.is_refusal = is_answer(error.__cause__ or error)
-            return _failed("fail", "NOT_APPLIED", failure)
+            return _not_applied(error, failure)
         return _failed(kind_if_unexpected, failure.code, failure)
 
     async def close(self) -> None:
@@ -107,6 +105,23 @@ class NodeConnection:
 
 
 def _failed(kind: str, code: str, failure: CallFailedError, *, breaks_contract: bool = False) -> Reply:
-    """Return the reply for a call that did not succeed. `kind` is "fail", or "info" for an unknown outcome."""
-    completion = Completion(kind, {"error": fault_text(code, "request", str(failure))}, failure.is_refusal)
+    """Return the reply for a call that did not succeed. `kind` is "fail", or "info" for an unknown outcome.
+
+    `breaks_contract` means that the user's client has returned a value that is not allowed.
+    """
+    error_field = fault_text(code, phase="request", text=str(failure))
+    completion = Completion(kind, extras={"error": error_field}, is_refusal=failure.is_refusal)
     return Reply(completion, failure=failure, breaks_contract=breaks_contract)
+
+
+def _rejected(reason: str) -> Reply:
+    """Return the reply for an operation to which a working server said no, such as taking a lock that is held."""
+    error_field = fault_text(REJECTED, phase="request", text=reason)
+    return Reply(Completion("fail", extras={"error": error_field}), is_served=True)
+
+
+def _not_applied(error: NotApplied, failure: CallFailedError) -> Reply:
+    """Return the reply for an operation that certainly had no effect. It is a refusal if a server sent the error."""
+    original_error = error.__cause__ or error
+    failure.is_refusal = is_answer(original_error)
+    return _failed("fail", code="NOT_APPLIED", failure=failure)

@@ -72,19 +72,19 @@ class Operations:
         A client that only reads skips other operations, and gives up its turn after `SKIPS_MAX` of them.
         """
         for _ in range(SKIPS_MAX):
-            step = self._resume()
-            self.outcome = Outcome(ok=isinstance(step, Pause))  # the caller replaces it if it carries the step out
+            step = self._resume(self.outcome)
+            # A pause cannot fail. An operation counts as failed until the caller has run it and stored its outcome.
+            self.outcome = Outcome(ok=isinstance(step, Pause))
             is_write = isinstance(step, Operation) and step.name not in self._workload.reads
-            is_skipped = is_write and self._only_reads
-            if not is_skipped:
+            if not (is_write and self._only_reads):
                 return step
         return Pause(0)
 
-    def _resume(self) -> Operation | Pause | None:
+    def _resume(self, last_outcome: Outcome | None) -> Operation | Pause | None:
         """Send the last outcome to the user's generator, and return what it yields; None at its end. Raises
         SetupError."""
         try:
-            step: Operation | Pause = self._generator.send(self.outcome)
+            step: Operation | Pause = self._generator.send(last_outcome)
         except StopIteration:
             return None
         except (Exception, SystemExit) as error:

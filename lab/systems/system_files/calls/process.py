@@ -33,10 +33,13 @@ class CallProcess(RecordedProcess):
     """
 
     def __init__(self, context: WorkerContext, thread: Thread, workload: FileWorkload, served: set[str]) -> None:
+        """`served` has the names of the operations that have worked so far. All threads of a worker share it."""
         super().__init__(context, thread.number)
-        self._queues = [str(queue) for queue in thread.queues]
+        self._tally_keys = [
+            str(queue) for queue in thread.queues
+        ]  # progress is counted by queue, even without messages
         self._workload = workload
-        self._served = served
+        self._working_operations = served
         self._connection: NodeConnection | None = None
 
     async def call(
@@ -73,10 +76,10 @@ class CallProcess(RecordedProcess):
         """After a failure, drop the connection, and raise SetupError if the workload's code is to blame: its result is
         not allowed, or the error looks like a bug in an operation that has never worked."""
         if reply.failure is None:
-            self._served.add(operation.name)
+            self._working_operations.add(operation.name)
             return
         self.drop_client()
-        has_ever_worked = operation.name in self._served
+        has_ever_worked = operation.name in self._working_operations
         if reply.breaks_contract or (reply.failure.is_mistake and not has_ever_worked):
             raise SetupError(str(reply.failure))
 
@@ -87,21 +90,26 @@ class CallProcess(RecordedProcess):
         self._connection = None
 
     def _count(self, reply: Reply, *, is_read: bool) -> None:
-        """Add a reply to the worker's counts. Only a successful change shows that the cluster serves."""
+        """Count a reply in the worker's statistics, by its outcome."""
         tally = self.context.tally
-        if reply.completion.is_refusal:
+        if reply.completion.is_refusal:  # the servers' error messages are collected, whatever the outcome
             tally.refusals = tally.refusals.including(reply.completion)
         if reply.completion.unknown:
             tally.info += 1
-        elif not reply.is_served:
+        elif not reply.is_served:  # an error, such as a refused connection
             tally.fail += 1
-        elif not reply.is_ok:
+        elif not reply.is_ok:  # a regular "no", such as for a lock that is held
             tally.rejected += 1
         elif is_read:
             tally.polled += 1
         else:
-            tally.ok += 1
-            for queue in self._queues:
-                tally.acknowledged[queue] = tally.acknowledged.get(queue, 0) + 1
-            if tally.first_ack_ns is None:
-                tally.first_ack_ns = self.context.journal.now()
+            self._count_successful_write()
+
+    def _count_successful_write(self) -> None:
+        """Count a write like an acknowledged message, since the lab tells from these that the cluster is available."""
+        tally = self.context.tally
+        tally.ok += 1
+        for key in self._tally_keys:
+            tally.acknowledged[key] = tally.acknowledged.get(key, 0) + 1
+        if tally.first_ack_ns is None:
+            tally.first_ack_ns = self.context.journal.now()
