@@ -12,6 +12,8 @@ from typing import Final, TypeVar
 from nemesis.impairment import UNIMPAIRED, Impairment
 
 Condition = TypeVar("Condition")
+_Link = tuple[str, str]  # the source host and the destination host
+_ImpairedLinks = tuple[tuple[_Link, ...], Impairment]
 ZONES: Final = "sites"
 """Replaces the id of a fault for the delays between zones, which exist from the beginning."""
 
@@ -20,25 +22,22 @@ class ActiveFaults:
     """Cuts, impairments and affected nodes by fault id. ``generation`` grows with every change of the network."""
 
     def __init__(self) -> None:
-        self._cuts: dict[str, frozenset[tuple[str, str]]] = {}
+        # By fault id:
+        self._cuts: dict[str, frozenset[_Link]] = {}
         self._nodes_of_fault: dict[str, list[str]] = {}
-        self._impairments: dict[str, Mapping[tuple[str, str], Impairment]] = {}
-        self._conditions: dict[tuple[str, str], object] = {}  # by fault and node
-        self.skips_missed = False
-        """Whether faults leave out the targets that are down, and are skipped if they have no occasion."""
-        self.unmeasured_lines: dict[str, tuple[tuple[tuple[str, str], ...], Impairment]] = {}
-        """The links and the impairment of each fault that was healed while other faults cut all these links."""
-        self.moments: dict[str, Mapping[str, object]] = {}
-        """The evidence of the moment for which each injected fault has waited, if it has."""
-        self.unfinished_changes: dict[tuple[str, ...], str] = {}
-        """For the nodes whose addition or removal has begun and is not proven, the id of that step."""
-        self.generation = 0
-        self.network_lock = asyncio.Lock()
-        """Held during a lever call and its entry here, so that no measurement falls between the two."""
-        self.waiting_ended = asyncio.Event()
+        self._impairments: dict[str, Mapping[_Link, Impairment]] = {}
+        self.unmeasured_lines: dict[str, _ImpairedLinks] = {}  # healed, but not probed yet, since they are cut
+        self.moments: dict[str, Mapping[str, object]] = {}  # the event that triggered the fault
+
+        self._conditions: dict[tuple[str, str], object] = {}  # (fault id, node) -> state of its clock, disk or limits
+        self.unfinished_changes: dict[tuple[str, ...], str] = {}  # half added or half removed nodes -> fault id
+        self.skips_missed = False  # whether a fault may be skipped if its target is down or its trigger never occurs
+
+        self.generation = 0  # counts the changes of the network
+        self.network_lock = asyncio.Lock()  # held while the network is changed and that is recorded here
+        self.roll_lock = asyncio.Lock()  # allows one rolling restart at a time
+        self.waiting_ended = asyncio.Event()  # tells faults to stop waiting for their triggers
         self._wait_listeners: list[asyncio.Future[None]] = []
-        self.roll_lock = asyncio.Lock()
-        """Held during a whole roll, since no operator runs two at once."""
 
     def end_waiting(self) -> None:
         """Make all faults stop waiting for their triggers, such as ``when=elected``, since the load has ended."""
@@ -67,7 +66,7 @@ class ActiveFaults:
         if self._cuts.pop(fault_id, None) is not None:
             self.generation += 1
 
-    def intended(self) -> frozenset[tuple[str, str]]:
+    def cut_links(self) -> frozenset[tuple[str, str]]:
         """Return the (source, destination) pairs of hosts whose packets some active fault is meant to drop."""
         return frozenset(pair for pairs in self._cuts.values() for pair in pairs)
 
@@ -81,7 +80,7 @@ class ActiveFaults:
         if self._impairments.pop(fault_id, None) is not None:
             self.generation += 1
 
-    def line(self, pair: tuple[str, str], without: str = "") -> Impairment:
+    def impairment_on(self, pair: tuple[str, str], without: str = "") -> Impairment:
         """Return the combined delay, loss etc. that the active faults put on a link, except the fault ``without``."""
         combined = UNIMPAIRED
         for fault_id, impairment_by_link in self._impairments.items():
@@ -130,6 +129,8 @@ class ActiveFaults:
         return list(dict.fromkeys([*self._cuts, *self._nodes_of_fault, *self._impairments]))
 
     # The names of these methods in earlier releases:
+    intended = cut_links
+    line = impairment_on
     hurt = add_nodes
     unhurt = remove_nodes
     later = later_faults

@@ -43,19 +43,17 @@ class Alter:
         Raises MissedError if no leader answers, or if there is nothing to change.
         """
         del fault_id
-        if (admin := world.topics) is None:
+        admin = world.topics
+        if admin is None:
             raise UnsupportedError(f"{ALTER}: the topics of this system cannot be changed")
         async with admin.lock:
             brokers = await _await_brokers(world, admin)
             requests = await admin.requests(self._change)
             begun_ns = world.now_ns()
-            watch = InterferenceWatch(world)
-            attempt = await _carry_out_requests(world, admin, requests, brokers, watch)
-        request = attempt.request
-        self._proof, outcome = attempt.outcome(watch.reason)
-        recorded = {"change": request.change.value, "topic": request.topic, "value": request.value}
-        what = f"asked to {request.text}; {outcome}"
-        return Done(tuple(brokers), what, attempt.answered_ns, {"request": recorded}, t_begun_ns=begun_ns)
+            other_faults = InterferenceWatch(world)
+            last_attempt = await _send_and_read_back(world, admin, requests, brokers, other_faults)
+        self._proof, outcome_text = last_attempt.outcome(interference=other_faults.reason)
+        return last_attempt.summary(outcome_text, begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Return the proof that `inject` has found: the brokers report the change, or something else has kept them from
@@ -73,7 +71,7 @@ class Alter:
         return Proof.of(True)
 
 
-async def _carry_out_requests(
+async def _send_and_read_back(
     world: World, admin: TopicAdmin, requests: Sequence[TopicRequest], brokers: Sequence[str], watch: InterferenceWatch
 ) -> _Attempt:
     """Send the requests in turn until the brokers fail to confirm one, and return the last attempt. Meanwhile ``watch``
@@ -112,33 +110,48 @@ class _Attempt:
     admin: TopicAdmin
     request: TopicRequest
     brokers: Sequence[str]
+    deadline: float = 0.0  # on the event loop's clock
     is_confirmed: bool = False
     answered_ns: int = 0  # when the request was accepted, or failed for the last time
     failure: str = ""  # why it was not accepted
     values: dict[str, int] = field(default_factory=dict)  # what the brokers have last reported
     silent: dict[str, str] = field(default_factory=dict)  # the brokers that did not, each with the reason
 
-    async def carry_out(self, watch: InterferenceWatch) -> None:
-        """Send the request, and poll the brokers until all report its value or the time is over. A failed request is
-        sent again.
+    async def carry_out(self, interference: InterferenceWatch) -> None:
+        """Send the request, and poll the brokers until all report its value or the time is over.
 
-        Once `watch` has seen another fault or a node's exit, the brokers that still answer get only a short time.
+        A failed request is sent again, unless another fault or a node's exit has interfered.
         """
         timeouts = self.world.patience
-        now_s = asyncio.get_running_loop().time
-        deadline = now_s() + max(timeouts.member_s, timeouts.start_s)
-        await self._send()
-        while True:
-            await self._read_back()
-            is_disturbed = watch.has_seen()
-            self.is_confirmed = self._brokers_confirm(is_disturbed=is_disturbed)
-            if is_disturbed:
-                deadline = min(deadline, now_s() + timeouts.refuse_s)
-            if self.is_confirmed or now_s() >= deadline:
-                return
+        longest_change_s = max(timeouts.member_s, timeouts.start_s)  # the change may add a replica
+        self.deadline = asyncio.get_running_loop().time() + longest_change_s
+        self.failure = await self._send()
+        while not await self._is_confirmed_or_overdue(interference):
             await asyncio.sleep(PAUSE_POLLS * timeouts.poll_s)
-            if self.failure and not watch.has_seen():
-                await self._send()
+            if self.failure and not interference.has_seen():
+                self.failure = await self._send()
+
+    async def _is_confirmed_or_overdue(self, interference: InterferenceWatch) -> bool:
+        """Ask the brokers once, and return whether the wait is over. Another fault brings the deadline forward."""
+        await self._read_back()
+        is_disturbed = interference.has_seen()
+        self.is_confirmed = self._brokers_confirm(is_disturbed=is_disturbed)
+        loop = asyncio.get_running_loop()
+        if is_disturbed:
+            short_wait_s = self.world.patience.refuse_s
+            self.deadline = min(self.deadline, loop.time() + short_wait_s)
+        return self.is_confirmed or loop.time() >= self.deadline
+
+    def summary(self, outcome_text: str, begun_ns: int) -> Done:
+        """Describe the request and its outcome for the history."""
+        request = self.request
+        return Done(
+            targets=tuple(self.brokers),
+            what=f"asked to {request.text}; {outcome_text}",
+            evidence={"request": {"change": request.change.value, "topic": request.topic, "value": request.value}},
+            t_begun_ns=begun_ns,
+            t_done_ns=self.answered_ns,
+        )
 
     def _brokers_confirm(self, *, is_disturbed: bool) -> bool:
         """Return whether all brokers report the requested value. Some may stay silent if the request was accepted and
@@ -169,14 +182,15 @@ class _Attempt:
         reasons += [f"{node} does not tell: {reason}" for node, reason in self.silent.items()]
         return "; ".join(reasons) or "no broker reports it"
 
-    async def _send(self) -> None:
-        """Send the request once, and note when it was answered, and why it failed if it did."""
+    async def _send(self) -> str:
+        """Send the request once, and note when it was answered. Return why it failed; empty if it was accepted."""
+        failure = ""
         try:
             await self.admin.send(self.request)
-            self.failure = ""
         except LeverError as error:
-            self.failure = str(error) or "no answer"
+            failure = str(error) or "no answer"
         self.answered_ns = self.world.now_ns()
+        return failure
 
     async def _read_back(self) -> None:
         """Ask all brokers for the request's value, and store their values and the reasons of those that do not tell."""

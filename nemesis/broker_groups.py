@@ -5,6 +5,7 @@ Both last. What they try is whether producers and consumers follow the routes wi
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
@@ -88,25 +89,31 @@ class RemoveGroup(_GroupChange):
 
     def __init__(self, asked: str) -> None:
         super().__init__(asked)
+        self._group_name = asked
         self._read_only_proof = Proof.of(False)
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Make a group of brokers read-only, wait until its messages are consumed, and stop its nodes. Raises
         FaultError if it is not in use, and LeverError if its messages are not consumed."""
-        group_name = self.asked
         groups = self._groups(world)
         begun_ns = world.now_ns()
-        if not groups.is_used(group_name) or world.endings is None:
-            raise FaultError(f"{group_name} is not in use")
-        nodes = groups.nodes(group_name)
+        nodes = self._removable_nodes(world)
+        with noting_steps(*nodes) as steps:  # an error tells which steps were done before it
+            await self._make_read_only(world, self._group_name, steps)
+            steps.append(await groups.await_consumed(self._group_name))
+            async for shutdown_text in _shut_down(world, nodes, fault_id):
+                steps.append(shutdown_text)
+        return Done(targets=tuple(nodes), what="; ".join(steps), t_begun_ns=begun_ns, t_done_ns=world.now_ns())
+
+    def _removable_nodes(self, world: World) -> Sequence[str]:
+        """Return the nodes of the broker group. Raises FaultError if it cannot be removed now."""
+        groups = self._groups(world)
+        can_shut_down = world.endings is not None
+        if not (groups.is_used(self._group_name) and can_shut_down):
+            raise FaultError(f"{self._group_name} is not in use")
+        nodes = groups.nodes(self._group_name)
         check_removal_allowed(world, *nodes)
-        with noting_steps(*nodes) as steps:
-            await self._make_read_only(world, group_name, steps)
-            steps.append(await groups.await_consumed(group_name))
-            for node in reversed(nodes):
-                if world.processes.state(node) is NodeState.RUNNING:
-                    steps.append(await world.endings.terminate(node, world.patience.end_s, fault_id))
-        return Done(tuple(nodes), "; ".join(steps), world.now_ns(), t_begun_ns=begun_ns)
+        return nodes
 
     async def _make_read_only(self, world: World, group_name: str, steps: list[str]) -> None:
         """Revoke a group's write permission, and describe that in ``steps``. Raises FaultError unless the name servers
@@ -120,6 +127,15 @@ class RemoveGroup(_GroupChange):
     async def prove_injected(self, world: World) -> Proof:
         """The name servers have listed the group as read-only, and now do not list it."""
         return await self._prove_routes(world, ABSENT, routes_before_the_stop=self._read_only_proof.evidence["routes"])
+
+
+async def _shut_down(world: World, nodes: Sequence[str], fault_id: str) -> AsyncIterator[str]:
+    """Send SIGTERM to each running node in turn, from the last to the first, and yield a description of each exit."""
+    assert world.endings is not None
+    grace_s = world.patience.end_s
+    for node in reversed(nodes):
+        if world.processes.state(node) is NodeState.RUNNING:
+            yield await world.endings.terminate(node, grace_s, fault_id)
 
 
 def _parse_add_group(request: Request) -> FaultSpec:

@@ -75,21 +75,34 @@ def parse(
 ) -> FaultSpec:
     """Return the checked `FaultSpec` for a text such as ``kill:leader,when=elected``. Raises CatalogueError.
 
-    ``mask`` hides the secret values among the settings of a rolling restart. ``command`` is the program that a step of
-    the kind ``command`` runs.
+    ``mask`` hides the secrets among the settings of a rolling restart; the default hides none. ``command`` is the
+    program that a step of the kind ``command`` runs.
     """
+    request, trigger_options = _split_text(text)
+    request = dataclasses.replace(request, mask=mask, command=command)
+    if "when" in trigger_options:
+        return _parse_triggered(request, trigger_options)
+    _check_needs_no_trigger(text, trigger_options)
+    return _parse_kind(request)
+
+
+def _split_text(text: str) -> tuple[Request, dict[str, str]]:
+    """Split ``kill:leader,when=elected`` into the request ``kill:leader`` and the options that say when it occurs."""
     kind, target_and_options = _split_kind(text)
     target, options = _parse_options(text, kind, target_and_options)
-    if target.removesuffix("s") == CONSUMER and (suggestion := _suggested_deploy_step(kind, options)):
-        raise CatalogueError(f"{text}: the step that does this to consumers is {suggestion}", suggestion)
+    _reject_misspelt_deploy(text, kind, target, options)
     timing = {key: options.pop(key) for key in _TIMING_OPTIONS if key in options}
-    after_s = parse_after(text, target, timing)
     timing_text = ",".join(f"{key}={value}" for key, value in timing.items())
-    request = Request(text, kind, target, options, after_s, timing_text, mask, command)
-    if "when" in timing:
-        return _parse_at_moment(request, timing)
-    _check_needs_no_moment(text, timing)
-    return _parse_kind(request)
+    request = Request(text, kind, target, options, after_s=parse_after(text, target, timing), after_text=timing_text)
+    return request, timing
+
+
+def _reject_misspelt_deploy(text: str, kind: str, target: str, options: Mapping[str, str]) -> None:
+    """Raise CatalogueError for a fault such as ``roll:consumers``, which must be written as ``deploy:roll``."""
+    targets_consumers = target.removesuffix("s") == CONSUMER
+    suggestion = _suggested_deploy_step(kind, options)
+    if targets_consumers and suggestion:
+        raise CatalogueError(f"{text}: the step that does this to consumers is {suggestion}", suggestion)
 
 
 def _split_kind(text: str) -> tuple[str, str]:
@@ -105,7 +118,7 @@ def _split_kind(text: str) -> tuple[str, str]:
     return kind, rest
 
 
-def _check_needs_no_moment(text: str, timing: Mapping[str, str]) -> None:
+def _check_needs_no_trigger(text: str, timing: Mapping[str, str]) -> None:
     """Raise CatalogueError if the fault `text`, which has no trigger (``when=``), uses an option or target that needs
     one."""
     for option in ("of", "within", "nth"):
@@ -115,51 +128,60 @@ def _check_needs_no_moment(text: str, timing: Mapping[str, str]) -> None:
         raise CatalogueError(f"{text}: {THAT_NODE} is the node of a moment; add one, such as when=catching-up")
 
 
-def _parse_at_moment(request: Request, timing: Mapping[str, str]) -> FaultSpec:
-    """Return the spec of a fault with a trigger, such as ``kill:that-node,when=catching-up``.
+def _parse_triggered(request: Request, timing: Mapping[str, str]) -> FaultSpec:
+    """Return the spec of a fault that waits for an event, such as ``kill:that-node,when=catching-up,of=broker-a``."""
+    _check_can_have_trigger(request)
+    target = _target_of_triggered(request)
+    immediate_spec = _parse_kind(Request(request.text, request.kind, target, request.options))
+    trigger = _parse_trigger(request.text, timing, request.after_s)
+    spec = _with_trigger(immediate_spec, trigger, request, target)
+    watched_nodes = names_in(request.text, timing["of"]) if "of" in timing else ()
+    return dataclasses.replace(spec, watched=watched_nodes)
 
-    The plain fault is wrapped in `AtMoment`, which waits for the event that the options in `timing` describe.
-    """
-    text = request.text
-    target = _target_at_moment(request)
-    plain_spec = _parse_kind(Request(text, request.kind, target, request.options))
-    trigger = _parse_trigger(text, timing, request.after_s)
-    description = ",".join(filter(None, (plain_spec.asked, request.after_text)))
-    needs_roles = _depends_on_leader(plain_spec, target)
+
+def _with_trigger(spec: FaultSpec, trigger: Trigger, request: Request, target: str) -> FaultSpec:
+    """Return a copy of `spec` whose fault is wrapped in `AtMoment`, which waits for the trigger."""
+    description = ",".join(filter(None, (spec.asked, request.after_text)))
+    needs_roles = _depends_on_leader(spec, target)
+    build_for_node = functools.partial(_fault_on_node, request, target)
 
     def make() -> Fault:
-        fault_on_node = functools.partial(_fault_on_node, request, target)
-        return AtMoment(plain_spec.make(), fault_on_node, trigger, description, needs_roles=needs_roles)
+        placeholder = spec.make()  # the real fault is built when the trigger's node is known
+        return AtMoment(placeholder, build_for_node, trigger, description, needs_roles=needs_roles)
 
-    watched_names = names_in(text, trigger.of) if "of" in timing else ()
-    return dataclasses.replace(plain_spec, asked=description, watched=watched_names, make=make)
+    return dataclasses.replace(spec, asked=description, make=make)
 
 
 def _depends_on_leader(spec: FaultSpec, target: str) -> bool:
     """Return whether a fault must know the current leaders in order to choose its nodes."""
-    changes_group = spec.kind in ELECTED_KINDS or spec.effects.has(Effect.PROMOTES)
-    isolates_leader_by_default = target in TARGETED_SHAPES  # as partition:one-way-in does
-    names_a_role = bool(_ROLE_WORD.search(spec.asked))
-    return changes_group or isolates_leader_by_default or names_a_role
+    if spec.kind in ELECTED_KINDS or spec.effects.has(Effect.PROMOTES):  # transfer, add, remove, promote
+        return True
+    if target in TARGETED_SHAPES:  # a bare partition:one-way-in, for example, hits the leader
+        return True
+    target_and_options = spec.asked  # such as "client-1,to=follower"
+    return bool(_ROLE_WORD.search(target_and_options))
 
 
-def _target_at_moment(request: Request) -> str:
-    """Return the target of a fault that has the option ``when=``. Raises CatalogueError if the fault cannot wait.
-
-    A fault that waits for a file operation hits the node of that operation, unless it names a target.
-    """
+def _check_can_have_trigger(request: Request) -> None:
+    """Raise CatalogueError if the fault cannot have its option ``when=``."""
     text = request.text
     effects = effects_of(text)
-    if effects.has(Effect.RESTARTS_PROCESS):
+    is_rolling_restart = effects.has(Effect.RESTARTS_PROCESS)
+    if is_rolling_restart:
         raise CatalogueError(
             f"{text}: {request.kind} waits for a healthy cluster; let a fault during it wait for a moment"
         )
-    if request.kind == "add" and THAT_NODE in request.stated_target:
+    if request.kind == "add" and THAT_NODE in request.stated_target:  # a trigger gives a node, and no group
         raise CatalogueError(f"{text}: add takes a broker group")
     if effects.has(Need.WATCHED_FILES):
         _check_can_await_file_operation(text, request.options)
-        return request.stated_target or THAT_NODE
-    return request.stated_target
+
+
+def _target_of_triggered(request: Request) -> str:
+    """Return the fault's target. If a file operation triggers it, the default is the node of that operation."""
+    awaits_file_operation = effects_of(request.text).has(Need.WATCHED_FILES)
+    default = THAT_NODE if awaits_file_operation else ""
+    return request.stated_target or default
 
 
 def _fault_on_node(request: Request, written_target: str, node: str) -> Fault:
@@ -234,16 +256,23 @@ def _parse_within(text: str, options: Mapping[str, str]) -> float | None:
 
 def _parse_kind(request: Request) -> FaultSpec:
     """Check a request's target, and return the spec that the parser of its kind builds. Raises CatalogueError."""
-    kind = request.kind
-    declaration = declared_kind(kind)
-    targets_nodes = declaration.target and not declaration.effects_by_word  # in deploy:stop, "stop" is no node
-    if targets_nodes:  # a mistake in the target is reported before one in the options
-        _check_target(request.text, kind, request.target_selector)
-    parse_request = declaration.parse
+    if _targets_nodes(request.kind):  # a mistake in the target is reported before one in the options
+        _check_target(request.text, request.kind, request.target_selector)
+    parse_request = declared_kind(request.kind).parse
     if parse_request is None:
-        raise CatalogueError(f"{request.text}: the Kind of {kind} has no function `parse` that builds the fault")
+        raise CatalogueError(
+            f"{request.text}: the Kind of {request.kind} has no function `parse` that builds the fault"
+        )
     spec: FaultSpec = parse_request(request)
     return spec
+
+
+def _targets_nodes(kind: str) -> bool:
+    """Return whether nodes follow the colon, as in ``kill:leader``, and no subcommand, as in ``deploy:stop``."""
+    declaration = declared_kind(kind)
+    has_default_target = bool(declaration.target)
+    has_subcommands = bool(declaration.effects_by_word)
+    return has_default_target and not has_subcommands
 
 
 def _check_target(text: str, kind: str, target: str) -> None:

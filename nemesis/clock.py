@@ -27,7 +27,7 @@ class Clock(ResourceFault):
 
     def __init__(self, asked: str, wrong: WrongTime, *, word: str = "", after_s: float = 0.0) -> None:
         super().__init__(asked, word=word, after_s=after_s)
-        self._clock_error = wrong
+        self._requested_skew = wrong
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
         """Before the injection, raise UnsupportedError if the hosts' clocks cannot be set. No links are cut."""
@@ -36,8 +36,8 @@ class Clock(ResourceFault):
 
     async def _inject_one(self, world: World, target: TargetNode) -> str:
         """Make the target's wall clock wrong, and record that among the active faults. Return what was done."""
-        description = await _clocks(world).go_wrong(target.node, self._clock_error)
-        world.ledger.set_condition(self._fault_id, target.node, self._clock_error)
+        description = await _clocks(world).go_wrong(target.node, self._requested_skew)
+        world.ledger.set_condition(self._fault_id, target.node, self._requested_skew)
         return description
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
@@ -56,23 +56,30 @@ class Clock(ResourceFault):
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's clock is off by the requested amount, and the measured offset as evidence."""
-        offset_s = await _clocks(world).told(target.node)
-        evidence: dict[str, object] = {
-            "wrong_s": offset_s,
-            "step_s": self._clock_error.step_s,
-            "rate": self._clock_error.rate,
-        }
-        return offset_s is not None and self._clock_error.may_be(offset_s), evidence
+        skew = self._requested_skew
+        offset_s = await _measure_offset_s(world, target.node)
+        is_as_requested = offset_s is not None and skew.may_be(offset_s)
+        return is_as_requested, {"wrong_s": offset_s, "step_s": skew.step_s, "rate": skew.rate}
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's clock is right, or off only as another active fault wants, and the evidence."""
-        offset_s = await _clocks(world).told(target.node)
-        if offset_s is None:  # it does not run, which another fault may answer for
-            return target.node in self._left_to_others, {"wrong_s": offset_s}
-        other_errors = world.ledger.conditions(target.node, WrongTime)
-        no_error = WrongTime()
-        expected_error = other_errors[-1] if other_errors else no_error
-        return expected_error.may_be(offset_s), {"wrong_s": offset_s}
+        offset_s = await _measure_offset_s(world, target.node)
+        if offset_s is None:  # the node is down, which only another fault excuses
+            is_healed = target.node in self._held_by_other_faults
+        else:
+            is_healed = _intended_skew(world, target.node).may_be(offset_s)
+        return is_healed, {"wrong_s": offset_s}
+
+
+async def _measure_offset_s(world: World, node: str) -> float | None:
+    """Return by how many seconds a node's wall clock is off; None if the node does not run."""
+    return await _clocks(world).told(node)
+
+
+def _intended_skew(world: World, node: str) -> WrongTime:
+    """Return the skew of the newest active clock fault on a node, or a skew of zero."""
+    active_skews = world.ledger.conditions(node, WrongTime)
+    return active_skews[-1] if active_skews else WrongTime()
 
 
 def _clocks(world: World) -> Clocks:
@@ -110,8 +117,8 @@ def _parse_drift(text: str, drift: str) -> float:
 
 def _parse_clock(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``clock:leader,step=60s``."""
-    wrong = _parse_wrong_time(request.text, request.options)
-    return request.spec(lambda asked: Clock(asked, wrong, word=request.target_selector, after_s=request.after_s))
+    skew = _parse_wrong_time(request.text, request.options)
+    return request.spec_on_targets(Clock, wrong=skew)
 
 
 CLOCK: Final = Kind(

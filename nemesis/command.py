@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from nemesis.command_lever import Command, CommandResult, Removal
@@ -55,6 +56,10 @@ class CommandStep:
     permanent = True
 
     def __init__(self, asked: str, command: Command | None, *, word: str) -> None:
+        """`asked` is the step's text for the history, and `word` its target, such as "leader".
+
+        `command` is None if the step does not come from a plan, and so has no program. Its injection then fails.
+        """
         self.asked = asked
         self._command = command
         self._target_selector = word
@@ -136,8 +141,9 @@ def _parse_command(request: Request) -> FaultSpec:
     target = request.target_selector
     if awaits_election(target):
         raise CatalogueError(f"{request.text}: to wait for an election, add when=elected, and name {THAT_NODE}")
-    names = names_in(request.text, target) if target else ()
-    return request.spec(lambda description: CommandStep(description, request.command, word=target), names=names)
+    node_names = names_in(request.text, target) if target else ()
+    build_step = partial(CommandStep, command=request.command, word=target)
+    return request.spec(build_step, names=node_names)
 
 
 COMMAND: Final = Kind(

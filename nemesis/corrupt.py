@@ -20,15 +20,17 @@ class Corrupt(ResourceFault):
     kind = "corrupt"
 
     def __init__(self, asked: str, *, word: str = "", after_s: float = 0.0) -> None:
+        """`asked` is the fault's text for the history, and `word` its target, such as "leader"."""
         super().__init__(asked, word=word, after_s=after_s)
-        self._without_messages: set[str] = set()
+        self._nodes_without_messages: set[str] = set()
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Flip a bit of a stored message on each target. Raises MissedError if no target has such a message."""
         try:
             return await super().inject(world, fault_id)
-        except FaultError as error:
-            if self._without_messages and self._without_messages == set(self._refused):
+        except FaultError as error:  # no target was hit
+            failed_nodes = set(self._error_by_node)
+            if failed_nodes and failed_nodes == self._nodes_without_messages:
                 raise MissedError(str(error)) from None
             raise
 
@@ -42,7 +44,7 @@ class Corrupt(ResourceFault):
         try:
             return await _corruption(world).corrupt(target.node, self._fault_id)
         except NothingStoredError:
-            self._without_messages.add(target.node)
+            self._nodes_without_messages.add(target.node)
             raise
 
     async def _heal_one(self, world: World, target: TargetNode) -> str:
@@ -60,7 +62,7 @@ class Corrupt(ResourceFault):
         """
         damaged = await _corruption(world).damaged(target.node, self._fault_id)
         evidence: dict[str, object] = {"byte": "another" if damaged else "as it was"}
-        if target.node in self._left_to_others:
+        if target.node in self._held_by_other_faults:
             return not damaged, evidence
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.start_s)
         return not damaged and port is PortState.ANSWERS, {**evidence, "port": port.value}

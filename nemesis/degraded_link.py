@@ -86,16 +86,17 @@ class DegradedLink:
         way: Direction = Direction.BOTH,
         after_s: float = 0.0,
     ) -> None:
+        """For ``line:leader,to=follower,way=out``, `word` is "leader", and `asked` is all that follows the colon."""
         self.asked = asked
         self._impairment = impairment
         self._target_selector = word
         self._peer_selector = to
         self._direction = way
-        self._after_s = after_s  # seconds after the moment of an election that the word waits for
+        self._delay_after_election_s = after_s  # for a target such as "elected"
         self._fault_id = ""
         self._pairs: tuple[Pair, ...] = ()
         self._was_injection_proven = False
-        self._deviations_at_healing: list[str] = []  # from the impairment, measured just before it
+        self._deviations_at_healing: list[str] = []  # signs that the impairment had ended too early
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Choose the targets' links, apply the delay, loss etc. to them, and record that among the active faults.
@@ -103,24 +104,37 @@ class DegradedLink:
         Raises FaultError if there is no other host, and LeverError if the network refuses.
         """
         link_control = _link_control(world)
-        roles = await roles_for("+".join(filter(None, (self._target_selector, self._peer_selector))), world)
-        self._target_selector, election_evidence = await await_election_target(
-            self._target_selector, world, self._after_s
-        )
-        targets, self._pairs = self.links_among(list(world.network.hosts()), roles, world.rng)
+        targets, election_evidence = await self._choose_links(world)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
-            impairment_by_link = dict.fromkeys(self._pairs, self._impairment)
-            world.ledger.worsen(fault_id, impairment_by_link)
             begun_ns = world.now_ns()
-            try:
-                description = await link_control.worsen(fault_id, impairment_by_link)
-            except Exception:
-                world.ledger.mend(fault_id)
-                raise
+            description = await self._impair_links(world, link_control)
             done_ns = world.now_ns()
         evidence = {**election_evidence, "asked": str(self._impairment), "pairs": len(self._pairs)}
-        return Done(targets, description, done_ns, evidence, t_begun_ns=begun_ns)
+        return Done(targets, description, evidence=evidence, t_begun_ns=begun_ns, t_done_ns=done_ns)
+
+    async def _choose_links(self, world: World) -> tuple[tuple[str, ...], dict[str, object]]:
+        """Store the links to impair in `_pairs`. Return the target hosts, and the evidence of any awaited election.
+
+        A target such as "elected" waits for the next election, and is then replaced by the node's name.
+        """
+        both_ends = "+".join(filter(None, (self._target_selector, self._peer_selector)))
+        roles = await roles_for(both_ends, world)
+        self._target_selector, evidence = await await_election_target(
+            self._target_selector, world, self._delay_after_election_s
+        )
+        targets, self._pairs = self.links_among(list(world.network.hosts()), roles, world.rng)
+        return targets, evidence
+
+    async def _impair_links(self, world: World, network: Links) -> str:
+        """Record the impairment in the ledger, apply it, and return a description. A failure removes the record."""
+        impairment_by_link = dict.fromkeys(self._pairs, self._impairment)
+        world.ledger.worsen(self._fault_id, impairment_by_link)
+        try:
+            return await network.worsen(self._fault_id, impairment_by_link)
+        except Exception:
+            world.ledger.mend(self._fault_id)
+            raise
 
     async def prove_injected(self, world: World) -> Proof:
         """Probes over the degraded links show the impairment, and those over other links do not."""
@@ -131,30 +145,13 @@ class DegradedLink:
     async def heal(self, world: World) -> Done:
         """End the impairment, after a last measurement whether it was still in force."""
         if self._was_injection_proven:
-            await self._check_still_degraded(world)
+            fault = _LinkFault(self._fault_id, self._pairs, self._impairment)
+            self._deviations_at_healing = await _signs_of_early_end(world, fault)
         async with world.ledger.network_lock:
             what = await _link_control(world).mend(self._fault_id)
             world.ledger.mend(self._fault_id)
             done_ns = world.now_ns()
         return Done((), what, done_ns)
-
-    async def _check_still_degraded(self, world: World) -> None:
-        """Probe the links before the healing, until a measurement shows that they are still impaired.
-
-        If none does, the last deviations stay in `_deviations_at_healing`, and fail the proof of the healing.
-        """
-        now = asyncio.get_running_loop().time
-        deadline = now() + min(LAST_S, world.patience.line_s)
-        valid_measurements = 0
-        while valid_measurements < LAST_LOOKS or now() < deadline:
-            generation = world.ledger.generation
-            # Traffic, a busy machine and the cuts of other faults make a link worse. Only a better one shows a lapse.
-            deviations, _ = await _probe_once(world, self._pairs, self._impairment, self._fault_id, at_least=True)
-            self._deviations_at_healing = deviations
-            if not deviations:
-                return
-            if generation == world.ledger.generation:  # no other fault began or ended meanwhile
-                valid_measurements += 1
 
     async def prove_healed(self, world: World) -> Proof:
         """Return the proof that this fault's delay, loss etc. is gone now, and had lasted until the healing.
@@ -186,6 +183,39 @@ class DegradedLink:
         return tuple(target_hosts), tuple(dict.fromkeys(links))
 
 
+class _LinkFault(NamedTuple):
+    """The links of one fault, and what it does to them while it is active."""
+
+    id: str
+    links: tuple[Pair, ...]
+    impairment: Impairment
+
+
+class _Measurement(NamedTuple):
+    """How probed links differ from their intended state, and the figures for the history."""
+
+    deviations: list[str]
+    evidence: dict[str, object]
+
+
+async def _signs_of_early_end(world: World, fault: _LinkFault) -> list[str]:
+    """Return how a fault's links are better than intended; nothing if any measurement shows them still impaired.
+
+    One measurement can miss an impairment, so this gives up only after both a minimum count and a minimum time.
+    """
+    loop = asyncio.get_running_loop()
+    earliest_end = loop.time() + min(LAST_S, world.patience.line_s)
+    measurements_left = LAST_LOOKS
+    while measurements_left > 0 or loop.time() < earliest_end:
+        generation = world.ledger.generation
+        measurement = await _probe_once(world, fault, may_be_worse=True)  # as under load, or through other faults
+        if not measurement.deviations:
+            break
+        if generation == world.ledger.generation:  # no other fault began or ended meanwhile
+            measurements_left -= 1
+    return measurement.deviations
+
+
 async def prove_deferred_links(world: World, proof: Proof) -> Proof:
     """Return the `proof` of a partition's healing, extended by the link measurements that the partition had prevented.
 
@@ -193,18 +223,23 @@ async def prove_deferred_links(world: World, proof: Proof) -> Proof:
     fails if such a link is still impaired.
     """
     while proof.verified is Verified.TRUE:
-        deferred_by_fault = world.ledger.unmeasured_lines
-        cut_links = world.ledger.intended()
-        measurable_faults = [
-            fault_id for fault_id, (pairs, _) in deferred_by_fault.items() if not cut_links.issuperset(pairs)
-        ]
-        if not measurable_faults:
+        fault = _pop_measurable_fault(world)
+        if fault is None:
             break
-        fault_id = measurable_faults[0]
-        pairs, impairment = deferred_by_fault.pop(fault_id)
-        links_proof = await prove_links(world, pairs, impairment, fault_id, may_defer=True)
-        proof = Proof(links_proof.verified, {**proof.evidence, f"links of {fault_id}": links_proof.evidence})
+        # It is deferred again only if a new partition has just cut its links.
+        links_proof = await prove_links(world, fault.links, fault.impairment, fault.id, may_defer=True)
+        proof = Proof(links_proof.verified, {**proof.evidence, f"links of {fault.id}": links_proof.evidence})
     return proof
+
+
+def _pop_measurable_fault(world: World) -> _LinkFault | None:
+    """Remove and return the first fault that still awaits a measurement and has a link that is not cut, if any."""
+    cut_links = world.ledger.cut_links()
+    for fault_id, (links, impairment) in world.ledger.unmeasured_lines.items():
+        if not cut_links.issuperset(links):
+            del world.ledger.unmeasured_lines[fault_id]
+            return _LinkFault(fault_id, links, impairment)
+    return None
 
 
 async def prove_links(
@@ -216,7 +251,7 @@ async def prove_links(
     left to `prove_deferred_links`.
     """
     begin_ns = world.now_ns()
-    measurement = await _await_intended_links(world, pairs, impairment, fault_id, may_defer=may_defer)
+    measurement = await _await_intended_links(world, _LinkFault(fault_id, pairs, impairment), may_defer=may_defer)
     if measurement is None:
         return Proof.of(False, reason="other faults changed the links during every measurement")
     took_ms = round((world.now_ns() - begin_ns) / 1e6, 1)
@@ -224,80 +259,87 @@ async def prove_links(
     return Proof.of(not deviations, **evidence, proof_ms=took_ms, mismatches=deviations)
 
 
-async def _await_intended_links(
-    world: World, pairs: tuple[Pair, ...], impairment: Impairment, fault_id: str, *, may_defer: bool
-) -> tuple[list[str], dict[str, object]] | None:
-    """Probe links until their delay, loss etc. is as intended, or until a timeout.
+async def _await_intended_links(world: World, fault: _LinkFault, *, may_defer: bool) -> _Measurement | None:
+    """Probe a fault's links until they are as intended, or until a timeout. Return the last valid measurement.
 
-    Return the deviations and evidence of the last measurement during which no fault began or ended, if there was one.
+    With `may_defer`, the measurement is put off if other faults cut all these links.
     """
-    measurement: tuple[list[str], dict[str, object]] | None = None
-    async for _ in RepeatUntilTimeout(world, world.patience.line_s):
+    last_valid: _Measurement | None = None
+    async for _ in RepeatUntilTimeout(world, timeout_s=world.patience.line_s):
+        if may_defer and fault.links and world.ledger.cut_links().issuperset(fault.links):
+            return _defer_measurement(world, fault)
         generation_before = world.ledger.generation
-        cut_links = world.ledger.intended()
-        if may_defer and pairs and cut_links.issuperset(pairs):
-            world.ledger.unmeasured_lines[fault_id] = (pairs, impairment)
-            return [], {"deferred": "other faults cut all these links, and their healing measures them"}
-        deviations, evidence = await _probe_once(world, pairs, impairment, fault_id)
-        if world.ledger.generation == generation_before:
-            measurement = deviations, evidence
-            if not deviations:
+        measurement = await _probe_once(world, fault)
+        if world.ledger.generation == generation_before:  # no fault began or ended meanwhile
+            last_valid = measurement
+            if not measurement.deviations:
                 break
-    return measurement
+    return last_valid
 
 
-async def _probe_once(
-    world: World, pairs: tuple[Pair, ...], impairment: Impairment, fault_id: str, *, at_least: bool = False
-) -> tuple[list[str], dict[str, object]]:
-    """Probe a fault's links and a few others. Return the deviations from the intended impairments, and the figures.
+def _defer_measurement(world: World, fault: _LinkFault) -> _Measurement:
+    """Note that a fault's links must be probed once they are no longer cut, and return a result that says so."""
+    world.ledger.unmeasured_lines[fault.id] = (fault.links, fault.impairment)
+    return _Measurement(
+        deviations=[], evidence={"deferred": "other faults cut all these links, and their healing measures them"}
+    )
 
-    With ``at_least``, a link that is worse than intended does not count as a deviation.
-    """
-    control_pairs = _control_pairs(world.network.hosts(), pairs)
-    cut_links = world.ledger.intended()
-    intended_by_link = {pair: world.ledger.line(pair) for pair in (*pairs, *control_pairs) if pair not in cut_links}
-    if intended_by_link.keys().isdisjoint(pairs):
-        return ([] if at_least else ["other faults cut all these links"]), {}
-    results = await _link_control(world).cross(intended_by_link, impairment)
 
-    results_by_kind = _results_by_kind(world, results, intended_by_link, pairs, impairment, fault_id)
+async def _probe_once(world: World, fault: _LinkFault, *, may_be_worse: bool = False) -> _Measurement:
+    """Send probes across a fault's links and a few others, and compare them with the intended delay, loss etc."""
+    intended_by_link = _links_to_probe(world, fault)
+    if intended_by_link.keys().isdisjoint(fault.links):
+        return _Measurement(deviations=[] if may_be_worse else ["other faults cut all these links"], evidence={})
+    result_by_link = await _link_control(world).cross(intended_by_link, fault.impairment)
+    samples = _results_by_kind(world, fault, result_by_link, intended_by_link)
+    own_results = [result for link, result in result_by_link.items() if link in fault.links]
+    return _Measurement(_deviations(samples, may_be_worse=may_be_worse), probe_statistics(own_results))
+
+
+def _links_to_probe(world: World, fault: _LinkFault) -> dict[Pair, Impairment]:
+    """Return a fault's links and a few control links, each with its intended impairment. Cut links are left out."""
+    links = (*fault.links, *_control_pairs(world.network.hosts(), fault.links))
+    cut_links = world.ledger.cut_links()
+    return {link: world.ledger.impairment_on(link) for link in links if link not in cut_links}
+
+
+def _deviations(samples: Mapping[_LinkKind, Sequence[ProbeResult]], *, may_be_worse: bool) -> list[str]:
+    """Return a text for each figure in which a sample of probes differs from what is intended for its links."""
     deviations = []
-    for kind, alike_results in results_by_kind.items():
-        deviations += render_deviations(kind.intended, alike_results, kind.if_change_failed, at_least=at_least)
-    target_results = [result for pair, result in results.items() if pair in pairs]
-    return deviations, probe_statistics(target_results)
+    for kind, results in samples.items():
+        deviations += render_deviations(kind.intended, results, kind.ruled_out, at_least=may_be_worse)
+    return deviations
 
 
 def _results_by_kind(
-    world: World,
-    results: Mapping[Pair, ProbeResult],
-    intended: Mapping[Pair, Impairment],
-    target_pairs: Sequence[Pair],
-    impairment: Impairment,
-    fault_id: str,
+    world: World, fault: _LinkFault, results: Mapping[Pair, ProbeResult], intended: Mapping[Pair, Impairment]
 ) -> dict[_LinkKind, list[ProbeResult]]:
-    """Group the probe results of links that should behave alike, so that each group is judged as one sample.
-
-    A group's key has the intended impairment, and the one to expect if the injection or healing had gone wrong.
-    """
+    """Group the probe results of links that should behave alike, so that each group is judged as one sample."""
     results_by_kind: dict[_LinkKind, list[ProbeResult]] = {}
-    for pair, result in results.items():
-        source, destination = pair
-        without_fault = world.ledger.line(pair, without=fault_id)
-        should_be_unaffected = without_fault == intended[pair]  # the fault is healed, or this is a control link
-        if_change_failed = without_fault.then(impairment) if should_be_unaffected else without_fault
+    for link, result in results.items():
+        source, destination = link
         kind = _LinkKind(
-            intended[pair], if_change_failed, is_forward=source < destination, is_target=pair in target_pairs
+            intended=intended[link],
+            ruled_out=_impairment_to_rule_out(world, fault, link, intended[link]),
+            is_forward=source < destination,  # keeps the two directions apart, since only one may be wrong
+            is_target=link in fault.links,
         )
         results_by_kind.setdefault(kind, []).append(result)
     return results_by_kind
+
+
+def _impairment_to_rule_out(world: World, fault: _LinkFault, link: Pair, intended: Impairment) -> Impairment:
+    """Return the opposite of a link's intended state: with the fault if it should be free of it, and else without."""
+    without_fault = world.ledger.impairment_on(link, without=fault.id)
+    with_fault = without_fault.then(fault.impairment)
+    return with_fault if intended == without_fault else without_fault
 
 
 class _LinkKind(NamedTuple):
     """What links must have in common for their probes to be judged together."""
 
     intended: Impairment
-    if_change_failed: Impairment
+    ruled_out: Impairment  # what the links would show if the injection or the healing had gone wrong
     is_forward: bool  # the lever may have missed one direction
     is_target: bool  # the probes of control links would dilute a small remaining loss
 

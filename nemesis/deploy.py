@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from nemesis.consumer_lever import DEPLOY, ConsumerChange, Consumers, Deployment, Duty, Member, Presence
@@ -19,6 +20,9 @@ from nemesis.world import NodeState, World
 CHANGE_S: Final = 60.0
 """How long a member may take to leave or to join. Kafka waits 45 s for a member that has vanished."""
 
+_Consumer = list[Member]
+"""One consumer application: its threads, each a member of a consumer group. They share a host."""
+
 
 class Deploy:
     """Changes consumers one at a time, and waits until their members report it.
@@ -29,45 +33,65 @@ class Deploy:
     kind = DEPLOY
 
     def __init__(self, asked: str, deployment: Deployment) -> None:
+        """`asked` is the step's text for the history, such as "stop,group=readers"."""
         self.asked = asked
         self.deployment = deployment
-        self.permanent = deployment.change is not ConsumerChange.STOP
+        self.permanent = deployment.change is not ConsumerChange.STOP  # only a stop is undone by a healing
         self._changed_members: list[Member] = []
-        self._all_answered = True  # no member has joined without an answer, or failed to report
-        self._proof = Proof.of(True)
+        self._all_answered = True  # so far, every member has confirmed its change
+        self._proof = Proof.of(True)  # until a member fails to report
 
     def chosen_consumers(self, world: World) -> list[list[Member]]:
         """Return the consumers that this step would change now, each as the list of its threads (members).
 
-        A roll takes all, and any other change the first suitable one. Raises MissedError if there is none.
+        A roll takes all, and any other change the first suitable one. Raises MissedError if the step is impossible.
         """
         change = self.deployment.change
-        self._require_free_labels(_consumers(world))
-        members = [member for member in _consumers(world).members() if self.deployment.group in ("", member.group)]
-        required_duty = Duty.SPARE if change is ConsumerChange.ADD else Duty.CONSUMING
-        candidates = _grouped_by_consumer([member for member in members if member.duty is required_duty])
+        self._check_filter_allowed(_consumers(world))
+        members = self._members_in_scope(world)
+        candidates = _candidates_for(change, members)
         if change is ConsumerChange.ROLL and candidates:
             return candidates
-        return [_first_changeable(world, change, candidates, members)]
+        return [_first_changeable(world, change, candidates, all_members=members)]
+
+    def _members_in_scope(self, world: World) -> list[Member]:
+        """Return the members of the consumer group that the step names, or of all groups if it names none."""
+        group = self.deployment.group
+        return [member for member in _consumers(world).members() if not group or member.group == group]
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Stop, add, remove or restart consumers, one at a time. Raises MissedError if no consumer can be changed."""
         del fault_id
         consumers = _consumers(world)
-        if not world.ledger.skips_missed:  # the plan does not allow the step to be skipped
-            await poll(world, lambda: self._can_change_a_consumer(world), world.patience.moment_s)
+        await self._await_changeable_consumer(world)
         async with consumers.lock:
-            chosen = self.chosen_consumers(world)
+            chosen_consumers = self.chosen_consumers(world)
             begun_ns = world.now_ns()
-            if self.deployment.change is ConsumerChange.ROLL and self.deployment.labels:
-                # Stopped and spare members must have the new filter when they join later.
-                consumers.order(self._with_filter(consumers, _absent_members(consumers)))
-            for members in chosen:
-                self._changed_members += members
-                await self._change(world, members)
+            self._update_filter_of_absent_members(consumers)
+            for consumer in chosen_consumers:
+                await self._change(world, consumer)
+        return self._summary(begun_ns, done_ns=world.now_ns())
+
+    async def _await_changeable_consumer(self, world: World) -> None:
+        """Wait a while until some consumer can be changed, unless the plan allows skipping the step."""
+        may_be_skipped = world.ledger.skips_missed
+        if not may_be_skipped:
+            timeout_s = world.patience.moment_s
+            await poll(world, lambda: self._can_change_a_consumer(world), timeout_s)
+
+    def _update_filter_of_absent_members(self, consumers: Consumers) -> None:
+        """If this step rolls out a new filter, send it to stopped and spare members, too, since they may join later."""
+        has_new_filter = bool(self.deployment.labels)
+        if self.deployment.change is ConsumerChange.ROLL and has_new_filter:
+            consumers.order(self._with_filter(consumers, _absent_members(consumers)))
+
+    def _summary(self, begun_ns: int, done_ns: int) -> Done:
+        """Describe for the history which consumers this step has changed."""
         threads = [member.thread for member in self._changed_members]
         evidence: dict[str, object] = {"threads": threads, "all_answered": self._all_answered}
-        return Done(self._hosts(), self._description(), world.now_ns(), evidence, t_begun_ns=begun_ns)
+        return Done(
+            targets=self._hosts(), what=self._description(), evidence=evidence, t_begun_ns=begun_ns, t_done_ns=done_ns
+        )
 
     async def prove_injected(self, world: World) -> Proof:
         """Return whether all members have reported their changes."""
@@ -76,32 +100,38 @@ class Deploy:
 
     async def heal(self, world: World) -> Done:
         """Start a stopped consumer again."""
-        self._proof = Proof.of(True)
+        self._proof = Proof.of(True)  # the healing gets its own proof, which holds until a member fails to report
         if self.permanent or not self._changed_members:
             return Done((), "nothing to heal", world.now_ns())
+        await self._restart_stopped_members(world)
+        description = f"started {self._consumers_text()} again"
+        return Done(self._hosts(), description, world.now_ns(), evidence={"all_answered": self._all_answered})
+
+    async def _restart_stopped_members(self, world: World) -> None:
+        """Make the members that this step has stopped join their groups again, and wait for that."""
         consumers = _consumers(world)
         threads = {member.thread for member in self._changed_members}
         async with consumers.lock:
+            # They are looked up again, since another step may have changed their filters.
             stopped_members = [member for member in consumers.members() if member.thread in threads]
             await self._order_and_await(world, stopped_members, Duty.CONSUMING)
-        description = f"started {self._consumers_text()} again"
-        return Done(self._hosts(), description, world.now_ns(), {"all_answered": self._all_answered})
 
     async def prove_healed(self, world: World) -> Proof:
         """Return whether the members have reported their return."""
         del world
         return self._proof
 
-    def _require_free_labels(self, consumers: Consumers) -> None:
+    def _check_filter_allowed(self, consumers: Consumers) -> None:
         """Raise MissedError if the brokers would refuse the step's filter, since it overlaps with another group's."""
-        if not consumers.filters_are_disjoint:
+        brokers_allow_overlap = not consumers.filters_are_disjoint
+        if brokers_allow_overlap:
             return
         for member in consumers.members():
-            taken = [label for label in member.labels or () if label in self.deployment.labels]
-            if taken and member.group != self._filtered_group(consumers):
-                raise MissedError(f"the group {member.group} still has the label {taken[0]}")
+            shared_labels = [label for label in member.labels or () if label in self.deployment.labels]
+            if shared_labels and member.group != self._group_to_refilter(consumers):
+                raise MissedError(f"the group {member.group} still has the label {shared_labels[0]}")
 
-    def _filtered_group(self, consumers: Consumers) -> str:
+    def _group_to_refilter(self, consumers: Consumers) -> str:
         """Return the consumer group that gets the step's new filter: the named one, or else the first."""
         return self.deployment.group or consumers.members()[0].group
 
@@ -114,6 +144,7 @@ class Deploy:
 
     async def _change(self, world: World, members: Sequence[Member]) -> None:
         """Make the threads of one consumer leave their groups (stop, remove), join them (add), or do both (roll)."""
+        self._changed_members += members
         change = self.deployment.change
         if change is not ConsumerChange.ADD:
             await self._order_and_await(world, members, Duty.SPARE if change is ConsumerChange.REMOVE else Duty.STOPPED)
@@ -123,7 +154,7 @@ class Deploy:
     def _with_filter(self, consumers: Consumers, members: Sequence[Member]) -> list[Member]:
         """Return the members, with the step's new subscription filter (`labels`) set on those of the chosen group."""
         labels = self.deployment.labels
-        group = self._filtered_group(consumers)
+        group = self._group_to_refilter(consumers)
         updated_members = []
         for member in members:
             reads_filtered_topic = member.labels is not None
@@ -132,38 +163,32 @@ class Deploy:
         return updated_members
 
     async def _order_and_await(self, world: World, members: Sequence[Member], duty: Duty) -> None:
-        """Order the threads of one consumer to join or leave their groups, as `duty` says, and wait for their reports.
-
-        During another fault the brokers may not answer, so after a while a joining member only has to have started.
-        """
+        """Tell the threads of one consumer to join their groups (`Duty.CONSUMING`) or to leave, and note if they do."""
         consumers = _consumers(world)
         interference = InterferenceWatch(world)
         consumers.order([replace(member, duty=duty) for member in members])
-        is_joining = duty is Duty.CONSUMING
-        accepted_states = {Presence.JOINED if is_joining else Presence.LEFT}
-        strict_until_ns = world.now_ns() + world.patience.elect_s * 1e9
-        async for _ in RepeatUntilTimeout(world, CHANGE_S):
-            if interference.has_seen() and is_joining and world.now_ns() > strict_until_ns:
-                accepted_states.add(Presence.STARTING)
-            if _all_report(consumers, members, accepted_states) or not _are_hosts_running(world, members):
-                break
+        if duty is Duty.CONSUMING:
+            accepted_states = await _await_joining(world, members, interference)
+        else:
+            accepted_states = await _await_leaving(world, members)
         if not _all_report(consumers, members, accepted_states):
             self._all_answered = False
-            self._record_missing_report(world, members, duty)
-        elif Presence.STARTING in accepted_states:
+            self._record_missing_report(members[0], duty, is_host_up=_are_hosts_running(world, members))
+        elif Presence.STARTING in accepted_states:  # they run, but no broker may have answered them
             self._all_answered = False
 
-    def _record_missing_report(self, world: World, members: Sequence[Member], duty: Duty) -> None:
+    def _record_missing_report(self, member: Member, duty: Duty, *, is_host_up: bool) -> None:
         """Fail the step's proof, since a consumer has not confirmed that it joined or left.
 
-        If its host is down, the outcome is recorded as unknown instead, unless an earlier problem is recorded.
+        A host that is down excuses that: the proof holds, with a note that the outcome is unknown.
         """
-        if _are_hosts_running(world, members):
+        has_earlier_problem = bool(self._proof.evidence)
+        if is_host_up:
             verb = "join" if duty is Duty.CONSUMING else "leave"
-            reason = f"consumer {members[0].consumer} did not {verb} its group within {CHANGE_S:g} s"
+            reason = f"consumer {member.consumer} did not {verb} its group within {CHANGE_S:g} s"
             self._proof = Proof.of(False, reason=reason)
-        elif not self._proof.evidence:
-            self._proof = Proof.of(True, **{UNKNOWN_OUTCOME: f"{members[0].host} was killed or paused"})
+        elif not has_earlier_problem:
+            self._proof = Proof.of(True, **{UNKNOWN_OUTCOME: f"{member.host} was killed or paused"})
 
     def _hosts(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys(member.host for member in self._changed_members))
@@ -194,18 +219,54 @@ def _consumers(world: World) -> Consumers:
     return world.consumers
 
 
+async def _await_joining(world: World, members: Sequence[Member], interference: InterferenceWatch) -> set[Presence]:
+    """Wait until the members have joined, their host is down, or the time is over. Return the states that suffice.
+
+    During another fault the brokers may not answer. After the time for an election, having started then suffices.
+    """
+    accepted_states = {Presence.JOINED}
+    election_over_ns = world.now_ns() + world.patience.elect_s * 1e9
+    async for _ in RepeatUntilTimeout(world, timeout_s=CHANGE_S):
+        if interference.has_seen() and world.now_ns() > election_over_ns:
+            accepted_states = {Presence.JOINED, Presence.STARTING}
+        if _all_report(_consumers(world), members, accepted_states) or not _are_hosts_running(world, members):
+            break
+    return accepted_states
+
+
+async def _await_leaving(world: World, members: Sequence[Member]) -> set[Presence]:
+    """Wait until the members have left, their host is down, or the time is over. Return the states that suffice."""
+    accepted_states = {Presence.LEFT}
+    async for _ in RepeatUntilTimeout(world, timeout_s=CHANGE_S):
+        if _all_report(_consumers(world), members, accepted_states) or not _are_hosts_running(world, members):
+            break
+    return accepted_states
+
+
+def _candidates_for(change: ConsumerChange, members: Sequence[Member]) -> list[_Consumer]:
+    """Return the spare consumers if one is to be added, and the consuming ones for any other change."""
+    duty = Duty.SPARE if change is ConsumerChange.ADD else Duty.CONSUMING
+    return _grouped_by_consumer([member for member in members if member.duty is duty])
+
+
 def _first_changeable(
-    world: World, change: ConsumerChange, consumers: Sequence[list[Member]], all_members: Sequence[Member]
-) -> list[Member]:
-    """Return the first consumer whose host runs and whose change leaves no group empty. Raises MissedError."""
-    is_removal = change is ConsumerChange.REMOVE
-    for consumer in consumers:
-        must_stay = is_removal and _would_empty_a_group(consumer, all_members)
+    world: World, change: ConsumerChange, candidates: Sequence[_Consumer], all_members: Sequence[Member]
+) -> _Consumer:
+    """Return the first candidate whose host runs and whose change leaves no group empty. Raises MissedError."""
+    for consumer in candidates:
+        must_stay = change is ConsumerChange.REMOVE and _would_empty_a_group(consumer, all_members)
         if _are_hosts_running(world, consumer) and not must_stay:
             return consumer
-    if is_removal and consumers:
-        raise MissedError("each consumer is down, or is the last one of its group")
-    raise MissedError("no spare consumer is left" if change is ConsumerChange.ADD else "no consumer is running")
+    raise MissedError(_why_impossible(change, has_candidates=bool(candidates)))
+
+
+def _why_impossible(change: ConsumerChange, *, has_candidates: bool) -> str:
+    """Return the error message for a change that found no suitable consumer."""
+    if change is ConsumerChange.ADD:
+        return "no spare consumer is left"
+    if change is ConsumerChange.REMOVE and has_candidates:
+        return "each consumer is down, or is the last one of its group"
+    return "no consumer is running"
 
 
 def _are_hosts_running(world: World, members: Sequence[Member]) -> bool:
@@ -237,18 +298,33 @@ def _would_empty_a_group(leaving: Sequence[Member], members: Sequence[Member]) -
 
 def _parse_deploy(request: Request) -> FaultSpec:
     """Return the step for a text such as ``deploy:roll,filter=paid+packed``."""
-    known = [change.value for change in ConsumerChange]
-    if request.target_selector not in known:
-        raise unknown_word(request.text, "change", request.target_selector, known)
-    change = ConsumerChange(request.target_selector)
-    options = request.options
-    labels = tuple(dict.fromkeys(options["filter"].split("+"))) if "filter" in options else ()
-    if "" in (*labels, options.get("group")):
+    deployment = Deployment(_parse_change(request), request.options.get("group", ""), _filter_labels(request))
+    _check_deployment(request, deployment)
+    return request.spec_without_nodes(partial(Deploy, deployment=deployment))
+
+
+def _parse_change(request: Request) -> ConsumerChange:
+    """Return the change that follows the colon, as in ``deploy:roll``. Raises CatalogueError if it is unknown."""
+    name = request.target_selector
+    known_names = [change.value for change in ConsumerChange]
+    if name not in known_names:
+        raise unknown_word(request.text, "change", name, known_names)
+    return ConsumerChange(name)
+
+
+def _filter_labels(request: Request) -> tuple[str, ...]:
+    """Return the distinct labels in an option such as ``filter=paid+packed``; none without that option."""
+    if "filter" not in request.options:
+        return ()
+    return tuple(dict.fromkeys(request.options["filter"].split("+")))
+
+
+def _check_deployment(request: Request, deployment: Deployment) -> None:
+    """Raise CatalogueError if the group or a label of the filter is empty, or if the change takes no filter."""
+    if request.options.get("group") == "" or "" in deployment.labels:
         raise CatalogueError(f"{request.text}: a name is missing; write group=NAME or filter=LABEL+LABEL")
-    if labels and change not in (ConsumerChange.ROLL, ConsumerChange.ADD):
+    if deployment.labels and deployment.change not in (ConsumerChange.ROLL, ConsumerChange.ADD):
         raise CatalogueError(f"{request.text}: only roll and add take a filter")
-    deployment = Deployment(change, options.get("group", ""), labels)
-    return request.spec(lambda description: Deploy(description, deployment), names=())
 
 
 DEPLOY_KIND: Final = Kind(

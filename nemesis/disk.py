@@ -44,11 +44,9 @@ class DiskBehaviour:
         if self.trouble is DiskFailure.HUNG:
             return not look.answered
         if self.trouble is DiskFailure.SLOW:
-            return look.well and look.took_ms >= self.delay_s * 1000
-        if self.trouble is DiskFailure.FULL_NO_FUSE and look.refuses_mapped_write is False:
-            return False
-        expected_errno, failing_call = _ERRORS[self.trouble]
-        return look.answered and look.error == expected_errno and look.step.startswith(failing_call)
+            has_succeeded = look.well
+            return has_succeeded and look.took_ms >= self.delay_s * 1000
+        return _has_expected_error(look, self.trouble)
 
     def is_over(self, look: DiskProbe) -> bool:
         """Return whether the write and fsync of a test file (`look`) succeeded, and without a slow disk's delay."""
@@ -57,15 +55,25 @@ class DiskBehaviour:
         return has_succeeded and not is_still_slow
 
 
+def _has_expected_error(probe: DiskProbe, failure: DiskFailure) -> bool:
+    """Return whether a test file got the errno of this disk failure, at the expected step (write or sync)."""
+    mmap_write_succeeded = probe.refuses_mapped_write is False  # None if it was not tried
+    if failure is DiskFailure.FULL_NO_FUSE and mmap_write_succeeded:  # so the disk is not really full
+        return False
+    expected_errno, expected_step = _ERRORS[failure]
+    return probe.answered and probe.error == expected_errno and probe.step.startswith(expected_step)
+
+
 class Disk(ResourceFault):
     """A disk that fails for a time."""
 
     kind = "disk"
 
     def __init__(self, asked: str, how: DiskBehaviour, *, word: str = "", after_s: float = 0.0) -> None:
+        """`asked` is the fault's text for the history, `how` the failure, and `word` a target such as "leader"."""
         super().__init__(asked, word=word, after_s=after_s)
         self._failure = how
-        self._refused_writes_before: dict[str, int] = {}  # by node, of a disk without FUSE
+        self._refused_writes_before: dict[str, int] = {}  # each node's count of ENOSPC errors before this fault
 
     async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
         """Before the injection, raise UnsupportedError if the nodes' disks cannot be made to fail. No links are cut."""
@@ -91,16 +99,24 @@ class Disk(ResourceFault):
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Write and sync a test file on the target's disk. Return whether that fails as requested, and the evidence."""
-        is_hung = self._failure.trouble is DiskFailure.HUNG  # all others answer, and a busy machine may take its time
-        timeout_s = world.patience.silent_s if is_hung else world.patience.resume_s + self._failure.delay_s
-        # A node that finds its disk full may delete files just before a probe, and each probe fills the disk again.
-        retry_for_s = world.patience.resume_s if self._failure.trouble.fills else 0.0
-        async for _ in RepeatUntilTimeout(world, retry_for_s):
-            probe = await _disks(world).look(target.node, timeout_s)
+        async for _ in RepeatUntilTimeout(world, self._retry_period_s(world)):
+            probe: DiskProbe = await _disks(world).look(target.node, self._probe_timeout_s(world))
             evidence = probe.told()
             if self._failure.shows(probe):
                 return True, evidence
         return False, evidence
+
+    def _probe_timeout_s(self, world: World) -> float:
+        """Return how long to wait for a test write: briefly if the disk should hang, and otherwise generously."""
+        timeouts = world.patience
+        if self._failure.trouble is DiskFailure.HUNG:
+            return timeouts.silent_s
+        return timeouts.resume_s + self._failure.delay_s
+
+    def _retry_period_s(self, world: World) -> float:
+        """Return how long test writes are repeated. Only a full disk needs that, since its node may free some space."""
+        is_disk_full = self._failure.trouble.fills
+        return world.patience.resume_s if is_disk_full else 0.0
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the target's disk works again and its node answers, and the evidence.
@@ -111,7 +127,7 @@ class Disk(ResourceFault):
         evidence = probe.told()
         if (refusals := await self._refused_write_count(world, target.node)) is not None:
             evidence["refused_writes"] = refusals - self._refused_writes_before.get(target.node, refusals)
-        if target.node in self._left_to_others:
+        if target.node in self._held_by_other_faults:
             return is_repaired, evidence
         port = await await_port(world, target.node, PortState.ANSWERS, world.patience.start_s)
         return is_repaired and port is PortState.ANSWERS, {**evidence, "port": port.value}

@@ -225,12 +225,12 @@ class FaultRun:
         self.world = world
         self.injected: Record | None = None
         self.healed: Record | None = None
-        self._injection_began = False  # if so, there may be something to heal
+        self._may_need_healing = False
 
     @property
     def open(self) -> bool:
         """Whether the fault was injected, is not meant to last, and is not healed yet."""
-        return self._injection_began and self.healed is None and not self.fault.permanent
+        return self._may_need_healing and self.healed is None and not self.fault.permanent
 
     def start_value(self, action: Action) -> dict[str, object]:
         """The ``value`` of the event to write before calling ``inject`` or ``heal``."""
@@ -240,22 +240,26 @@ class FaultRun:
         """Inject the fault and prove it. Never raises, except when cancelled."""
         if self.injected is not None:
             return self._unattempted_record(Action.INJECT, "was injected before")
-        self._injection_began = True
+        self._may_need_healing = True  # even if the injection is cancelled halfway
         self.injected = await self._act_and_prove(
             Action.INJECT,
-            lambda: self.fault.inject(self.world, self.id),
-            lambda: self.fault.prove_injected(self.world),
+            act=lambda: self.fault.inject(self.world, self.id),
+            prove=lambda: self.fault.prove_injected(self.world),
         )
-        self._injection_began = not self.injected.skipped
-        trigger_evidence = self.injected.evidence.get("moment")  # of a fault with the option when=
-        if isinstance(trigger_evidence, Mapping):
-            self.world.ledger.moments[self.id] = trigger_evidence
+        self._may_need_healing = not self.injected.skipped
+        self._remember_trigger(self.injected)
         return self.injected
+
+    def _remember_trigger(self, injection: Record) -> None:
+        """If an event has triggered the fault (option ``when=``), keep it in the ledger, where the healing reads it."""
+        trigger_event = injection.evidence.get("moment")
+        if isinstance(trigger_event, Mapping):
+            self.world.ledger.moments[self.id] = trigger_event
 
     async def heal(self) -> Record:
         """Heal the fault and prove that. Never raises, except when cancelled; may be called again if it was not
         proven."""
-        if not self._injection_began:
+        if not self._may_need_healing:
             return self._unattempted_record(Action.HEAL, "was never injected")
         self.healed = await self._act_and_prove(
             Action.HEAL, lambda: self.fault.heal(self.world), lambda: self.fault.prove_healed(self.world)
@@ -269,23 +273,30 @@ class FaultRun:
 
         An exception of either is not raised, and becomes the reason why the record is not verified.
         """
-        done = nothing_done = Done((), "nothing", self.world.now_ns())
-        had_no_occasion = False
+        done = Done(targets=(), what="nothing", t_done_ns=self.world.now_ns())
+        has_acted = False
+        is_skipped = False
         try:
             done = await act()
-            if self.world.topic_watch is not None:
-                self.world.topic_watch.note_step()
+            has_acted = True
+            self._notify_topic_watch()
             proof = await prove()
-        except UnsupportedError as error:
-            proof = Proof(Verified.UNSUPPORTED, {"reason": str(error)})
-        except HalfDoneError as error:
-            done = Done(error.targets, "; ".join(error.steps), self.world.now_ns(), {HALF_DONE: True})
-            proof = Proof.of(False, reason=str(error), error=type(error).__name__)
-        except Exception as error:  # a broken lever or probe must not end the run: it makes the verdict unknown
-            proof = Proof.of(False, reason=str(error) or repr(error), error=type(error).__name__)
-            had_no_occasion = isinstance(error, MissedError) and action is Action.INJECT and done is nothing_done
+        except Exception as error:  # it must not end the run: it makes the verdict unknown
+            proof = _failed_proof(error)
+            is_skipped = not has_acted and self._may_skip(action, error)
+            if isinstance(error, HalfDoneError):
+                done = Done(error.targets, "; ".join(error.steps), self.world.now_ns(), {HALF_DONE: True})
         self._note_change_of_members(done, proof)
-        return self._record(action, done, proof, skipped=had_no_occasion and self.world.ledger.skips_missed)
+        return self._record(action, done, proof, skipped=is_skipped)
+
+    def _notify_topic_watch(self) -> None:
+        """Tell the observer of the topic, if there is one, that a fault was just injected or healed."""
+        if self.world.topic_watch is not None:
+            self.world.topic_watch.note_step()
+
+    def _may_skip(self, action: Action, error: Exception) -> bool:
+        """Return whether an injection has only missed its target or trigger, and the plan allows skipping it then."""
+        return action is Action.INJECT and isinstance(error, MissedError) and self.world.ledger.skips_missed
 
     def _record(self, action: Action, done: Done, proof: Proof, *, skipped: bool) -> Record:
         """Combine what an injection or a healing did, and its proof, into one record for the history."""
@@ -331,6 +342,15 @@ class FaultRun:
             verified=Verified.FALSE,
             evidence={"reason": reason},
         )
+
+
+def _failed_proof(error: Exception) -> Proof:
+    """Return the proof of an injection or a healing that has raised this error."""
+    if isinstance(error, UnsupportedError):
+        return Proof(Verified.UNSUPPORTED, {"reason": str(error)})
+    if isinstance(error, HalfDoneError):
+        return Proof.of(False, reason=str(error), error=type(error).__name__)
+    return Proof.of(False, reason=str(error) or repr(error), error=type(error).__name__)
 
 
 Incident = FaultRun

@@ -118,14 +118,18 @@ class FileMoment:
 
     @property
     def text(self) -> str:
-        """The calls and the pattern as `parse` reads them, such as ``rename|sync:*.json``."""
-        implied_calls = {ON_EMPTY_FILE.get(call) for call in self.calls}  # "write" implies "first-write"
-        named_calls = [call for call in FileCall if call in self.calls - implied_calls]
-        return f"{'|'.join(named_calls)}:{self.pattern}"
+        """The awaited file operations and their path pattern as plans write them, such as ``rename|sync:*.json``."""
+        in_declared_order = sorted(_without_special_cases(self.calls), key=list(FileCall).index)
+        return f"{'|'.join(in_declared_order)}:{self.pattern}"
 
     def matches(self, call: FileCall, path: str) -> bool:
         """Return whether this is one of the awaited calls, on a path that matches the pattern. `nth` is not checked."""
         return call in self.calls and _compile_pattern(self.pattern).fullmatch(f"/{path}") is not None
+
+
+def _without_special_cases(calls: frozenset[FileCall]) -> frozenset[FileCall]:
+    """Leave out each file operation that another one includes, as "write" includes "first-write"."""
+    return calls - {special for general, special in ON_EMPTY_FILE.items() if general in calls}
 
 
 def _parse_nth(nth: str) -> int | None:
@@ -197,12 +201,19 @@ def _path_regex(pattern: str) -> str:
     """Return the regular expression for a pattern such as ``log/#.*``, where ``*`` is any text and ``#`` a number."""
     if not pattern.startswith(("/", "*")):
         pattern = f"*/{pattern}"  # it may begin in any folder
-    pieces = []
-    for between_stars in pattern.split("*"):
-        literals = map(re.escape, between_stars.split("#"))
-        pieces.append(r"\d++".join(literals))
-    if len(pieces) == 1:
-        return pieces[0]
-    first, *middle, last = pieces
-    atomic_groups = "".join(f"(?>.*?{piece})" for piece in middle)  # they rule out exponential backtracking
-    return f"{first}{atomic_groups}.*{last}"
+    return _join_with_wildcards([_regex_with_numbers(piece) for piece in pattern.split("*")])
+
+
+def _regex_with_numbers(text: str) -> str:
+    """Return a regular expression that matches `text` literally, except that each ``#`` matches a whole number."""
+    all_digits = r"\d++"  # possessive, so it never backtracks
+    return all_digits.join(re.escape(literal) for literal in text.split("#"))
+
+
+def _join_with_wildcards(regexes: list[str]) -> str:
+    """Return the equivalent of ``".*".join(regexes)`` that cannot backtrack exponentially."""
+    if len(regexes) == 1:
+        return regexes[0]
+    first, *middle, last = regexes
+    earliest_matches = "".join(f"(?>.*?{regex})" for regex in middle)  # an atomic group is never tried again
+    return f"{first}{earliest_matches}.*{last}"

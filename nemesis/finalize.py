@@ -21,8 +21,9 @@ class Finalize:
     permanent = True
 
     def __init__(self, asked: str) -> None:
+        """`asked` is the step's text for the history."""
         self.asked = asked
-        self._raised_levels: Mapping[str, str] = {}
+        self._raised_levels: Mapping[str, str] = {}  # feature, such as "metadata.version" -> its new level
         self._brokers: tuple[str, ...] = ()
 
     async def inject(self, world: World, fault_id: str) -> Done:

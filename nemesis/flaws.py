@@ -83,8 +83,9 @@ class _FlawedLever(_Base):  # type: ignore[misc]
 
 class _FlawedNetwork(_FlawedLever):
     def __init__(self, real: Any, flaws: Collection[LeverFlaw]) -> None:
+        """Wrap the `real` network. `flaws` are deliberate silent failures, which test whether the lab notices them."""
         super().__init__(real, flaws)
-        self._pairs: dict[str, frozenset[Pair]] = {}
+        self._cut_links_by_fault: dict[str, frozenset[Pair]] = {}
 
     async def cut(self, fault_id: str, pairs: frozenset[Pair]) -> str:
         """Cut the links, or with a planted flaw none or only one direction, and report success in each case."""
@@ -92,7 +93,7 @@ class _FlawedNetwork(_FlawedLever):
             return f"cut {len(pairs)} pairs"
         if LeverFlaw.HALF_CUT in self._flaws:
             pairs = _one_direction(pairs)
-        self._pairs[fault_id] = pairs
+        self._cut_links_by_fault[fault_id] = pairs
         return str(await self._real.cut(fault_id, pairs))
 
     async def restore(self, fault_id: str) -> str:
@@ -100,7 +101,9 @@ class _FlawedNetwork(_FlawedLever):
         if LeverFlaw.NO_RESTORE in self._flaws:
             return "restored"
         if LeverFlaw.HALF_RESTORE in self._flaws:
-            return str(await self._real.cut(fault_id, _one_direction(self._pairs.get(fault_id, frozenset()))))
+            return str(
+                await self._real.cut(fault_id, _one_direction(self._cut_links_by_fault.get(fault_id, frozenset())))
+            )
         return str(await self._real.restore(fault_id))
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from nemesis.effects import Effect, Effects
@@ -36,13 +37,17 @@ class Hold:
     permanent = False
 
     def __init__(self, asked: str, *, word: str, to: str = "") -> None:
+        """Prepare to stall the open TCP connections between the hosts `word`, such as "leader", and the hosts `to`.
+
+        `asked` is the fault's text for the history.
+        """
         self.asked = asked
         self._target_selector = word
         self._peer_selector = to
         self._fault_id = ""
         self._probes: dict[Pair, HoldProbe] = {}
-        self._leaking_pairs: list[Pair] = []  # whose probes arrived before the healing
-        self._abandoned_count = 0
+        self._delivered_too_early: list[Pair] = []  # whose probes arrived before the healing
+        self._abandoned_count = 0  # stalled connections that a client closed with a request in them
 
     def pairs_among(
         self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random
@@ -80,8 +85,8 @@ class Hold:
         """Return the proof that test bytes arrive over new connections, and none over the old ones that are held."""
         for probe in self._probes.values():
             probe.send()
-        lost_on_new = await self._await_probes(world, of_old=False)
-        arrived_on_old = self._arrived_on_old()
+        lost_on_new = await self._await_probes(world, on_held_connections=False)
+        arrived_on_old = self._delivered_on_held_connections()
         arrived_on_new = [pair for pair, probe in self._probes.items() if probe.arrivals().new]
         is_proven = bool(arrived_on_new) and not lost_on_new and not arrived_on_old
         return Proof.of(
@@ -95,49 +100,58 @@ class Hold:
         """Count the connections that their clients have given up, and let all packets pass again."""
         holds = _holds(world)
         self._abandoned_count = await holds.abandoned(self._fault_id)
-        self._leaking_pairs = self._arrived_on_old()
-        release_text = await holds.release(self._fault_id)
-        count = self._abandoned_count
-        what = f"the held connections deliver again; clients had given up {count} with a request in them"
-        return Done((), what, world.now_ns(), {"lever": release_text, "abandoned": self._abandoned_count})
+        self._delivered_too_early = self._delivered_on_held_connections()  # any of these fails the proof
+        network_report = await holds.release(self._fault_id)
+        what = (
+            f"the held connections deliver again; clients had given up {self._abandoned_count} with a request in them"
+        )
+        evidence: dict[str, object] = {"lever": network_report, "abandoned": self._abandoned_count}
+        return Done(targets=(), what=what, t_done_ns=world.now_ns(), evidence=evidence)
 
     async def prove_healed(self, world: World) -> Proof:
-        """Return the proof that the test bytes in the held connections arrive now, and had not arrived before.
-
-        Its evidence says so if the fault has tested nothing, since no request is known to have arrived late.
-        """
+        """Return the proof that the test bytes in the held connections arrive now, and had not arrived before."""
         try:
-            still_held = await self._await_probes(world, of_old=True)
-            arrived_after_healing = [pair for pair in self._arrived_on_old() if pair not in self._leaking_pairs]
+            still_held = await self._await_probes(world, on_held_connections=True)
+            delivered_late = set(self._delivered_on_held_connections()) - set(self._delivered_too_early)
         finally:
-            await _holds(world).end(self._fault_id)
-        is_proven = not still_held and not self._leaking_pairs
-        notes: dict[str, str] = {}
-        if is_proven and not arrived_after_healing:
-            notes[NO_EFFECT] = ALL_CUT
-        elif is_proven and not self._abandoned_count:
-            notes[NO_EFFECT] = NOT_ABANDONED
+            await _holds(world).end(self._fault_id)  # closes the test connections
+        return self._healing_proof(still_held, late_count=len(delivered_late))
+
+    def _healing_proof(self, still_held: Sequence[Pair], late_count: int) -> Proof:
+        """Return a proof that holds if no test connection is still held, and none has delivered before the healing."""
+        is_proven = not still_held and not self._delivered_too_early
+        note = self._no_effect_note(late_count) if is_proven else {}
         return Proof.of(
             is_proven,
-            late=len(arrived_after_healing),
-            not_held=_render_pairs(self._leaking_pairs),
+            late=late_count,
+            not_held=_render_pairs(self._delivered_too_early),
             still_held=_render_pairs(still_held),
-            **notes,
+            **note,
         )
 
-    def _arrived_on_old(self) -> list[Pair]:
+    def _no_effect_note(self, late_count: int) -> dict[str, str]:
+        """Return as evidence why the fault has tested nothing; empty if it has made a request arrive late."""
+        if not late_count:  # other faults cut all test connections
+            return {NO_EFFECT: ALL_CUT}
+        if not self._abandoned_count:  # no client has timed out and closed its connection
+            return {NO_EFFECT: NOT_ABANDONED}
+        return {}
+
+    def _delivered_on_held_connections(self) -> list[Pair]:
         """Return the pairs of hosts whose test connection from before the hold has delivered its bytes."""
         return [pair for pair, probe in self._probes.items() if probe.arrivals().old]
 
-    async def _await_probes(self, world: World, *, of_old: bool) -> list[Pair]:
-        """Wait for the test bytes on the connections from before the fault (`of_old`), or on those opened during it.
+    async def _await_probes(self, world: World, *, on_held_connections: bool) -> list[Pair]:
+        """Wait for the test bytes on the held connections, or on those that were opened during the fault.
 
         Return the pairs of hosts whose bytes have not arrived in time, except those that another fault cuts.
         """
         timeout_s = world.patience.line_s + _holds(world).retransmission_s(self._fault_id)
         async for _ in RepeatUntilTimeout(world, timeout_s):
             arrivals = {pair: self._probes[pair].arrivals() for pair in _uncut(world, list(self._probes))}
-            missing = [pair for pair, arrived in arrivals.items() if not (arrived.old if of_old else arrived.new)]
+            missing = [
+                pair for pair, arrived in arrivals.items() if not (arrived.old if on_held_connections else arrived.new)
+            ]
             if not missing:
                 break
         return missing
@@ -158,7 +172,7 @@ def _involves_producer(pairs: Sequence[Pair], roles: Mapping[str, RoleReport]) -
 
 def _uncut(world: World, pairs: Sequence[Pair]) -> list[Pair]:
     """Return the pairs of hosts that no active fault cuts in either direction."""
-    cut = world.ledger.intended()
+    cut = world.ledger.cut_links()
     return [(a, b) for a, b in pairs if (a, b) not in cut and (b, a) not in cut]
 
 
@@ -175,13 +189,20 @@ def _holds(world: World) -> HeldConnections:
 def _parse_hold(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``hold:leader,to=followers``."""
     target = request.target_selector
+    peers = _parse_peers(request)
+    both_ends = target if peers is None else f"{target}+{peers}"
+    build_fault = partial(Hold, word=target, to=peers or "")
+    return request.spec(build_fault, names=names_in(request.text, both_ends))
+
+
+def _parse_peers(request: Request) -> str | None:
+    """Return the option ``to``, if given. Raises CatalogueError for a value such as "elected", which needs a wait."""
     peers = request.options.get("to")
     if peers is not None and awaits_election(peers):
         raise CatalogueError(
             f"{request.text}: hold cannot wait for an election; add when=elected, and name {THAT_NODE}"
         )
-    names = names_in(request.text, target if peers is None else f"{target}+{peers}")
-    return request.spec(lambda description: Hold(description, word=target, to=peers or ""), names=names)
+    return peers
 
 
 HOLD: Final = Kind(

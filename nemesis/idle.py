@@ -61,7 +61,7 @@ def _parse_idle(request: Request) -> FaultSpec:
     """Return the step for the text ``idle``."""
     if request.stated_target:
         raise CatalogueError(f"{request.text}: idle takes no target; pause:{request.stated_target} freezes a process")
-    return request.spec(Idle, names=())
+    return request.spec_without_nodes(Idle)
 
 
 IDLE: Final = Kind(

@@ -95,25 +95,21 @@ class ProbeResult:
 def render_deviations(
     line: Impairment, results: Sequence[ProbeResult], other: Impairment = UNIMPAIRED, *, at_least: bool = False
 ) -> list[str]:
-    """Return a text for each figure in which the probes deviate from the intended impairment ``line``.
+    """Return a text for each figure in which the probes deviate from a link's intended impairment, ``line``.
 
-    ``other`` is the impairment that the link would have if the lever had done nothing; the measurement must be nearer
-    to ``line``. With ``at_least`` the link may be worse than intended.
+    They must be nearer to it than to the previous one, ``other``. With ``at_least`` the link may be worse.
     """
     probes = _Probes.of(results)
-    if not probes.delays_ms:
-        if at_least and line.rate_bps:
-            return []
-        return [f"none of {probes.sent} probes arrived"]
-    # Probes that have queued behind other traffic are themselves evidence of a rate limit.
-    have_queued = bool(line.rate_bps) and max(probes.medians_ms) > _longest_median_ms(line)
-    expected = _Expectation(line, other, may_be_worse=at_least or have_queued)
-    return [
-        *expected.share_deviations(probes),
-        *expected.delay_deviations(probes),
-        *expected.jitter_deviations(probes),
-        *expected.rate_deviations(probes),
-    ]
+    if not probes.arrived:
+        is_excused = at_least and line.rate_bps  # other traffic can fill a link with a rate limit
+        return [] if is_excused else [f"none of {probes.sent} probes arrived"]
+    allows_worse_link = at_least or _have_queued(probes, intended=line)
+    return _Expectation(intended=line, previous=other, allows_worse_link=allows_worse_link).deviations(probes)
+
+
+def _have_queued(probes: _Probes, intended: Impairment) -> bool:
+    """Return whether the link has a rate limit, and probes were so late that they waited behind other traffic."""
+    return bool(intended.rate_bps) and max(probes.medians_ms) > _longest_median_ms(intended)
 
 
 def probe_statistics(results: Sequence[ProbeResult]) -> dict[str, object]:
@@ -171,6 +167,11 @@ class _Probes:
     def duplicated_share(self) -> float:
         return self.duplicated / self.arrived
 
+    @property
+    def spread_ms(self) -> float:
+        """The distance between the 5th and the 95th percentile of the delays, which are sorted."""
+        return self.delays_ms[int(self.arrived * 0.95)] - self.delays_ms[int(self.arrived * 0.05)]
+
     def delay_quantile_ms(self, quantile: float) -> float:
         index = int((self.arrived - 1) * quantile)
         return round(self.delays_ms[index], 3)
@@ -181,77 +182,101 @@ class _Expectation:
     """What probes must show. Each method yields a text for every measured figure that deviates."""
 
     intended: Impairment
-    unchanged: Impairment  # of the link if the lever had done nothing
-    may_be_worse: bool
+    previous: Impairment  # of the link if the lever had done nothing
+    allows_worse_link: bool
 
-    def share_deviations(self, probes: _Probes) -> Iterator[str]:
-        """Compare the shares of lost, duplicated and reordered probes with the intended ones."""
-        intended = self.intended
-        unchanged = self.unchanged
-        yield from self._compare_share("lost", probes.lost_share, intended.lost, unchanged.lost, probes.sent)
-        yield from self._compare_share(
-            "twice", probes.duplicated_share, intended.twice, unchanged.twice, probes.arrived
+    def deviations(self, probes: _Probes) -> list[str]:
+        """Return a text for each measured figure that differs from the intended one."""
+        return [
+            *self.loss_deviations(probes),
+            *self.duplicate_deviations(probes),
+            *self.reorder_deviations(probes),
+            *self.delay_deviations(probes),
+            *self.jitter_deviations(probes),
+            *self.rate_deviations(probes),
+        ]
+
+    def loss_deviations(self, probes: _Probes) -> Iterator[str]:
+        """Compare the share of lost probes with the intended one."""
+        return self._compare_share(
+            "lost", probes.lost_share, self.intended.lost, self.previous.lost, sample_size=probes.sent
         )
-        if intended.reorder:
-            early_limit_ms = _shortest_delay_ms(intended) / 2
+
+    def duplicate_deviations(self, probes: _Probes) -> Iterator[str]:
+        """Compare the share of probes that arrived twice with the intended one."""
+        return self._compare_share(
+            "twice", probes.duplicated_share, self.intended.twice, self.previous.twice, sample_size=probes.arrived
+        )
+
+    def reorder_deviations(self, probes: _Probes) -> Iterator[str]:
+        """Compare the share of reordered probes with the intended one. These skip the delay, and so arrive early."""
+        if self.intended.reorder:
+            early_limit_ms = _shortest_delay_ms(self.intended) / 2
             early_share = sum(delay < early_limit_ms for delay in probes.delays_ms) / probes.arrived
-            yield from self._compare_share("early", early_share, intended.reorder, unchanged.reorder, probes.arrived)
+            yield from self._compare_share(
+                "early", early_share, self.intended.reorder, self.previous.reorder, sample_size=probes.arrived
+            )
 
     def _compare_share(
-        self, label: str, measured: float, intended: float, unchanged: float, count: int
+        self, label: str, measured: float, intended: float, previous: float, sample_size: int
     ) -> Iterator[str]:
-        """Yield a text if a measured share of `count` probes, such as the lost ones, is not the intended share.
+        """Yield a text if a measured share of the probes, such as the lost ones, is not the intended share.
 
-        It must be within sampling error of `intended`, and nearer to it than to the link's old share, `unchanged`.
+        It must be within sampling error of `intended`, and nearer to it than to the link's old share, `previous`.
         """
-        if self.may_be_worse and measured >= intended:
+        if self.allows_worse_link and measured >= intended:
             return
-        standard_deviation = math.sqrt(intended * (1 - intended) / max(1, count))
+        standard_deviation = math.sqrt(intended * (1 - intended) / max(1, sample_size))
         tolerance = CHANCE_LIMIT * standard_deviation + SLACK
-        if abs(measured - intended) > tolerance or _looks_unchanged(measured, intended, unchanged):
+        if abs(measured - intended) > tolerance or _looks_unchanged(measured, intended, previous):
             yield f"{measured:.1%} {label} where {intended:.1%} are meant"
 
     def delay_deviations(self, probes: _Probes) -> Iterator[str]:
         """Compare the median delays of the fastest and the slowest link with the intended delay."""
-        if self.intended.reorder >= REORDER_MOST:  # reordered packets skip the delay, so the median would hide it
+        if self.intended.reorder >= REORDER_MOST:  # so many packets skip the delay that the median hides it
             return
+        fastest_and_slowest_ms = {min(probes.medians_ms), max(probes.medians_ms)}
+        for median_ms in sorted(fastest_and_slowest_ms):
+            if not self._accepts_delay(median_ms):
+                yield f"{median_ms:.2f} ms where {self.intended.delay_s * 1000:g} ms are meant"
+
+    def _accepts_delay(self, median_ms: float) -> bool:
+        """Return whether a measured delay is close to the intended one, and closer to it than to the previous one."""
         intended_ms = self.intended.delay_s * 1000
-        unchanged_ms = self.unchanged.delay_s * 1000
-        shortest_ms = _shortest_delay_ms(self.intended) - EARLY_MS
-        longest_ms = _longest_median_ms(self.intended)
-        for seen_ms in sorted({min(probes.medians_ms), max(probes.medians_ms)}):
-            if self.may_be_worse and seen_ms >= intended_ms:
-                continue
-            is_in_range = shortest_ms <= seen_ms <= longest_ms
-            if not is_in_range or _looks_unchanged(seen_ms, intended_ms, unchanged_ms):
-                yield f"{seen_ms:.2f} ms where {intended_ms:g} ms are meant"
+        if self.allows_worse_link and median_ms >= intended_ms:
+            return True
+        shortest_ms = _shortest_delay_ms(self.intended) - EARLY_MS  # a kernel timer may fire early
+        is_in_range = shortest_ms <= median_ms <= _longest_median_ms(self.intended)
+        return is_in_range and not _looks_unchanged(median_ms, intended_ms, previous=self.previous.delay_s * 1000)
 
     def jitter_deviations(self, probes: _Probes) -> Iterator[str]:
-        """Yield a text if the delays vary too little for the intended jitter."""
-        jitter_ms = self.intended.jitter_s * 1000
-        p5_ms = probes.delays_ms[int(probes.arrived * 0.05)]
-        p95_ms = probes.delays_ms[int(probes.arrived * 0.95)]
-        spread_ms = p95_ms - p5_ms
-        if spread_ms < jitter_ms:  # uniformly distributed delays spread over 1.8 times the jitter
-            yield f"spread over {spread_ms:.1f} ms where {2 * jitter_ms:g} ms are meant"
+        """Yield a text if the delays spread over less than half of the intended range, which is delay ± jitter."""
+        intended_spread_ms = 2 * (self.intended.jitter_s * 1000)
+        if probes.spread_ms < intended_spread_ms / 2:
+            yield f"spread over {probes.spread_ms:.1f} ms where {intended_spread_ms:g} ms are meant"
 
     def rate_deviations(self, probes: _Probes) -> Iterator[str]:
         """Compare the measured rate of each link with the intended limit, and with a limit that should be gone."""
-        limit_bps = self.intended.rate_bps
-        least_share = 0 if self.may_be_worse else RATE_LEAST
         for rate_bps in probes.rates_bps:
-            fits_limit = not limit_bps or least_share <= rate_bps / limit_bps <= RATE_MOST
-            fits_old_limit = rate_bps <= RATE_MOST * self.unchanged.rate_bps
-            if not fits_limit:
-                yield f"{rate_bps / 1e6:.2f} Mbit/s where {limit_bps / 1e6:g} are meant"
-            elif self._must_be_faster() and fits_old_limit:
+            if not self._fits_intended_limit(rate_bps):
+                yield f"{rate_bps / 1e6:.2f} Mbit/s where {self.intended.rate_bps / 1e6:g} are meant"
+            elif not self.allows_worse_link and self._is_stuck_at_previous_limit(rate_bps):
                 yield f"{rate_bps / 1e6:.2f} Mbit/s where more are meant"
 
-    def _must_be_faster(self) -> bool:
-        """Whether the link's old rate limit (in `unchanged`) was lifted or raised, so that probes must exceed it."""
-        if self.may_be_worse or not self.unchanged.rate_bps:
-            return False
-        return not self.intended.rate_bps or self.intended.rate_bps > self.unchanged.rate_bps
+    def _fits_intended_limit(self, rate_bps: float) -> bool:
+        """Return whether a measured rate is near the intended rate limit; True if there is no limit."""
+        if not self.intended.rate_bps:
+            return True
+        share_of_limit = rate_bps / self.intended.rate_bps
+        least_share = 0 if self.allows_worse_link else RATE_LEAST
+        return least_share <= share_of_limit <= RATE_MOST
+
+    def _is_stuck_at_previous_limit(self, rate_bps: float) -> bool:
+        """Return whether the link's rate limit was raised or lifted, but the measured rate still fits the old one."""
+        old_limit_bps = self.previous.rate_bps or math.inf
+        new_limit_bps = self.intended.rate_bps or math.inf
+        old_limit_with_tolerance = RATE_MOST * old_limit_bps
+        return new_limit_bps > old_limit_bps and rate_bps <= old_limit_with_tolerance
 
 
 def _shortest_delay_ms(impairment: Impairment) -> float:
@@ -265,8 +290,8 @@ def _longest_median_ms(impairment: Impairment) -> float:
     return delay_ms + jitter_ms + SLACK_MS + delay_ms / 4
 
 
-def _looks_unchanged(seen: float, intended: float, unchanged: float) -> bool:
+def _looks_unchanged(seen: float, intended: float, previous: float) -> bool:
     """Whether a figure that the lever should have changed is no nearer to its intended value than to its old one."""
-    if intended == unchanged:
+    if intended == previous:
         return False
-    return abs(seen - unchanged) <= abs(seen - intended)
+    return abs(seen - previous) <= abs(seen - intended)

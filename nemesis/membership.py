@@ -6,6 +6,7 @@ None of these does damage by itself. They test whether a group keeps its data wh
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
@@ -29,6 +30,7 @@ class Transfer:
 
     def __init__(self, asked: str) -> None:
         self.asked = asked
+        self._target_selector = asked
         self._terms_before: dict[str, dict[str, int]] = {}  # by node: the term of each group in which it followed
         self._already_leading_node = ""  # the restarted node, if it needed no transfer
 
@@ -39,14 +41,20 @@ class Transfer:
         """
         del fault_id
         members = _members(world)
-        roles = await roles_for(LEADER, world)
-        nodes = resolve(self.asked, roles, world.rng)
-        _group, _, target_word = self.asked.rpartition("/")
-        if target_word == RESTARTED:
-            roles = await _await_roles_with(nodes[0], world)
-            if _leads_newest_terms(roles[nodes[0]], roles):
-                self._already_leading_node = nodes[0]
-                return Done(nodes, f"{nodes[0]} leads already", world.now_ns())
+        roles = await roles_for(LEADER, world)  # waits until a leader is elected
+        nodes = resolve(self._target_selector, roles, world.rng)
+        _group, _, selector = self._target_selector.rpartition("/")  # as in broker-a/restarted
+        if selector == RESTARTED:
+            return await self._transfer_to_restarted(nodes, members, world)
+        return await self._transfer_to(nodes, roles, members, world)
+
+    async def _transfer_to_restarted(self, nodes: tuple[str, ...], members: Members, world: World) -> Done:
+        """Wait until the restarted node, the first of `nodes`, answers. Make it the leader unless it is already."""
+        node = nodes[0]
+        roles = await _await_answer_and_leaders(node, world)
+        if _leads_newest_terms(roles[node], roles):
+            self._already_leading_node = node  # the proof then expects no new term
+            return Done(nodes, f"{node} leads already", world.now_ns())
         return await self._transfer_to(nodes, roles, members, world)
 
     async def _transfer_to(
@@ -62,20 +70,25 @@ class Transfer:
         return Done(nodes, "; ".join(descriptions), world.now_ns(), {"terms_before": newest_terms}, t_begun_ns=begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
-        """Wait until every target has led a newer term in each group in which it followed."""
-        if self._already_leading_node:
+        """Wait until every target of the leadership transfer has been seen as the leader of a newer term."""
+        if self._already_leading_node:  # no transfer was needed
             return Proof.of(True, leads_already=self._already_leading_node)
-        new_leaders: dict[str, object] = {}
+        targets = set(self._terms_before)
+        evidence_by_leader: dict[str, object] = {}
         async for _ in RepeatUntilTimeout(world, world.patience.promote_s):
-            roles = await world.roles.roles()
-            for node, terms_before in self._terms_before.items():
-                led_terms = _newly_led_terms(roles.get(node), terms_before)
-                if led_terms.keys() == terms_before.keys():
-                    new_leaders[node] = {"leads_term": max(led_terms.values())}
-            if all(node in new_leaders for node in self._terms_before):
-                has_targets = bool(self._terms_before)
-                return Proof.of(has_targets, **new_leaders)
-        return Proof.of(False, **new_leaders)
+            evidence_by_leader |= self._targets_that_lead(await world.roles.roles())
+            if targets.issubset(evidence_by_leader):
+                return Proof.of(bool(targets), **evidence_by_leader)  # without a target, nothing is proven
+        return Proof.of(False, **evidence_by_leader)
+
+    def _targets_that_lead(self, roles: Mapping[str, RoleReport]) -> dict[str, object]:
+        """Return the targets that now lead all groups in which they had followed, each with its newest term."""
+        leaders: dict[str, object] = {}
+        for node, old_term_by_group in self._terms_before.items():
+            new_term_by_group = _newly_led_terms(roles.get(node), old_term_by_group)
+            if all(group in new_term_by_group for group in old_term_by_group):
+                leaders[node] = {"leads_term": max(new_term_by_group.values())}
+        return leaders
 
     async def heal(self, world: World) -> Done:
         """Nothing to heal: the new leader keeps its lead."""
@@ -93,6 +106,7 @@ class Add:
     kind = "add"
 
     def __init__(self, asked: str, *, back: bool = False) -> None:
+        """`asked` is the group that gets a node; empty for a random one. With `back`, the healing removes the node."""
         self.asked = asked
         self.permanent = not back
         self._groups: Sequence[str] = ()
@@ -144,6 +158,12 @@ class Remove:
     def __init__(
         self, asked: str, *, word: str = "", back: bool = False, stop: bool = True, by_elected: bool = False
     ) -> None:
+        """`asked` is the step's text for the history, and `word` the node to remove, such as "follower".
+
+        `back`: the healing adds the node again.
+        `stop`: its process is ended after the removal.
+        `by_elected`: the request goes to the winner of the next election.
+        """
         self.asked = asked
         self._target_selector = word or asked
         self.permanent = not back
@@ -212,7 +232,7 @@ async def _is_voter(members: Members, groups: Sequence[str], node: str) -> bool:
     return any(node in configuration.voters for configuration in configurations)
 
 
-async def _await_roles_with(node: str, world: World) -> Mapping[str, RoleReport]:
+async def _await_answer_and_leaders(node: str, world: World) -> Mapping[str, RoleReport]:
     """Return the roles when a node that has just started answers and the groups have leaders, or at the time limit."""
     async for _ in RepeatUntilTimeout(world, world.patience.start_s):
         roles = await world.roles.roles()
@@ -264,15 +284,17 @@ def _groups_sharing_nodes(roles: Mapping[str, RoleReport], name: str) -> list[st
     Usually that is only this group. Partitions share their nodes, so the name of one partition, or of the nodes' role,
     stands for all partitions.
     """
-    hosting_groups = set()
-    for report in roles.values():
-        if any(replica.group == name for replica in report.parts):
-            hosting_groups.add(report.group)
-    if not hosting_groups:
-        hosting_groups = {name}
-    hosting_nodes = [report for report in roles.values() if report.group in hosting_groups]
-    groups = {replica.group for replica in in_each_group(hosting_nodes) if replica.role is not Role.UNKNOWN}
+    replicas = in_each_group(_nodes_hosting(roles, name))  # one for each node and partition
+    groups = {replica.group for replica in replicas if replica.role is not Role.UNKNOWN}  # it may have no replica
     return sorted(groups) or [name]
+
+
+def _nodes_hosting(roles: Mapping[str, RoleReport], name: str) -> list[RoleReport]:
+    """Return all nodes of the node groups that host the partition `name`, or else those of the node group `name`."""
+    node_groups = {node.group for node in roles.values() for partition in node.parts if partition.group == name}
+    if not node_groups:
+        node_groups = {name}
+    return [node for node in roles.values() if node.group in node_groups]
 
 
 async def _prove_membership_in_all(world: World, groups: Sequence[str], node: str, *, votes: bool) -> Proof:
@@ -322,16 +344,24 @@ def _voters_agree(reported: Mapping[str, Configuration], node: str, *, votes: bo
 
 
 def _agreed_voters(answers: Mapping[str, Configuration]) -> frozenset[str] | None:
-    """Return the set of voters that a majority of them reports as committed; None if there is none or one differs."""
-    voter_answers = {node: answer for node, answer in answers.items() if node in answer.voters}
-    voter_sets = {answer.voters for answer in voter_answers.values()}
-    all_committed = all(answer.committed for answer in voter_answers.values())
-    if len(voter_sets) != 1 or not all_committed:
+    """Return the voters of the committed configuration on which a group agrees, given each node's answer; else None.
+
+    A majority of these voters must have answered, and each of them must know that it votes.
+    """
+    self_declared_voters = {node for node, answer in answers.items() if node in answer.voters}
+    voters = _common_committed_voters([answers[node] for node in self_declared_voters])
+    if voters is None:
         return None
-    (voters,) = voter_sets
-    has_majority = len(voter_answers) > len(voters) // 2
-    all_know_that_they_vote = all(node in voter_answers for node in answers if node in voters)
-    return voters if has_majority and all_know_that_they_vote else None
+    answering_voters = voters.intersection(answers)
+    has_majority = len(answering_voters) > len(voters) // 2
+    return voters if has_majority and answering_voters == self_declared_voters else None
+
+
+def _common_committed_voters(configurations: Sequence[Configuration]) -> frozenset[str] | None:
+    """Return the voters of these configurations if all are committed and have the same ones; otherwise None."""
+    voter_sets = {configuration.voters for configuration in configurations}
+    all_committed = all(configuration.committed for configuration in configurations)
+    return voter_sets.pop() if len(voter_sets) == 1 and all_committed else None
 
 
 def _members(world: World) -> Members:
@@ -374,10 +404,11 @@ TRANSFER: Final = Kind(
 
 
 def _parse_add(request: Request) -> FaultSpec:
-    """Return the step for a text such as ``add:broker-a,back=yes``."""
-    removes_at_healing = request.switch("back")
+    """Return the step for a text such as ``add:broker-a,back=yes``. The history shows it without its options."""
     group = request.stated_target
-    return request.spec(lambda _: Add(group, back=removes_at_healing), shown={}, names=(group,) if group else ())
+    build_step = partial(Add, group, back=request.switch("back"))
+    required_groups = (group,) if group else ()
+    return request.spec(make=lambda _description: build_step(), shown={}, names=required_groups)
 
 
 _ADDITION: Final = (Effect.ADDS_MEMBER, Need.MEMBERSHIP, Need.SPARE_NODE, Need.RUNNING_TARGET)
@@ -398,16 +429,22 @@ ADD: Final = Kind(
 
 def _parse_remove(request: Request) -> FaultSpec:
     """Return the step for a text such as ``remove:follower,back=yes,stop=no,by=elected``."""
-    returns_at_healing = request.switch("back")
-    stop = request.switch("stop", "yes")
-    by = request.options.get("by", "")
-    if by not in ("", Moment.ELECTED):
-        raise CatalogueError(f"{request.text}: by={by}{render_nearest(by, [Moment.ELECTED.value])}")
-    return request.spec(
-        lambda description: Remove(
-            description, word=request.target_selector, back=returns_at_healing, stop=stop, by_elected=bool(by)
-        )
+    build_step = partial(
+        Remove,
+        word=request.target_selector,
+        back=request.switch("back"),
+        stop=request.switch("stop", default="yes"),
+        by_elected=_asks_next_leader(request),
     )
+    return request.spec(build_step)
+
+
+def _asks_next_leader(request: Request) -> bool:
+    """Return whether the step has the option ``by=elected``. Raises CatalogueError for any other value."""
+    value = request.options.get("by", "")
+    if value and value != Moment.ELECTED:
+        raise CatalogueError(f"{request.text}: by={value}{render_nearest(value, [Moment.ELECTED.value])}")
+    return bool(value)
 
 
 _REMOVAL: Final = (Effect.REMOVES_MEMBER, Need.MEMBERSHIP, Need.RUNNING_TARGET)

@@ -44,13 +44,17 @@ class AtMoment:
     def __init__(
         self, inner: Fault, make: Callable[[str], Fault], trigger: Trigger, asked: str, *, needs_roles: bool
     ) -> None:
-        self.inner = inner  # until the moment has come, it stands for the fault without having a node
+        """Wrap a fault that waits for `trigger`. `asked` is its text for the history.
+
+        `make` builds the real fault for the node at which the trigger occurs. Until then `inner` is a placeholder.
+        """
+        self.inner = inner
         self._fault_for_node = make
         self._trigger = trigger
-        self._needs_roles = needs_roles
+        self._needs_current_roles = needs_roles
         self._was_triggered = False
         self._blocked_operation: tuple[FileTrap, FileOperation] | None = None
-        self._was_node_restarted = False  # another fault has restarted the node that was held
+        self._was_node_restarted = False  # by another fault, while its file operation was blocked
         self.kind = inner.kind
         self.asked = asked
         self.permanent = inner.permanent
@@ -61,24 +65,30 @@ class AtMoment:
         Return what it did, with the trigger as further evidence. Raises what the fault raises, and MomentMissedError.
         """
         with contextlib.ExitStack() as cleanup:
-            earlier_roles = asyncio.ensure_future(world.roles.roles())  # the wait begins without their answer
-            cleanup.callback(earlier_roles.cancel)
-            node, trigger_evidence = await self._await_trigger(world, earlier_roles, cleanup)
+            prefetched_roles = asyncio.ensure_future(world.roles.roles())
+            cleanup.callback(prefetched_roles.cancel)
+            node, trigger_evidence = await self._await_trigger(world, prefetched_roles, cleanup)
             triggered_ns = world.now_ns()
             await asyncio.sleep(self._trigger.after_s)
-            if not self._needs_roles:  # asking the nodes again could delay the fault by seconds
-                world = dataclasses.replace(world, roles=_EarlierRoles(world, await earlier_roles))
-            self.inner = self._fault_for_node(node)
-            self._was_triggered = True
-            self._unblock_for_clean_shutdown()
-            begun_ns = world.now_ns()
-            done = await self.inner.inject(world, fault_id)
-        if self._blocked_operation is not None:
-            done = self._note_file_operation(world, done, *self._blocked_operation)
-            begun_ns = triggered_ns  # a held node may answer nobody, so the fault has acted since then
-        elif done.t_begun_ns is not None:
-            begun_ns = done.t_begun_ns
-        return dataclasses.replace(done, evidence={**trigger_evidence, **done.evidence}, t_begun_ns=begun_ns)
+            world = await self._with_cached_roles_if_possible(world, prefetched_roles)
+            done = await self._inject_for_node(world, fault_id, node)
+        done = self._account_for_blocked_operation(world, done, blocked_since_ns=triggered_ns)
+        return dataclasses.replace(done, evidence={**trigger_evidence, **done.evidence})
+
+    async def _with_cached_roles_if_possible(self, world: World, roles: Awaitable[Mapping[str, RoleReport]]) -> World:
+        """Return a world that reuses these earlier roles, since asking the nodes could delay the fault by seconds."""
+        if self._needs_current_roles:
+            return world
+        return dataclasses.replace(world, roles=_EarlierRoles(world, await roles))
+
+    async def _inject_for_node(self, world: World, fault_id: str, node: str) -> Done:
+        """Build the fault for the node at which the trigger occurred, and inject it. The result has a start time."""
+        self.inner = self._fault_for_node(node)
+        self._was_triggered = True
+        self._unblock_for_clean_shutdown()
+        begun_ns = world.now_ns()
+        done = await self.inner.inject(world, fault_id)
+        return dataclasses.replace(done, t_begun_ns=begun_ns) if done.t_begun_ns is None else done
 
     def _unblock_for_clean_shutdown(self) -> None:
         """If the fault is a SIGTERM, release the node that is blocked at a file operation: it must run to shut down."""
@@ -100,16 +110,25 @@ class AtMoment:
         """Return the wrapped fault's proof of healing; one that holds if its trigger never occurred."""
         return await self.inner.prove_healed(world) if self._was_triggered else Proof.of(True)
 
-    def _note_file_operation(self, world: World, done: Done, trap: FileTrap, operation: FileOperation) -> Done:
-        """Return `done` with the file operation that triggered the fault added to its description.
+    def _account_for_blocked_operation(self, world: World, done: Done, *, blocked_since_ns: int) -> Done:
+        """If a node was blocked at a file operation until the fault, add that to the fault's result `done`.
 
-        Also note whether that node was restarted meanwhile, and tell `trap` if it has crashed at the operation.
+        A blocked node may answer nobody, so the fault counts from the time at which it was blocked.
         """
+        if self._blocked_operation is None:
+            return done
+        trap, operation = self._blocked_operation
         self._was_node_restarted = world.processes.incarnation(operation.node) != operation.incarnation
-        if operation.node in done.targets and not self._was_node_restarted and not isinstance(self.inner, Terminate):
+        if self._has_crashed_at(operation, done):
             trap.note_crash(operation)
         what = f"{done.what}, when {operation.node} was about to {operation.action}"
-        return dataclasses.replace(done, what=what)
+        return dataclasses.replace(done, what=what, t_begun_ns=blocked_since_ns)
+
+    def _has_crashed_at(self, operation: FileOperation, done: Done) -> bool:
+        """Return whether the fault has abruptly ended the very process that was blocked at this file operation."""
+        hit_blocked_process = operation.node in done.targets and not self._was_node_restarted
+        was_clean_shutdown = isinstance(self.inner, Terminate)
+        return hit_blocked_process and not was_clean_shutdown
 
     async def _await_trigger(
         self, world: World, roles: Awaitable[Mapping[str, RoleReport]], cleanup: contextlib.ExitStack
@@ -118,17 +137,14 @@ class AtMoment:
 
         A node that comes to an awaited file operation stays blocked there until ``cleanup`` is closed.
         """
-        awaited = self._trigger.state
-        within_s = self._trigger.within_s
+        event = self._trigger.state
         nodes = await self._watched_nodes(world, roles)
-        if isinstance(awaited, Moment):
-            election = await moment_of(world, awaited, nodes=nodes, within_s=within_s)
-            moment = {"word": awaited.value, "node": election.node, "saw": f"term {election.term}"}
-            return election.node, {**election_evidence(election), "moment": moment}
-        if isinstance(awaited, FileMoment):
-            operation = await self._await_file_operation(world, awaited, nodes, cleanup)
+        if isinstance(event, Moment):
+            return await _await_election(world, event, nodes, self._trigger.within_s)
+        if isinstance(event, FileMoment):
+            operation = await self._await_file_operation(world, event, nodes, cleanup)
             return operation.node, {"moment": operation.evidence()}
-        return await _await_log_or_lag(world, awaited, nodes, within_s)
+        return await _await_log_or_lag(world, event, nodes, self._trigger.within_s)
 
     async def _await_file_operation(
         self, world: World, awaited: FileMoment, nodes: tuple[str, ...], cleanup: contextlib.ExitStack
@@ -156,6 +172,15 @@ class AtMoment:
         return resolve("+".join(targets), reports, world.rng)
 
 
+async def _await_election(
+    world: World, event: Moment, nodes: tuple[str, ...], within_s: float | None
+) -> tuple[str, dict[str, object]]:
+    """Wait until one of the nodes votes or is elected, as `event` says. Return that node and the history's evidence."""
+    election = await moment_of(world, event, nodes=nodes, within_s=within_s)
+    trigger_evidence = {"word": event.value, "node": election.node, "saw": f"term {election.term}"}
+    return election.node, {**election_evidence(election), "moment": trigger_evidence}
+
+
 async def _await_log_or_lag(
     world: World, awaited: LogPattern | Lag, nodes: tuple[str, ...], within_s: float | None
 ) -> tuple[str, dict[str, object]]:
@@ -175,12 +200,11 @@ async def _await_log_or_lag(
 
 
 def _group_names(reports: Mapping[str, RoleReport]) -> set[str]:
-    """Return the names of all groups and partitions, except those that are also the name of a role."""
-    names = set()
-    for report in reports.values():
-        names.add(report.group)
-        names.update(part.group for part in report.parts)
-    return names - {report.kind for report in reports.values()}
+    """Return the names of all node groups and partitions, except a group named after its role, such as "broker"."""
+    node_groups = {report.group for report in reports.values()}
+    partitions = {partition.group for report in reports.values() for partition in report.parts}
+    role_names = {report.kind for report in reports.values()}
+    return (node_groups | partitions) - role_names
 
 
 def _missed_text(moment: FileMoment) -> str:
@@ -195,16 +219,20 @@ class _EarlierRoles:
     """The roles from before a wait, with the present states of the processes. Implements `Roles`."""
 
     def __init__(self, world: World, reports: Mapping[str, RoleReport]) -> None:
+        """Cache earlier role `reports` for one use, after which the cache is None.
+
+        Nodes may have died or been paused since, so each report gets the current state of its process.
+        """
         self._live_roles: Roles = world.roles
-        self._reports: Mapping[str, RoleReport] | None = {
+        self._cached_reports: Mapping[str, RoleReport] | None = {
             node: _with_state(report, world.processes.state(node)) if node in world.processes.nodes() else report
             for node, report in reports.items()
         }
 
     async def roles(self) -> Mapping[str, RoleReport]:
         """Return the cached roles at the first call, so that the fault is not delayed. Later calls ask the nodes."""
-        reports = self._reports
-        self._reports = None
+        reports = self._cached_reports
+        self._cached_reports = None
         return await self._live_roles.roles() if reports is None else reports
 
     async def promote(self, node: str) -> str:

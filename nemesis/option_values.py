@@ -39,18 +39,22 @@ def awaits_election(target: str) -> bool:
 
 
 def parse_after(text: str, asked: str, when: Mapping[str, str]) -> float:
-    """Return the option ``after`` in seconds, or 0: the delay between a fault's trigger and its injection.
+    """Return the delay between a fault's trigger and its injection: 0.2 for ``kill:elected,after=200ms``; by default 0.
 
-    Raises CatalogueError if neither the timing options `when` nor the target `asked` name a trigger, as
-    ``kill:elected,after=200ms`` does.
+    `asked` is the fault's target, and `when` has its timing options. Raises CatalogueError if it has no trigger.
     """
-    option_text = when.get("after")
-    if option_text is None:
+    if "after" not in when:
         return 0.0
-    target = asked.replace("isolate-", "/").replace(":", "/")  # separates a partition's shape from its target
-    if "when" not in when and not awaits_election(target):
+    if not _has_trigger(target=asked, options=when):
         raise CatalogueError(f"{text}: after counts from a moment: add when=, or hit {' or '.join(MOMENT_WORDS)}")
-    return parse_seconds(text, "after", option_text)
+    return parse_seconds(text, "after", when["after"])
+
+
+def _has_trigger(target: str, options: Mapping[str, str]) -> bool:
+    """Return whether a fault waits for an event: it has the option ``when``, or a target such as ``elected``."""
+    # `awaits_election` ignores all before a slash, and so the prefixes of "isolate-elected" and "one-way-in:elected".
+    slashed_target = target.replace("isolate-", "/").replace(":", "/")
+    return "when" in options or awaits_election(slashed_target)
 
 
 def parse_yes_no(text: str, key: str, value: str) -> bool:
@@ -71,16 +75,36 @@ def unknown_word(text: str, what: str, word: str, known: Sequence[str], where: s
 
     `text` is the whole fault, `what` the sort of the unknown `word`, and `where` an addition such as " of kill".
     """
-    meant = suggestion(word, known, grave=destructive_names())
-    whole_word = rf"(?<![\w-]){re.escape(word)}(?![\w-])"
-    corrected_text = re.sub(whole_word, meant, text, count=1) if meant and word else ""
-    return CatalogueError(f"{text}: unknown {what} {word}{where}{render_nearest(word, known)}", corrected_text)
+    message = f"{text}: unknown {what} {word}{where}{render_nearest(word, known)}"
+    return CatalogueError(message, meant=_with_typo_corrected(text, word, known))
+
+
+def _with_typo_corrected(text: str, typo: str, known: Sequence[str]) -> str:
+    """Return `text` with the nearest known word in place of the first `typo`; empty if no word is near."""
+    correction = nearest_word(typo, known)
+    if not correction or not typo:
+        return ""
+    whole_word = rf"(?<![\w-]){re.escape(typo)}(?![\w-])"  # like \b, but a hyphen belongs to the word
+    return re.sub(whole_word, correction, text, count=1)
+
+
+def nearest_word(word: str, known: Sequence[str]) -> str | None:
+    """Return the known word that the user probably meant, if any. A destructive one must be nearly equal."""
+    return suggestion(word, known, grave=destructive_names())
 
 
 def render_nearest(word: str, known: Sequence[str]) -> str:
     """Return the end of the error message for an unknown word: "; did you mean X?", or else the known words."""
-    if meant := suggestion(word, known, grave=destructive_names()):
-        is_synonym_of_fault = meant in MODULES and word.lower() in SYNONYMS
-        explanation = f" {declared_kind(meant).sentence}" if is_synonym_of_fault else ""
-        return f"; did you mean {meant}?{explanation}"
-    return f"; known: {', '.join(dict.fromkeys(known))}" if known else "; it takes none"
+    if suggested := nearest_word(word, known):
+        return f"; did you mean {suggested}?{_explanation_of_fault(word, suggested)}"
+    if not known:  # as for a fault without options
+        return "; it takes none"
+    return f"; known: {', '.join(dict.fromkeys(known))}"
+
+
+def _explanation_of_fault(written: str, suggested: str) -> str:
+    """Return a sentence on what a suggested fault does, if the user wrote a synonym of it; empty for a mere typo."""
+    is_kind_of_fault = suggested in MODULES
+    if is_kind_of_fault and written.lower() in SYNONYMS:
+        return f" {declared_kind(suggested).sentence}"
+    return ""

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import contextlib
 import random
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final, NamedTuple
 
 from nemesis import grudge
 from nemesis.degraded_link import prove_deferred_links
 from nemesis.effects import Effect, Effects
-from nemesis.fault import Done, Fault, FaultError, Proof, Verified
+from nemesis.fault import Done, FaultError, Proof, Verified
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
 from nemesis.request import FaultSpec, Request, names_in
@@ -27,7 +29,8 @@ MISMATCHES_SHOWN = 20
 NAMED_MOST = 3
 """The most hosts that a description names; of more it gives the number."""
 
-_FREE_BY_DEFAULT = (Shape.RING, Shape.BRIDGE)
+_RANDOM_SHAPES = (Shape.HALVES, Shape.RING, Shape.BRIDGE)
+_SHAPES_WITHOUT_OPTIONS = (Shape.NAMED, Shape.NAME_SERVERS, Shape.REPLICATION)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,51 +60,67 @@ class Partition:
         after_s: float = 0.0,
         places_clients: bool = True,
     ) -> None:
+        """`asked` is the fault's text for the history, and `word` its target, such as "leader".
+
+        `components` are sides that are written out, as in ``[[a,b],[c]]``. `clients` and `name_servers` say on which
+        side these hosts are. `places_clients` is False if `clients` is only a default.
+        """
         self.kind = kind
         self.asked = asked
         self._shape = shape
         self._target_selector = word or "+".join(name for component in components for name in component)
         self._components = components
         self._client_side = clients
-        self._is_client_side_explicit = places_clients  # False: `clients` is only the default
+        self._is_client_side_explicit = places_clients
         self._name_server_side = name_servers
-        self._after_s = after_s  # seconds after the moment of an election that the word waits for
+        self._delay_after_election_s = after_s  # for a target such as "elected"
         self._fault_id = ""
         self._pairs: frozenset[Pair] = frozenset()
         self._was_injection_proven = False
-        self._leaks_at_healing: (
-            tuple[str, ...] | None
-        ) = ()  # what passed the cut when it was healed; None: could not be seen
+        self._leaks_at_healing: tuple[str, ...] | None = ()  # links that were not cut; None if probing failed
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Choose the links by the nodes' current roles, cut them, and record that among the active faults.
 
         Raises FaultError if there is nothing to cut, and LeverError if the network refuses.
         """
-        roles = await roles_for(self._target_selector, world)  # asked before the moment comes, since asking takes time
-        self._target_selector, election_evidence = await await_election_target(
-            self._target_selector, world, self._after_s
-        )
-        cut = self.plan(world, roles)
+        cut, election_evidence = await self._choose_cut(world)
         async with world.ledger.network_lock:
             self._fault_id = fault_id
             self._pairs = cut.pairs
-            # Recorded before the lever acts: a measurement of another fault that overlaps is then void.
-            world.ledger.cut(fault_id, cut.pairs)
             begun_ns = world.now_ns()
-            try:
-                network_report = await world.network.cut(fault_id, cut.pairs)
-            except Exception:
-                world.ledger.restore(fault_id)
-                raise
+            network_report = await self._drop_packets(world)
             done_ns = world.now_ns()
-        evidence = {
-            **election_evidence,
-            "sides": [list(side) for side in cut.sides],
-            "pairs_cut": len(cut.pairs),
-            "lever": network_report,
-        }
-        return Done(cut.targets, self._render_cut(cut), done_ns, evidence, cut.pairs, begun_ns)
+        evidence = election_evidence | _cut_evidence(cut, network_report)
+        return Done(
+            targets=cut.targets,
+            what=self._render_cut(cut),
+            evidence=evidence,
+            cut=cut.pairs,
+            t_begun_ns=begun_ns,
+            t_done_ns=done_ns,
+        )
+
+    async def _choose_cut(self, world: World) -> tuple[Cut, dict[str, object]]:
+        """Return the links to cut, and the evidence of any awaited election.
+
+        A target such as "elected" waits for the next election, and is then replaced by the node's name.
+        """
+        roles = await roles_for(self._target_selector, world)  # before the election, since asking takes time
+        self._target_selector, evidence = await await_election_target(
+            self._target_selector, world, self._delay_after_election_s
+        )
+        return self.plan(world, roles), evidence
+
+    async def _drop_packets(self, world: World) -> str:
+        """Cut this fault's links, and return the network's description of that."""
+        # It is recorded first, so that other faults discard a measurement that overlaps with the change.
+        world.ledger.cut(self._fault_id, self._pairs)
+        try:
+            return await world.network.cut(self._fault_id, self._pairs)
+        except Exception:
+            world.ledger.restore(self._fault_id)
+            raise
 
     async def prove_injected(self, world: World) -> Proof:
         """All ordered pairs, measured in three ways, are cut or open exactly as all active faults together intend."""
@@ -116,7 +135,7 @@ class Partition:
             network_report = await world.network.restore(self._fault_id)
             world.ledger.restore(self._fault_id)
             done_ns = world.now_ns()
-            other_cuts_remain = bool(world.ledger.intended())
+            other_cuts_remain = bool(world.ledger.cut_links())
         description = "this cut is over, others stay" if other_cuts_remain else "all hosts reach each other again"
         return Done((), description, done_ns, {"lever": network_report})
 
@@ -134,26 +153,28 @@ class Partition:
 
     def _render_cut(self, cut: Cut) -> str:
         """Describe the cut in a few words, for reports."""
-        side, *others = (_render_hosts(side) for side in cut.sides)
-        spares_some_hosts = Stand.FREE in (self._client_side, self._name_server_side)
         match self._shape:
             case Shape.RING:
-                return f"each of {side} hears a majority, and no two the same one"
-            case Shape.ONE_WAY_IN:
-                return f"nothing reaches {side}" + (f" from {others[0]}" if spares_some_hosts else "")
-            case Shape.ONE_WAY_OUT:
-                return f"nothing comes from {side}" + (f" to {others[0]}" if spares_some_hosts else "")
+                return f"each of {_render_hosts(cut.sides[0])} hears a majority, and no two the same one"
+            case Shape.ONE_WAY_IN | Shape.ONE_WAY_OUT:
+                return self._render_one_way(*cut.sides)
             case Shape.NAME_SERVERS:
                 return f"{_render_hosts(cut.targets)} cut off, each by itself"
             case Shape.REPLICATION:
                 return f"{_render_hosts(cut.targets)} do not reach the others of their group"
             case Shape.BRIDGE:
                 return _render_bridge(*cut.sides)
-        listed_hosts = [host for hosts in cut.sides for host in hosts]
-        sides_overlap = len(set(listed_hosts)) < len(listed_hosts)
-        if sides_overlap:
-            return f"only these reach each other: {'; '.join((side, *others))}"
-        return f"{side} cut off from {' and from '.join(others)}"
+            case _:
+                return _render_sides(cut.sides)
+
+    def _render_one_way(self, isolated: Sequence[str], others: Sequence[str]) -> str:
+        """Describe a one-way cut. The `others` are named only if clients or name servers are exempt from it."""
+        has_exempt_hosts = Stand.FREE in (self._client_side, self._name_server_side)
+        if self._shape is Shape.ONE_WAY_IN:
+            sources = f" from {_render_hosts(others)}" if has_exempt_hosts else ""
+            return f"nothing reaches {_render_hosts(isolated)}{sources}"
+        destinations = f" to {_render_hosts(others)}" if has_exempt_hosts else ""
+        return f"nothing comes from {_render_hosts(isolated)}{destinations}"
 
     async def _leaking_links(self, world: World) -> tuple[str, ...] | None:
         """Return the links of this cut on which packets pass, as ``a -> b``; None if they cannot be measured.
@@ -161,25 +182,31 @@ class Partition:
         Only this fault can end its cut, so other faults that begin or end during the measurement do not matter.
         """
         try:
-            matrix = await world.network.matrix(world.ledger.intended())
-        except Exception:  # whatever the look ends with, the cut is healed
+            reachability = await world.network.matrix(world.ledger.cut_links())  # probes all pairs of hosts
+        except Exception:  # a failed measurement must not prevent the healing
             return None
-        seen = matrix.datagrams | matrix.flows | matrix.connects
-        return tuple(f"{a} -> {b}" for a, b in sorted(seen & self._pairs)[:MISMATCHES_SHOWN])
+        passed_by_any_probe = reachability.datagrams | reachability.flows | reachability.connects
+        leaks = sorted(passed_by_any_probe & self._pairs)
+        return tuple(f"{source} -> {destination}" for source, destination in leaks[:MISMATCHES_SHOWN])
 
     def plan(self, world: World, roles: Mapping[str, RoleReport]) -> Cut:
-        """Return the cut for the current roles. Raises FaultError or TargetError.
+        """Return the cut for the current roles. Raises FaultError or TargetError."""
+        hosts = list(world.network.hosts())
+        should_spare_clients = world.clients_stay_connected and not self._is_client_side_explicit
+        if should_spare_clients:
+            with contextlib.suppress(FaultError):  # without the clients, there may be too few hosts for this shape
+                return self._cut_sparing_clients(hosts, roles, world.rng)
+        return self.cut_among(hosts, roles, world.rng)
 
-        If the world keeps its clients connected and the fault does not place them, the cut spares them where it can.
-        """
-        if world.clients_stay_connected and not self._is_client_side_explicit:
-            default = self._client_side
-            self._client_side = Stand.FREE
-            try:
-                return self.cut_among(list(world.network.hosts()), roles, world.rng)
-            except FaultError:  # there are too few nodes for this shape without the clients
-                self._client_side = default
-        return self.cut_among(list(world.network.hosts()), roles, world.rng)
+    def _cut_sparing_clients(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
+        """Exempt the clients from this partition (`Stand.FREE`), and return its cut. A FaultError undoes that."""
+        previous_side = self._client_side
+        self._client_side = Stand.FREE
+        try:
+            return self.cut_among(hosts, roles, rng)
+        except FaultError:
+            self._client_side = previous_side
+            raise
 
     def cut_among(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the cut among hosts with these roles. Raises FaultError if it would cut nothing, and TargetError."""
@@ -199,7 +226,7 @@ class Partition:
             )
         if self._shape is Shape.REPLICATION:
             return self._cut_within_groups(roles)
-        if self._shape in (Shape.HALVES, Shape.RING, Shape.BRIDGE):
+        if self._shape in _RANDOM_SHAPES:
             return self._random_cut(hosts, roles, rng)
         return self._cut_around_targets(hosts, roles, rng)
 
@@ -211,46 +238,49 @@ class Partition:
     def _cut_within_groups(self, roles: Mapping[str, RoleReport]) -> Cut:
         """Return the cut between all members of the named broker group, or within every group if none is named."""
         named_group = self._target_selector
-        brokers = [report for report in roles.values() if report.role in BROKER_ROLES]
-        hosts_by_group: dict[str, list[str]] = {}
-        for replica in in_each_group(brokers):
-            if replica.group and named_group in ("", replica.group):
-                hosts_by_group.setdefault(replica.group, []).append(replica.host)
+        hosts_by_group = _hosts_by_broker_group(roles, only_group=named_group)
         if not hosts_by_group:
             raise FaultError(f"no broker group is called {named_group}" if named_group else "there are no brokers")
-        pairs = frozenset(pair for members in hosts_by_group.values() for pair in grudge.isolate_each(members, members))
-        members = tuple(dict.fromkeys(host for group in hosts_by_group.values() for host in group))
-        return Cut(members, pairs, tuple((host,) for host in members))
+        return _cut_inside_each(list(hosts_by_group.values()))
 
     def _random_cut(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return a random ring, bridge or pair of halves over all hosts that take part in the partition."""
-        unaffected = self._hosts_placed(roles, (Stand.FREE,))
-        members = [host for host in hosts if host not in unaffected]
+        exempt_hosts = self._exempt_hosts(roles)
+        members = [host for host in hosts if host not in exempt_hosts]
         if self._shape is Shape.RING:
-            pairs = grudge.majorities_ring(members, rng)
-            return Cut(tuple(members), pairs, (tuple(members),))
+            ring = tuple(members)
+            return Cut(targets=ring, pairs=grudge.majorities_ring(members, rng), sides=(ring,))
         draw_sides = grudge.halves if self._shape is Shape.HALVES else grudge.bridge
         sides = tuple(tuple(side) for side in draw_sides(members, rng))
-        return Cut(sides[0], grudge.split(sides), sides)
+        return Cut(targets=sides[0], pairs=grudge.split(sides), sides=sides)
+
+    def _exempt_hosts(self, roles: Mapping[str, RoleReport]) -> set[str]:
+        """Return the hosts that keep all their links, by an option such as ``clients=free``."""
+        return set(self._hosts_placed(roles, stands=(Stand.FREE,)))
 
     def _cut_around_targets(self, hosts: Sequence[str], roles: Mapping[str, RoleReport], rng: random.Random) -> Cut:
         """Return the cut that separates the targets, and the hosts placed with them, from the other hosts."""
         targets = {roles[node].host for node in resolve(self._target_selector, roles, rng)}
-        unaffected = set(self._hosts_placed(roles, (Stand.FREE,))) - targets
-        cut_off = targets | self._hosts_with_targets(roles, rng)
-        members = [host for host in hosts if host not in unaffected]
-        side = tuple(host for host in members if host in cut_off)
-        other_side = tuple(host for host in members if host not in cut_off)
-        if self._shape is Shape.ONE_WAY_IN:
-            pairs = grudge.inward(members, side)
-        elif self._shape is Shape.ONE_WAY_OUT:
-            pairs = grudge.outward(members, side)
-        else:
-            pairs = grudge.isolate(members, side)
-        ordered_targets = tuple(host for host in hosts if host in targets)
-        return Cut(ordered_targets, pairs, (side, other_side))
+        exempt_hosts = self._exempt_hosts(roles) - targets
+        affected_hosts = [host for host in hosts if host not in exempt_hosts]
+        return self._cut_off(affected_hosts, targets, companions=self._hosts_on_targets_side(roles, rng))
 
-    def _hosts_with_targets(self, roles: Mapping[str, RoleReport], rng: random.Random) -> set[str]:
+    def _cut_off(self, hosts: Sequence[str], targets: set[str], companions: set[str]) -> Cut:
+        """Return the cut with the targets and their companions inside, and the other `hosts` outside."""
+        inside = tuple(host for host in hosts if host in targets or host in companions)
+        outside = tuple(host for host in hosts if host not in inside)
+        ordered_targets = tuple(host for host in hosts if host in targets)
+        return Cut(targets=ordered_targets, pairs=self._links_around(hosts, inside), sides=(inside, outside))
+
+    def _links_around(self, hosts: Sequence[str], inside: Sequence[str]) -> frozenset[Pair]:
+        """Return the links between `inside` and the other hosts, in the directions that this partition cuts."""
+        if self._shape is Shape.ONE_WAY_IN:
+            return grudge.inward(hosts, inside)
+        if self._shape is Shape.ONE_WAY_OUT:
+            return grudge.outward(hosts, inside)
+        return grudge.isolate(hosts, inside)
+
+    def _hosts_on_targets_side(self, roles: Mapping[str, RoleReport], rng: random.Random) -> set[str]:
         """Return the clients, proxies and name servers on the targets' side. ``split`` puts a random half there."""
         hosts = set(self._hosts_placed(roles, (Stand.WITH,)))
         for stand, role in self._placements():
@@ -270,6 +300,38 @@ class Partition:
             (self._name_server_side, Role.NAME_SERVER),
             (self._client_side, Role.PROXY),
         )
+
+
+def _cut_evidence(cut: Cut, network_report: str) -> dict[str, object]:
+    """Return what the history records about a partition."""
+    return {"sides": [list(side) for side in cut.sides], "pairs_cut": len(cut.pairs), "lever": network_report}
+
+
+def _render_sides(sides: Sequence[Sequence[str]]) -> str:
+    """Describe the sides of a partition, as in "a and b cut off from c"."""
+    first, *others = (_render_hosts(side) for side in sides)
+    listed_hosts = [host for side in sides for host in side]
+    sides_overlap = len(set(listed_hosts)) < len(listed_hosts)
+    if sides_overlap:
+        return f"only these reach each other: {'; '.join((first, *others))}"
+    return f"{first} cut off from {' and from '.join(others)}"
+
+
+def _hosts_by_broker_group(roles: Mapping[str, RoleReport], only_group: str) -> dict[str, list[str]]:
+    """Return the hosts of each replication group, or just of `only_group` unless that is empty."""
+    brokers = [report for report in roles.values() if report.role in BROKER_ROLES]
+    hosts_by_group: dict[str, list[str]] = {}
+    for replica in in_each_group(brokers):  # a broker may be in several groups
+        if replica.group and only_group in ("", replica.group):
+            hosts_by_group.setdefault(replica.group, []).append(replica.host)
+    return hosts_by_group
+
+
+def _cut_inside_each(groups: Sequence[Sequence[str]]) -> Cut:
+    """Return the cut of all links between hosts of the same group. Each host counts as a side of its own."""
+    pairs = frozenset(pair for group in groups for pair in grudge.isolate_each(hosts=group, lonely=group))
+    all_hosts = tuple(dict.fromkeys(host for group in groups for host in group))
+    return Cut(targets=all_hosts, pairs=pairs, sides=tuple((host,) for host in all_hosts))
 
 
 def _hosts_of_component(
@@ -337,19 +399,29 @@ class _Measurement(NamedTuple):
 async def _await_intended_cuts(world: World) -> tuple[bool, list[_Measurement]]:
     """Probe all links until exactly the intended ones are cut. Return whether they are, and the measurements."""
     measurements: list[_Measurement] = []
-    async for _ in RepeatUntilTimeout(world, world.patience.matrix_s):
-        generation_before = world.ledger.generation
-        intended_cuts = world.ledger.intended()
-        matrix = await world.network.matrix(intended_cuts)
-        if world.ledger.generation != generation_before:  # a fault began or ended meanwhile
+    async for _ in RepeatUntilTimeout(world, timeout_s=world.patience.matrix_s):
+        generation_before = world.ledger.generation  # grows when a network fault begins or ends
+        measurement = await _measure_reachability(world)
+        if measurement is None:
             continue
-        mismatches = matrix.mismatches(intended_cuts)
-        if not mismatches and not intended_cuts:  # without any cut, the filter rules must be those of the start
-            mismatches = tuple(await world.network.baseline())
-        measurements.append(_Measurement(matrix, mismatches))
-        if not mismatches and world.ledger.generation == generation_before:
+        measurements.append(measurement)
+        if not measurement.mismatches and world.ledger.generation == generation_before:
             return True, measurements
     return False, measurements
+
+
+async def _measure_reachability(world: World) -> _Measurement | None:
+    """Probe all pairs of hosts once, and compare that with the intended cuts; None if these changed meanwhile."""
+    generation_before = world.ledger.generation
+    intended_cuts = world.ledger.cut_links()
+    reachability = await world.network.matrix(intended_cuts)
+    if world.ledger.generation != generation_before:
+        return None
+    mismatches = reachability.mismatches(intended_cuts)
+    if mismatches or intended_cuts:
+        return _Measurement(reachability, mismatches)
+    leftover_filter_rules = await world.network.baseline()  # without any cut, there must be none
+    return _Measurement(reachability, mismatches=tuple(leftover_filter_rules))
 
 
 def _render_matrix(hosts: Sequence[str], passing: frozenset[Pair]) -> list[str]:
@@ -370,7 +442,7 @@ def _hosts_of(roles: Mapping[str, RoleReport], role: Role) -> list[str]:
     return list(dict.fromkeys(report.host for report in roles.values() if report.role is role))
 
 
-def _parse_stand(text: str, key: str, value: str) -> Stand:
+def _parse_side(text: str, key: str, value: str) -> Stand:
     """Return the side of a partition that an option such as ``clients=split`` names. Raises CatalogueError."""
     try:
         return Stand(value)
@@ -380,30 +452,35 @@ def _parse_stand(text: str, key: str, value: str) -> Stand:
         ) from None
 
 
-def _parse_stands(text: str, options: Mapping[str, str], shape: Shape) -> tuple[Stand, Stand]:
+def _parse_sides(text: str, options: Mapping[str, str], shape: Shape) -> tuple[Stand, Stand]:
     """Return on which side of a partition the clients and the name servers are, from options such as ``clients=split``.
 
     Raises CatalogueError if the partition's shape does not allow that.
     """
-    default = Stand.FREE if shape in _FREE_BY_DEFAULT else Stand.MEMBER
-    placements = {key: _parse_stand(text, key, options.get(key, default.value)) for key in ("clients", "namesrvs")}
-    if shape in (Shape.NAMED, Shape.NAME_SERVERS, Shape.REPLICATION) and options:
+    default = Stand.FREE if shape in (Shape.RING, Shape.BRIDGE) else Stand.MEMBER  # exempt, or like any other host
+    sides = {key: _parse_side(text, key, options.get(key, default.value)) for key in ("clients", "namesrvs")}
+    if options and shape in _SHAPES_WITHOUT_OPTIONS:
         raise CatalogueError(f"{text}: {shape.value} partitions have no options")
-    if shape in (Shape.HALVES, *_FREE_BY_DEFAULT):
-        for key, placement in placements.items():
-            if placement not in (Stand.MEMBER, Stand.FREE):
-                raise CatalogueError(f"{text}: {key}={placement.value} needs a partition around a target")
-    return placements["clients"], placements["namesrvs"]
+    if shape in _RANDOM_SHAPES:
+        _check_sides_need_no_target(text, sides)
+    return sides["clients"], sides["namesrvs"]
+
+
+def _check_sides_need_no_target(text: str, side_by_option: Mapping[str, Stand]) -> None:
+    """Raise CatalogueError for an option such as ``clients=with``, which places hosts relative to a target."""
+    for option, side in side_by_option.items():
+        if side in (Stand.WITH, Stand.AGAINST, Stand.SPLIT):
+            raise CatalogueError(f"{text}: {option}={side.value} needs a partition around a target")
 
 
 def _names_in_shape(text: str, shape: Shape, target: str, components: Sequence[Sequence[str]]) -> tuple[str, ...]:
-    """Return the names of nodes, hosts and groups that a partition mentions, which the cluster must have."""
+    """Return the names of nodes, hosts and groups that a partition mentions. `text` only serves error messages."""
     if components:
         members = [name for component in components for name in component]
         return names_in(text, "+".join(members))
     if not target:
         return ()
-    if shape is Shape.REPLICATION:
+    if shape is Shape.REPLICATION:  # its target is always the name of a group, and never a role
         return (target,)
     return names_in(text, target)
 
@@ -412,21 +489,19 @@ def _parse_partition(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``partition:isolate-leader,clients=split``."""
     text = request.text
     shape, target, components = parse_shape(text, request.stated_target)
-    clients, name_servers = _parse_stands(text, request.options, shape)
-
-    def make(described: str) -> Fault:
-        return Partition(
-            described,
-            shape,
-            word=target,
-            components=components,
-            clients=clients,
-            name_servers=name_servers,
-            after_s=request.after_s,
-            places_clients="clients" in request.options or names_clients(text),
-        )
-
-    return request.spec(make, names=_names_in_shape(text, shape, target, components))
+    client_side, name_server_side = _parse_sides(text, request.options, shape)
+    mentions_clients = "clients" in request.options or names_clients(text)
+    build_fault = partial(
+        Partition,
+        shape=shape,
+        word=target,
+        components=components,
+        clients=client_side,
+        name_servers=name_server_side,
+        after_s=request.after_s,
+        places_clients=mentions_clients,
+    )
+    return request.spec(build_fault, names=_names_in_shape(text, shape, target, components))
 
 
 PARTITION: Final = Kind(

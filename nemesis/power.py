@@ -41,6 +41,7 @@ STATES: Final = 2 * FIRST_JOURNALED_STATE
 """The numbers of crash states are below this."""
 DRAWN_STATES: Final = {"any": range(FIRST_JOURNALED_STATE), "journaled": range(FIRST_JOURNALED_STATE, STATES)}
 """The words for a crash state that is drawn, each with the numbers from which it draws."""
+_NOT_DRAWN_YET: Final = CrashState(0)
 _STATE: Final = re.compile(r"1?[0-9]{1,6}")
 
 
@@ -61,12 +62,13 @@ class Power(Kill):
         tail: Tail | CrashState | range | None = Tail.GONE,
         window: WindowRequest | None = None,
     ) -> None:
-        """`tail` says what the disk keeps of unsynced data. With a range, or None for ``state=any``, the injection
-        draws the number of a crash state."""
+        """`asked` is the fault's text for the history, and `word` its target, such as "leader".
+
+        `tail` says what the disks keep of unsynced data: a fixed outcome, or the crash states to draw one from.
+        """
         super().__init__(asked, word=word, after_s=after_s, window=window)
-        tail = DRAWN_STATES["any"] if tail is None else tail
-        self._crash_states_to_draw = tail if isinstance(tail, range) else None
-        self._unsynced_outcome = CrashState(0) if isinstance(tail, range) else tail  # 0 is a placeholder until the draw
+        self._crash_states_to_draw = _states_to_draw(tail)
+        self._unsynced_outcome = tail if isinstance(tail, Tail | CrashState) else _NOT_DRAWN_YET
         self._cut_links: frozenset[Pair] = frozenset()
         self._paused_nodes: set[str] = set()
 
@@ -166,14 +168,24 @@ class Power(Kill):
 
         Of two test files that were written before the cut, only the synced one must be left.
         """
-        dead, evidence = await super()._check_injected(world, target)
-        kept = await _disks(world).canaries(target.node)
-        disk_lost_power = kept.synced and not kept.unsynced
-        # The option tail= needs unsynced bytes to damage. The option state= is valid without any.
-        needs_unsynced_bytes = self.damages and not isinstance(self._unsynced_outcome, CrashState)
-        if needs_unsynced_bytes:
-            disk_lost_power = disk_lost_power and kept.unsynced_bytes > 0
-        return dead and disk_lost_power, {**evidence, **_disk_evidence(kept, with_damage=self.damages)}
+        is_dead, evidence = await super()._check_injected(world, target)
+        survivors = await _disks(world).canaries(target.node)
+        has_lost_power = survivors.synced and not survivors.unsynced
+        holds = is_dead and has_lost_power and self._could_damage_as_requested(survivors.unsynced_bytes)
+        return holds, {**evidence, **_disk_evidence(survivors, with_damage=self.damages)}
+
+    def _could_damage_as_requested(self, unsynced_bytes: int) -> bool:
+        """Return False if an option such as ``tail=torn`` was to damage unsynced data, and the node had none."""
+        outcome = self._unsynced_outcome
+        needs_unsynced_data = isinstance(outcome, Tail) and outcome is not Tail.GONE
+        return unsynced_bytes > 0 if needs_unsynced_data else True
+
+
+def _states_to_draw(tail: Tail | CrashState | range | None) -> range | None:
+    """Return the numbers from which a power cut draws its crash state; None if `tail` is a fixed outcome."""
+    if tail is None:  # stands for the option state=any
+        return DRAWN_STATES["any"]
+    return tail if isinstance(tail, range) else None
 
 
 def _disk_evidence(kept: Canaries, *, with_damage: bool) -> dict[str, object]:

@@ -35,22 +35,26 @@ class NoClientProcessError(FaultError):
 
 
 async def check_preconditions(spec: FaultSpec, world: World) -> None:
-    """Raise FaultError if an injection would now fail for lack of a target.
-
-    After a failure, the check is repeated once a leader is elected. A fault that waits for a trigger always passes,
-    since its targets are chosen later.
-    """
+    """Raise FaultError if an injection would now fail for lack of a target, even after a pending election."""
     fault = spec.fault()
-    if isinstance(fault, AtMoment) or has_moment_target(spec.asked) or spec.effects.has(Effect.STOPS_LOAD):
+    if _has_no_target_yet(spec, fault):
         return
+    target, _, _options = spec.asked.partition(",")  # as in "leader,signal=TERM"
     if isinstance(fault, Deploy):
-        fault.chosen_consumers(world)
-        return
-    target, _, _options = spec.asked.partition(",")
-    if world.broker_groups is not None and spec.effects.has(Effect.ADDS_GROUP, Effect.REMOVES_GROUP):
+        fault.chosen_consumers(world)  # raises if there are none
+    elif world.broker_groups is not None and spec.effects.has(Effect.ADDS_GROUP, Effect.REMOVES_GROUP):
         _check_group_change(spec, target, await world.roles.roles(), world)
     else:
         await _check_targets_with_retry(spec, fault, target, world)
+
+
+def _has_no_target_yet(spec: FaultSpec, fault: Fault) -> bool:
+    """Return whether a later event chooses the fault's target, or it needs none."""
+    return (
+        isinstance(fault, AtMoment)  # kill:leader,when=catching-up
+        or has_moment_target(spec.asked)  # kill:elected
+        or spec.effects.has(Effect.STOPS_LOAD)  # idle
+    )
 
 
 async def _check_targets_with_retry(spec: FaultSpec, fault: Fault, target: str, world: World) -> None:
@@ -61,9 +65,16 @@ async def _check_targets_with_retry(spec: FaultSpec, fault: Fault, target: str, 
     except FaultError:
         if not any(report.running and report.role in BROKER_ROLES for report in roles.values()):
             raise  # nobody could win an election
-        awaited = target if isinstance(fault, ProcessFault) else "leader"
-        roles_after_election = await roles_for(awaited, world)
-        _check_targets(spec, fault, target, roles_after_election, world)
+        _check_targets(spec, fault, target, await _roles_after_election(fault, target, world), world)
+
+
+async def _roles_after_election(fault: Fault, target: str, world: World) -> Mapping[str, RoleReport]:
+    """Wait a while for the leaders that a fault may need, and return the roles.
+
+    A process fault needs only those in its target. Others, such as a transfer, may need one without naming it.
+    """
+    needed = target if isinstance(fault, ProcessFault) else "leader"
+    return await roles_for(needed, world)
 
 
 def _check_targets(spec: FaultSpec, fault: Fault, selector: str, roles: Mapping[str, RoleReport], world: World) -> None:
@@ -71,16 +82,29 @@ def _check_targets(spec: FaultSpec, fault: Fault, selector: str, roles: Mapping[
 
     Each check draws from a copy of the random generator, and so gets the targets that the injection will draw.
     """
-    if selector.endswith(RESTARTED) and spec.effects.has(Effect.TRANSFERS_LEADERSHIP):  # that node may lead already
-        resolve(selector, roles, copy.copy(world.rng))
+    if selector.endswith(RESTARTED) and spec.effects.has(Effect.TRANSFERS_LEADERSHIP):
+        resolve(selector, roles, copy.copy(world.rng))  # raises if no node was restarted; any role of it will do
         return
-    check_reach(fault, world.network.hosts(), roles, copy.copy(world.rng), all_have_stores=world.disks is not None)
+    _check_targets_exist(fault, roles, world)
+    allowed_states = _allowed_process_states(spec, fault)
+    if allowed_states is not None:
+        _check_process_states(selector, allowed_states, roles, world)
+
+
+def _check_targets_exist(fault: Fault, roles: Mapping[str, RoleReport], world: World) -> None:
+    """Let the fault choose its targets as a dry run, which raises FaultError if it finds no suitable ones."""
+    has_disk_per_node = world.disks is not None
+    check_reach(fault, world.network.hosts(), roles, copy.copy(world.rng), all_have_stores=has_disk_per_node)
     if isinstance(fault, Block):
         fault.hosts_among(world, roles, copy.copy(world.rng))
+
+
+def _allowed_process_states(spec: FaultSpec, fault: Fault) -> tuple[NodeState, ...] | None:
+    """Return the states, such as running or paused, in which the fault can hit a node; None if any will do."""
     if isinstance(fault, ProcessFault) and spec.effects.has(*_EFFECTS_ON_PROCESS):
-        _check_process_states(selector, fault.hits, roles, world)
-    elif spec.effects.has(*FOR_FOLLOWERS):
-        _check_process_states(selector, (NodeState.RUNNING,), roles, world)
+        return fault.hits
+    makes_target_leader = spec.effects.has(*FOR_FOLLOWERS)
+    return (NodeState.RUNNING,) if makes_target_leader else None
 
 
 def _check_process_states(

@@ -2,251 +2,27 @@
 
 from __future__ import annotations
 
-import asyncio
-from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
-from nemesis.fault import Done, FaultError, Proof, UnsupportedError
+from nemesis.fault import Done, Proof, UnsupportedError
 from nemesis.kind import Drawn, Kind, Option
 from nemesis.option_values import CatalogueError, render_nearest
+from nemesis.process_fault import ProcessFault as ProcessFault
+from nemesis.process_fault import TargetNode as TargetNode
+from nemesis.process_fault import on_all_targets as on_all_targets
+from nemesis.process_fault import render_outcome as render_outcome
+from nemesis.process_fault import snapshot_target
 from nemesis.request import FaultSpec, Request
 from nemesis.restarting import Restarts
-from nemesis.risk_window import RiskWindow, WindowRequest
-from nemesis.targets import TargetError, resolve
-from nemesis.waiting import RepeatUntilTimeout, await_election_target, roles_for
+from nemesis.risk_window import WindowRequest
+from nemesis.waiting import RepeatUntilTimeout
 from nemesis.window_options import spec_after_window, window_options
-from nemesis.world import GracefulTermination, LeverError, NodeState, Pair, PortState, Role, RoleReport, World
+from nemesis.world import GracefulTermination, NodeState, PortState, World
 
 _DEAD = (NodeState.DEAD, NodeState.DESTROYED)
 SIGNALS: Final = ("KILL", "TERM")
 """By which a process ends."""
-
-
-@dataclass(frozen=True, slots=True)
-class TargetNode:
-    """A target with its process at the time of the injection."""
-
-    node: str
-    pid: int | None
-    incarnation: int
-
-
-class ProcessFault(ABC):
-    """Base of the faults that act on each target's process: all targets at the same moment, with refused ones
-    recorded."""
-
-    kind = "process"
-    permanent = False
-    hits: tuple[NodeState, ...] = (NodeState.RUNNING, NodeState.PAUSED)  # the states of nodes on which it can be proven
-    keeps_window_cut = False  # until the healing; otherwise the kernel delivers what the process had sent
-
-    def __init__(
-        self, asked: str, *, word: str = "", after_s: float = 0.0, window: WindowRequest | None = None
-    ) -> None:
-        self.asked = asked
-        self._target_selector = word or asked
-        self._after_s = after_s  # seconds after the moment of an election that the word waits for
-        self._window_request = window
-        self._window: RiskWindow | None = None
-        self._fault_id = ""
-        self._targets: list[TargetNode] = []
-        self._refused: dict[str, str] = {}
-        self._left_to_others: dict[str, str] = {}  # not healed by this fault, and why
-        self._clients_in_zone: list[str] = []  # clients in a zone that is hit as a whole
-
-    async def inject(self, world: World, fault_id: str) -> Done:
-        """Choose the target nodes by their current roles, and inject the fault on all at once.
-
-        With the option ``window=``, their replication or their fsyncs are stopped briefly first. Raises FaultError if
-        no target could be hit.
-        """
-        self._fault_id = fault_id
-        roles = await roles_for(self._target_selector, world)  # asked before the moment comes, since asking takes time
-        nodes, evidence = await self._choose_targets(world, roles)
-        if coordinators := [node for node, report in roles.items() if report.coordinates]:
-            evidence = {**evidence, "coordinators": coordinators}
-        if self._window_request is None:
-            return await self._inject_on_nodes(world, nodes, evidence)
-        lab_nodes = [node for node in nodes if node in world.processes.nodes()]
-        self._window = RiskWindow(self._window_request, world, fault_id, lab_nodes, roles)
-        return await self._inject_after_window(self._window, world, nodes, evidence)
-
-    async def _choose_targets(
-        self, world: World, roles: Mapping[str, RoleReport]
-    ) -> tuple[tuple[str, ...], dict[str, object]]:
-        """Return the target nodes once they are ready for the fault, and the evidence of any election it waited for."""
-        selector, election_evidence = await await_election_target(self._target_selector, world, self._after_s)
-        selected = resolve(selector, roles, world.rng)
-        self._clients_in_zone = _clients_in_named_zones(selector, selected, roles)
-        nodes = tuple(node for node in selected if node not in self._clients_in_zone)
-        if not election_evidence:  # after an election, the node serves already and must be hit now
-            lab_nodes = [node for node in nodes if node in world.processes.nodes()]
-            await asyncio.gather(*(self._wait_until_serving(world, node) for node in lab_nodes))
-        if world.ledger.skips_missed:  # the plan allows leaving out targets that are down already
-            nodes = self._hittable_nodes(world, nodes)
-        return nodes, election_evidence
-
-    async def _inject_after_window(
-        self, window: RiskWindow, world: World, nodes: Sequence[str], evidence: Mapping[str, object]
-    ) -> Done:
-        """Stop the nodes' replication or fsyncs for a short `window`, then inject the fault. Return what was done.
-
-        The links that the window has cut are restored, unless this kind of fault keeps them cut until its healing.
-        """
-        try:
-            await window.run()
-            done = await self._inject_on_nodes(world, nodes, {**evidence, "window": window.evidence()})
-        except (Exception, asyncio.CancelledError):
-            await window.abandon()
-            raise
-        done = replace(done, what=f"{done.what}, {window.text()}")
-        if self.keeps_window_cut:
-            return replace(done, cut=done.cut | window.pairs)
-        await window.end_cut()
-        return done
-
-    async def _inject_on_nodes(self, world: World, nodes: Sequence[str], evidence: Mapping[str, object]) -> Done:
-        """Inject the fault on all nodes at once, and remember which were hit and which refused.
-
-        Return what was done, with `evidence` added. Raises FaultError if no node was hit.
-        """
-        fault_id = self._fault_id
-        lab_processes = world.processes.nodes()
-        targets = [_snapshot_target(world, node) for node in nodes if node in lab_processes]
-        unknown_nodes = {node: f"{node} is not a process of this lab" for node in nodes if node not in lab_processes}
-        # Recorded before the levers act: the healing of another fault that begins meanwhile must not start these nodes.
-        world.ledger.add_nodes(fault_id, [target.node for target in targets])
-        begun_ns = world.now_ns()
-        try:
-            cut_links = await self._apply_to_all(world, targets)
-        except Exception:
-            world.ledger.remove_nodes(fault_id)
-            raise
-        descriptions, failed_nodes = await on_all_targets(targets, lambda target: self._inject_one(world, target))
-        done_ns = world.now_ns()
-        self._refused = {**unknown_nodes, **failed_nodes}
-        self._record_affected_targets(world, targets)
-        description = render_outcome(descriptions, self._refused)
-        return Done(self._target_names(), description, done_ns, {**self._pids(), **evidence}, cut_links, begun_ns)
-
-    def _record_affected_targets(self, world: World, attempted: Sequence[TargetNode]) -> None:
-        """Keep as this fault's targets those on which the injection has worked. Raises FaultError if there is none."""
-        nodes = [target.node for target in attempted if target.node not in self._refused]
-        # The injection may have waited for a restart of the node, so its process id is read again.
-        self._targets = [_snapshot_target(world, node) for node in nodes]
-        if not nodes:
-            world.ledger.remove_nodes(self._fault_id)
-            raise FaultError("; ".join(self._refused.values()))
-        world.ledger.add_nodes(self._fault_id, nodes)
-
-    async def prove_injected(self, world: World) -> Proof:
-        """Return the proof that the fault has taken effect on every target.
-
-        It fails, too, if a packet got through while the option ``window=`` was to stop their replication.
-        """
-        if self._window is not None and (leaks := await self._window.leaks()):
-            source, destination = leaks[0]
-            return Proof.of(False, reason=f"packets from {source} reached {destination} during the window")
-        return await self._prove(world, self._targets, self._check_injected, self._refused)
-
-    async def heal(self, world: World) -> Done:
-        """Heal all targets at once, except those that a later fault affects too: its healing restores them."""
-        if self._window is not None:
-            await self._window.end_cut()
-        later_faults = {target.node: world.ledger.later_faults(self._fault_id, target.node) for target in self._targets}
-        self._left_to_others = {node: f"left to {', '.join(faults)}" for node, faults in later_faults.items() if faults}
-        return await self._heal_targets(world, self._own_targets())
-
-    async def _heal_targets(self, world: World, targets: Sequence[TargetNode]) -> Done:
-        """Heal those targets that still need it, mark this fault as over, and return what was done or skipped."""
-        skip_reasons = {target.node: self._reason_to_skip(world, target) for target in targets}
-        to_heal = [target for target in targets if skip_reasons[target.node] is None]
-        healed_texts, self._refused = await on_all_targets(to_heal, lambda target: self._heal_one(world, target))
-        done_ns = world.now_ns()
-        world.ledger.remove_nodes(self._fault_id)
-        skipped_texts = [f"{node} {reason}" for node, reason in skip_reasons.items() if reason is not None]
-        description = render_outcome(healed_texts + skipped_texts, self._refused) or "nothing to heal"
-        return Done(tuple(target.node for target in targets), description, done_ns, dict(self._left_to_others))
-
-    async def prove_healed(self, world: World) -> Proof:
-        """Every healed node shows the healed state, and none was refused."""
-        return await self._prove(world, self._own_targets(), self._check_healed, self._refused)
-
-    # --- what the kinds differ in
-
-    async def _wait_until_serving(self, world: World, node: str) -> None:
-        """Hook for subclasses that must wait for a starting node before the injection. By default it does nothing."""
-        del world, node
-
-    async def _apply_to_all(self, world: World, targets: Sequence[TargetNode]) -> frozenset[Pair]:
-        """Hook that runs once, before any target gets the fault. Return the links that it has cut; by default none."""
-        del world, targets
-        return frozenset()
-
-    @abstractmethod
-    async def _inject_one(self, world: World, target: TargetNode) -> str:
-        """Inject the fault on one target; return what was done."""
-
-    @abstractmethod
-    async def _heal_one(self, world: World, target: TargetNode) -> str:
-        """Heal one target; return what was done."""
-
-    @abstractmethod
-    async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Whether the target is in the injected state, and the observations."""
-
-    @abstractmethod
-    async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Whether the target is in the healed state, and the observations."""
-
-    def _reason_to_skip(self, world: World, target: TargetNode) -> str | None:
-        """Hook for subclasses: return why the target needs no healing any more. By default None, so it is healed."""
-        del world, target
-        return None
-
-    # --- inside
-
-    def _hittable_nodes(self, world: World, nodes: Sequence[str]) -> tuple[str, ...]:
-        """The nodes that are in a state in which this fault can hit them. Raises TargetError if none is."""
-        states = {node: world.processes.state(node) for node in nodes if node in world.processes.nodes()}
-        reachable = tuple(node for node in nodes if node not in states or states[node] in self.hits)
-        if nodes and not reachable:
-            raise TargetError(", ".join(f"{node} is {state.value}" for node, state in states.items()))
-        return reachable
-
-    async def _prove(
-        self,
-        world: World,
-        targets: Sequence[TargetNode],
-        check: Callable[[World, TargetNode], Awaitable[tuple[bool, dict[str, object]]]],
-        refused: dict[str, str],
-    ) -> Proof:
-        """Run `check` on all targets at once, and return one proof with the observations of each.
-
-        It holds if every check passes and `refused`, the nodes on which the action failed, is empty.
-        """
-        results = await asyncio.gather(*(check(world, target) for target in targets))
-        evidence: dict[str, object] = {
-            target.node: observed for target, (_, observed) in zip(targets, results, strict=True)
-        }
-        if refused:
-            evidence["refused"] = dict(refused)
-        if reasons := [str(observed["reason"]) for _, observed in results if "reason" in observed]:
-            evidence["reason"] = " ".join(reasons)
-        return Proof.of(all(holds for holds, _ in results) and not refused, **evidence)
-
-    def _target_names(self) -> tuple[str, ...]:
-        return tuple(target.node for target in self._targets)
-
-    def _own_targets(self) -> list[TargetNode]:
-        """Return the targets that this fault must bring back itself, since it has not left them to another fault."""
-        return [target for target in self._targets if target.node not in self._left_to_others]
-
-    def _pids(self) -> dict[str, object]:
-        return {"pids": {target.node: target.pid for target in self._targets}}
 
 
 class Kill(ProcessFault):
@@ -277,22 +53,28 @@ class Kill(ProcessFault):
         return await _shows_dead(world, target)
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
-        """Return whether the target was restarted and its new process answers, and the evidence.
-
-        The new process may also have exited under another fault, such as a flipped bit, whose healing will start it.
-        """
+        """Return whether a new process has replaced the killed one (`target`) and answers, and the evidence."""
         port = await _await_start(world, target.node)
-        pid = world.processes.pid(target.node)
-        incarnation = world.processes.incarnation(target.node)
-        was_restarted = incarnation > target.incarnation
-        evidence: dict[str, object] = {"pid": pid, "incarnation": incarnation, "port": port.value}
+        current = snapshot_target(world, target.node)
+        was_restarted = current.incarnation > target.incarnation
+        evidence: dict[str, object] = {"pid": current.pid, "incarnation": current.incarnation, "port": port.value}
         if port is PortState.ANSWERS:
-            return pid != target.pid and was_restarted, evidence
-        if other_faults := _faults_on_dead_node(world, target.node):
-            return was_restarted, {**evidence, "ended_again": f"left to {', '.join(other_faults)}"}
+            return was_restarted and current.pid != target.pid, evidence
+        is_excused, explanation = self._excuse_or_report_silence(world, target.node, was_restarted=was_restarted)
+        return was_restarted and is_excused, evidence | explanation
+
+    def _excuse_or_report_silence(
+        self, world: World, node: str, *, was_restarted: bool
+    ) -> tuple[bool, dict[str, object]]:
+        """Return whether another active fault explains why a node does not answer, and the evidence.
+
+        Otherwise, if the node was restarted, report its failed start as a finding.
+        """
+        if other_faults := _faults_on_dead_node(world, node):  # their healing will start it
+            return True, {"ended_again": f"left to {', '.join(other_faults)}"}
         if was_restarted and world.restarts is not None:
-            evidence["reason"] = world.restarts.report_failed_start(target.node, self._fault_id)
-        return False, evidence
+            return False, {"reason": world.restarts.report_failed_start(node, self._fault_id)}
+        return False, {}
 
     def _reason_to_skip(self, world: World, target: TargetNode) -> str | None:
         """Return why the healing need not start the target, or None if it must."""
@@ -409,19 +191,6 @@ def _endings(world: World) -> GracefulTermination:
     return world.endings
 
 
-def _snapshot_target(world: World, node: str) -> TargetNode:
-    return TargetNode(node, world.processes.pid(node), world.processes.incarnation(node))
-
-
-def _clients_in_named_zones(target: str, nodes: Sequence[str], roles: Mapping[str, RoleReport]) -> list[str]:
-    """Return the clients among `nodes` whose whole zone is named by a target such as ``east+west``.
-
-    The fault of a zone leaves their processes running; a power cut only disconnects them.
-    """
-    zones = target.split("+")
-    return [node for node in nodes if roles[node].role is Role.CLIENT and roles[node].site in zones]
-
-
 async def _shows_dead(world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
     """Its process is gone, no other one was started, and its port refuses connections."""
     port = await await_port(world, target.node, PortState.REFUSES, world.patience.refuse_s)
@@ -438,14 +207,21 @@ def _faults_on_dead_node(world: World, node: str) -> list[str]:
 
 async def _await_start(world: World, node: str) -> PortState:
     """Wait until a started node answers, or has exited and will not return by itself. Return its last port state."""
-    async for _ in RepeatUntilTimeout(world, world.patience.start_s):
-        port = await world.processes.port(node, world.patience.ask_s)
-        if port is PortState.ANSWERS or _faults_on_dead_node(world, node):
+    timeouts = world.patience
+    async for _ in RepeatUntilTimeout(world, timeouts.start_s):
+        port_state = await world.processes.port(node, timeouts.ask_s)
+        if port_state is PortState.ANSWERS or _will_stay_down(world, node):
             break
-        is_dead = world.processes.state(node) is NodeState.DEAD
-        if is_dead and world.restarts is not None and not world.restarts.is_supervised(node):
-            break
-    return port
+    return port_state
+
+
+def _will_stay_down(world: World, node: str) -> bool:
+    """Return whether a node has exited, and is known not to return by itself."""
+    if _faults_on_dead_node(world, node):  # only their healing starts it
+        return True
+    if world.restarts is None:  # it is unknown whether a supervisor restarts it
+        return False
+    return world.processes.state(node) is NodeState.DEAD and not world.restarts.is_supervised(node)
 
 
 async def await_port(world: World, node: str, expected: PortState, timeout_s: float) -> PortState:
@@ -457,38 +233,28 @@ async def await_port(world: World, node: str, expected: PortState, timeout_s: fl
     return port
 
 
-async def on_all_targets(
-    targets: Sequence[TargetNode], act: Callable[[TargetNode], Awaitable[str]]
-) -> tuple[list[str], dict[str, str]]:
-    """Act on all at the same time; return what was done, and the reason for each refused target."""
-    outcomes = await asyncio.gather(*(act(target) for target in targets), return_exceptions=True)
-    descriptions = []
-    refused = {}
-    for target, outcome in zip(targets, outcomes, strict=True):
-        if isinstance(outcome, str):
-            descriptions.append(outcome)
-        elif isinstance(outcome, LeverError):
-            refused[target.node] = str(outcome)
-        else:
-            raise outcome
-    return descriptions, refused
-
-
-def render_outcome(descriptions: Sequence[str], refused: Mapping[str, str]) -> str:
-    """One text of what was done and what was refused."""
-    return "; ".join([*descriptions, *(f"refused: {reason}" for reason in refused.values())])
-
-
 def _parse_kill(request: Request) -> FaultSpec:
-    """Return the fault for a text such as ``kill:leader`` or ``kill:leader,signal=TERM``."""
-    if (written := request.options.get("signal")) is None:
+    """Return the fault for a text such as ``kill:leader`` or ``kill:leader,signal=TERM``.
+
+    `spec_after_window` reads the option ``window``, a brief stop of replication before the kill.
+    """
+    if "signal" not in request.options:
         return spec_after_window(request, Kill)
+    signal = _parse_signal(request)
+    fault_class = Terminate if signal == "TERM" else Kill
+    normalized_options = {**request.options, "signal": signal}
+    return spec_after_window(request, fault_class, shown=normalized_options)
+
+
+def _parse_signal(request: Request) -> str:
+    """Return "KILL" or "TERM" for an option such as ``signal=sigterm``. Raises CatalogueError."""
+    written = request.options["signal"]
     signal = written.upper().removeprefix("SIG")
     if signal not in SIGNALS:
         raise CatalogueError(f"{request.text}: signal={written}{render_nearest(signal, SIGNALS)}")
-    if signal == "TERM" and "window" in request.options:
+    if signal == "TERM" and "window" in request.options:  # a brief stop of replication before the fault
         raise CatalogueError(f"{request.text}: a shutdown may outlast any window; leave out signal or window")
-    return spec_after_window(request, Terminate if signal == "TERM" else Kill, {**request.options, "signal": signal})
+    return signal
 
 
 KILL: Final = Kind(
@@ -516,8 +282,9 @@ KILL: Final = Kind(
 
 def _parse_destroy(request: Request) -> FaultSpec:
     """Return the fault for a text such as ``destroy:slave,rejoin=yes``."""
+    # The history has `rejoin` in its field `permanent`. Only a window (a stop of replication first) needs the options.
     recorded_options = request.options if "window" in request.options else {}
-    return spec_after_window(request, Destroy, recorded_options, rejoin=request.switch("rejoin"))
+    return spec_after_window(request, Destroy, shown=recorded_options, rejoin=request.switch("rejoin"))
 
 
 _DESTRUCTION: Final = (Effect.ENDS_PROCESS, Effect.LOSES_STORE, Need.SPARE_NODE)

@@ -52,27 +52,44 @@ def check_reach(
 
     With `all_have_stores` name servers and proxies have a store, too, although they write nothing to it.
     """
-    target_word, _, _options = fault.asked.partition(",")
+    target_selector, _, _options = fault.asked.partition(",")  # as in "leader,signal=TERM"
     effects = effects_of(f"{fault.kind}:{fault.asked}")
-    fault = fault.inner if isinstance(fault, AtMoment) else fault
-    # Each of these calls chooses the fault's targets, and raises if there are none.
+    unwrapped = fault.inner if isinstance(fault, AtMoment) else fault
+    if isinstance(unwrapped, Partition | DegradedLink | Hold | CommandStep):
+        _dry_run_target_choice(unwrapped, hosts, roles, rng)
+    elif not effects.has(*WITHOUT_TARGET):
+        targets = [roles[node] for node in resolve(target_selector, roles, rng)]
+        _check_targets(unwrapped, effects, target_selector, targets)
+        if _needs_stored_data(unwrapped, effects, all_have_stores=all_have_stores):
+            _reject_stateless_targets(targets)
+
+
+def _dry_run_target_choice(
+    fault: Partition | DegradedLink | Hold | CommandStep,
+    hosts: Sequence[str],
+    roles: Mapping[str, RoleReport],
+    rng: random.Random,
+) -> None:
+    """Let a fault choose its targets, and discard them. The choice raises FaultError if there are none."""
     if isinstance(fault, Partition):
         fault.cut_among(hosts, roles, rng)
     elif isinstance(fault, DegradedLink):
         fault.links_among(hosts, roles, rng)
     elif isinstance(fault, Hold):
         fault.pairs_among(hosts, roles, rng)
-    elif isinstance(fault, CommandStep):
+    else:
         fault.target_among(roles, rng)
-    elif not effects.has(*WITHOUT_TARGET):
-        targets = [roles[node] for node in resolve(target_word, roles, rng)]
-        _check_targets(fault, effects, target_word, targets)
-        needs_store = effects.has(Effect.LOSES_STORE) and not all_have_stores
-        if needs_store or (isinstance(fault, Power) and fault.damages):
-            _check_all_store_data(targets)
 
 
-def _check_all_store_data(targets: Sequence[RoleReport]) -> None:
+def _needs_stored_data(fault: Fault, effects: Effects, *, all_have_stores: bool) -> bool:
+    """Return whether a fault works only on nodes that write data."""
+    if isinstance(fault, Power) and fault.damages:  # it corrupts unsynced writes
+        return True
+    deletes_store = effects.has(Effect.LOSES_STORE)
+    return deletes_store and not all_have_stores  # an empty store can be deleted, too
+
+
+def _reject_stateless_targets(targets: Sequence[RoleReport]) -> None:
     """Raise FaultError if a target is a name server or a proxy, which has no data to lose."""
     for target in targets:
         if target.role in (Role.NAME_SERVER, Role.PROXY):
@@ -82,21 +99,31 @@ def _check_all_store_data(targets: Sequence[RoleReport]) -> None:
 def _check_targets(fault: Fault, effects: Effects, selector: str, targets: Sequence[RoleReport]) -> None:
     """Raise FaultError if the fault cannot act on one of its targets, or not on all of them together."""
     if isinstance(fault, ProcessFault):
-        targets = _without_clients_of_zones(selector, targets)
+        targets = _without_clients_of_zones(selector, targets)  # the fault of a whole zone spares these
         _check_process_fault_on_clients(fault, targets)
     for target in targets:
         _check_role(fault, effects, selector, target)
+    _check_target_count(effects, selector, targets)
+
+
+def _check_target_count(effects: Effects, selector: str, targets: Sequence[RoleReport]) -> None:
+    """Raise FaultError if a fault would make two nodes of one group its leader, or remove two members at once."""
+    makes_targets_leaders = effects.has(*FOR_FOLLOWERS)
     groups = {target.group for target in targets}
-    if effects.has(*FOR_FOLLOWERS) and len(groups) < len(targets):
+    if makes_targets_leaders and len(groups) < len(targets):
         raise FaultError(f"{selector} means several nodes of one group, and only one can lead")
     if effects.has(Effect.REMOVES_MEMBER) and len(targets) > 1:
         raise FaultError(f"{selector} means {len(targets)} nodes, and members are removed one at a time")
 
 
 def _without_clients_of_zones(selector: str, targets: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the targets without the clients in the zones that `selector` names. Raises FaultError if none remain."""
+    """Leave out the clients in the zones that a selector such as ``site-a+site-b`` names.
+
+    Such a fault hits only the zones' servers. Raises FaultError if there are none.
+    """
     zones = selector.split("+")
-    remaining = [target for target in targets if target.role is not Role.CLIENT or target.site not in zones]
+    spared_clients = [target for target in targets if target.role is Role.CLIENT and target.site in zones]
+    remaining = [target for target in targets if target not in spared_clients]
     if not remaining:
         raise FaultError(f"{selector} has only clients, which a fault of a whole zone leaves running; name them")
     return remaining

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import partial
 
 from nemesis.command_lever import Command
 from nemesis.effects import Effect, Effects
@@ -38,20 +39,22 @@ class FaultSpec:
 
     def check_names(self, nodes: Iterable[str], groups: Iterable[str]) -> None:
         """Raise CatalogueError if the fault hits or watches a name that is not among the cluster's nodes and groups."""
-        nodes = list(nodes)
         groups = list(groups)
-        for name in self.watched:
-            if name not in (*nodes, *groups):
-                raise self._unknown_name(name, [*nodes, *groups, *WORDS], groups)
-        if self.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP):  # these name no node
-            valid_names = [*groups]
-            role_words = []
+        nodes_and_groups = [*nodes, *groups]
+        self._check_known(self.watched, valid=nodes_and_groups, also_suggest=WORDS, groups=groups)
+        targets_a_group = self.effects.has(Effect.ADDS_MEMBER, Effect.ADDS_GROUP, Effect.REMOVES_GROUP)
+        if targets_a_group:
+            self._check_known(self.names, valid=groups, also_suggest=(), groups=groups)
         else:
-            valid_names = [*nodes, *groups]
-            role_words = [*WORDS]
-        for name in self.names:
-            if name not in valid_names:
-                raise self._unknown_name(name, [*valid_names, *role_words], groups)
+            self._check_known(self.names, valid=nodes_and_groups, also_suggest=WORDS, groups=groups)
+
+    def _check_known(
+        self, names: Iterable[str], *, valid: list[str], also_suggest: Iterable[str], groups: list[str]
+    ) -> None:
+        """Raise CatalogueError for the first name that is not `valid`. The other arguments only serve its message."""
+        for name in names:
+            if name not in valid:
+                raise self._unknown_name(name, known=[*valid, *also_suggest], groups=groups)
 
     def _unknown_name(self, name: str, known: list[str], groups: list[str]) -> CatalogueError:
         """Return the error for a target that the cluster does not have, with the names that it does have."""
@@ -84,25 +87,33 @@ class Request:
         shown: Mapping[str, str] | None = None,
         names: tuple[str, ...] | None = None,
     ) -> FaultSpec:
-        """Return the checked `FaultSpec` for this parsed request. ``make`` builds the fault from its description, such
-        as "leader,signal=KILL".
+        """Return the `FaultSpec` for this request.
 
-        The description is recorded in the history. It has the options ``shown``, by default all, and must have each one
-        that changes the fault's effects or needs, since these are read back from it. ``names`` are the nodes and groups
-        to check against the topology, by default those in the target.
+        `make` builds the fault from its description, such as "leader,signal=KILL".
+        `shown` has the options for that description; by default all.
+        `names` has the nodes and groups that the cluster must have; by default those in the target.
         """
-        target = self.target_selector
-        recorded_options = self.options if shown is None else shown
-        option_texts = [f"{key}={value}" for key, value in recorded_options.items()]
-        description = ",".join(filter(None, (target, *option_texts, self.after_text)))
+        description = self._description(self.options if shown is None else shown)
         return FaultSpec(
             text=self.text,
             kind=self.kind,
             asked=description,
-            names=names_in(self.text, target) if names is None else names,
+            names=names_in(self.text, self.target_selector) if names is None else names,
             permanent=effects_of(self.text).permanent,
             make=lambda: make(description),
         )
+
+    def _description(self, options: Mapping[str, str]) -> str:
+        """Return the fault's text for the history, such as "elected,signal=KILL,after=1s".
+
+        The fault's effects and needs are read back from it, so `options` must have each one that changes them.
+        """
+        option_texts = [f"{key}={value}" for key, value in options.items()]
+        return ",".join(filter(None, (self.target_selector, *option_texts, self.after_text)))
+
+    def spec_without_nodes(self, make: Callable[[str], Fault]) -> FaultSpec:
+        """Return the `FaultSpec` of a step that names no nodes, such as ``idle``. `make` builds it from its text."""
+        return self.spec(make, names=())
 
     def spec_on_targets(
         self, fault: Callable[..., Fault], shown: Mapping[str, str] | None = None, **arguments: object
@@ -111,9 +122,8 @@ class Request:
 
         `shown` has the options that the history records, by default all.
         """
-        return self.spec(
-            lambda description: fault(description, word=self.target_selector, after_s=self.after_s, **arguments), shown
-        )
+        build_fault = partial(fault, word=self.target_selector, after_s=self.after_s, **arguments)
+        return self.spec(make=build_fault, shown=shown)
 
     def switch(self, key: str, default: str = "no") -> bool:
         """Return the value of an option that is yes or no."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 
 from nemesis.fault import Done, Proof
 from nemesis.process import ProcessFault, TargetNode, on_all_targets, render_outcome
@@ -18,22 +19,33 @@ class ResourceFault(ProcessFault):
 
         A node that another fault still affects is not restarted here.
         """
-        repair_texts, self._refused = await on_all_targets(self._targets, lambda target: self._heal_one(world, target))
+        repair_texts = await self._repair_targets(world)
         repaired_ns = world.now_ns()
-        world.ledger.remove_nodes(self._fault_id)
         gave_up = await self._find_nodes_that_stopped_serving(world)
-        restart_texts, failed_restarts = await on_all_targets(
-            self._own_targets(), lambda target: self._restart_if_needed(world, target, gave_up)
+        restart_texts = await self._restart_targets(world, gave_up)
+        return Done(
+            targets=self._target_names(),
+            what=render_outcome(repair_texts + restart_texts, self._error_by_node) or "nothing to heal",
+            t_done_ns=world.now_ns() if restart_texts else repaired_ns,  # the time of the last change
+            evidence={**self._held_by_other_faults, "gave_up": gave_up},
         )
-        # Without a restart, the wait for the nodes' reports does not count as a part of the fault.
-        done_ns = world.now_ns() if any(restart_texts) else repaired_ns
-        self._refused |= failed_restarts
-        what = render_outcome([*repair_texts, *filter(None, restart_texts)], self._refused) or "nothing to heal"
-        return Done(self._target_names(), what, done_ns, {**self._left_to_others, "gave_up": gave_up})
+
+    async def _repair_targets(self, world: World) -> list[str]:
+        """Repair the resource of all targets at once, and mark this fault as over. Return what was done."""
+        descriptions, self._error_by_node = await on_all_targets(self._targets, partial(self._heal_one, world))
+        world.ledger.remove_nodes(self._fault_id)
+        return descriptions
+
+    async def _restart_targets(self, world: World, gave_up: Sequence[str]) -> list[str]:
+        """Bring back the targets that are down or have stopped serving (`gave_up`). Return what was done."""
+        targets = self._targets_free_of_other_faults()
+        descriptions, errors = await on_all_targets(targets, partial(self._restart_if_needed, world, gave_up=gave_up))
+        self._error_by_node |= errors
+        return [description for description in descriptions if description]
 
     async def prove_healed(self, world: World) -> Proof:
         """Return the proof that the resource of every target works again, even if another fault affects its node."""
-        return await self._prove(world, self._targets, self._check_healed, self._refused)
+        return await self._prove(world, self._targets, self._check_healed, self._error_by_node)
 
     async def _find_nodes_that_stopped_serving(self, world: World) -> list[str]:
         """Return the targets that report that they no longer serve. Also note which ones other faults affect."""
@@ -46,7 +58,7 @@ class ResourceFault(ProcessFault):
         """Take note of the targets that another fault affects now. Its healing makes them run again."""
         for target in self._targets:
             if faults := world.ledger.faults_on(target.node):
-                self._left_to_others[target.node] = f"left to {', '.join(faults)}"
+                self._held_by_other_faults[target.node] = f"left to {', '.join(faults)}"
 
     async def _await_role_reports(self, world: World) -> Mapping[str, RoleReport]:
         """Poll the nodes' roles until every running target has answered, or until a timeout. Return the last reports.
@@ -55,7 +67,7 @@ class ResourceFault(ProcessFault):
         """
         async for _ in RepeatUntilTimeout(world, world.patience.resume_s):
             reports = await world.roles.roles()
-            nodes = [target.node for target in self._own_targets()]
+            nodes = [target.node for target in self._targets_free_of_other_faults()]
             running = [node for node in nodes if world.processes.state(node) is NodeState.RUNNING]
             if all(reports[node].alive for node in running if node in reports):
                 break

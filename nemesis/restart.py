@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from nemesis.fault import Done, Proof
 from nemesis.process import await_port
@@ -18,6 +19,14 @@ HELD_MOST_S = 120.0
 """So long the start of a node may wait for the end of other faults."""
 EPHEMERAL_STEP = "store=ephemeral"
 """Marks the step of a roll that deletes a store. It follows from the cluster, so no plan writes it."""
+
+
+class _Shutdown(NamedTuple):
+    """How and when a node has ended."""
+
+    text: str
+    ended_ns: int
+    was_drained: bool
 
 
 class Restart:
@@ -40,42 +49,63 @@ class Restart:
         has_other_faults: Callable[[], bool],
         grace_s: float | None = None,
     ) -> None:
+        """Prepare the restart of `node` with a new version or settings (`change`).
+
+        `successors` should take over its leadership; None means no handover. After `grace_s` it gets SIGKILL.
+        """
         self.node = node
-        self.asked = ",".join(filter(None, (node, options, self.mark)))
-        self.has_open_port = asyncio.Event()
-        self.is_started = False
-        self.failure = ""  # the sentences that say that the node did not come back
-        self.version = ""  # with which it was to start
-        self.untold: tuple[str, ...] = ()  # what was changed, and what the node cannot report
+        self.asked = ",".join(filter(None, (node, options, self.mark)))  # for the history, such as "broker-1,down=5s"
         self._change = change
         self._successors = successors
         self._has_other_faults = has_other_faults
         self._grace_s = grace_s
+
+        # Set by the shutdown:
         self._fault_id = ""
         self._old_pid: int | None = None
         self._old_incarnation = 0
-        self._exceeded_grace = False  # it was killed because it did not end in time
+        self._exceeded_grace = False
+
+        # Set by the start:
+        self.is_started = False
         self._is_change_applied = False
+        self.has_open_port = asyncio.Event()
+        self.version = ""  # the new one
+        self.failure = ""  # the error text if the node did not come back
+        self.untold: tuple[str, ...] = ()  # the changed settings that the node cannot report
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Move the node's leadership away if that is asked for, and shut the node down even if the handover fails."""
         self._fault_id = fault_id
         begun_ns = world.now_ns()
         handover, handover_text = await self._hand_over(world)
+        self._remember_old_process(world)
+        shutdown = await self._shut_down(world)
+        if shutdown.was_drained and handover is Handover.NONE:  # a draining node hands over by itself
+            handover = Handover.DRAINED
+        return Done(
+            targets=(self.node,),
+            what="; ".join(filter(None, (handover_text, shutdown.text))),
+            evidence=self._shutdown_evidence(world, handover),
+            t_begun_ns=begun_ns,
+            t_done_ns=shutdown.ended_ns,
+        )
+
+    def _remember_old_process(self, world: World) -> None:
+        """Store which process the node has before its restart, and mark the node as affected by this fault."""
         self._old_pid = world.processes.pid(self.node)
         self._old_incarnation = world.processes.incarnation(self.node)
-        world.ledger.add_nodes(fault_id, [self.node])
+        world.ledger.add_nodes(self._fault_id, [self.node])
+
+    async def _shut_down(self, world: World) -> _Shutdown:
+        """End the node with its vendor's drain signal, or else with SIGTERM. Note if it exceeds its grace period."""
         signalled_ns = world.now_ns()
         grace_s = world.patience.end_s if self._grace_s is None else self._grace_s
-        shutdown_text = await self._drain(world)
-        if not shutdown_text:  # it was not drained, so it gets SIGTERM
-            shutdown_text = await _endings(world).terminate(self.node, grace_s, fault_id)
-        elif handover is Handover.NONE:
-            handover = Handover.DRAINED
-        done_ns = world.now_ns()
-        self._exceeded_grace = done_ns - signalled_ns >= grace_s * 1e9
-        description = "; ".join(filter(None, (handover_text, shutdown_text)))
-        return Done((self.node,), description, done_ns, self._shutdown_evidence(world, handover), t_begun_ns=begun_ns)
+        drain_text = await self._drain(world)  # empty if the node was not drained
+        text = drain_text or await _terminator(world).terminate(self.node, grace_s, self._fault_id)
+        ended_ns = world.now_ns()
+        self._exceeded_grace = ended_ns - signalled_ns >= grace_s * 1e9
+        return _Shutdown(text, ended_ns, was_drained=bool(drain_text))
 
     def _shutdown_evidence(self, world: World, handover: Handover) -> dict[str, object]:
         """Return what the history records about the node's shutdown in a rolling restart."""
@@ -83,7 +113,7 @@ class Restart:
         evidence: dict[str, object] = {"roll": roll_id, "pids": {self.node: self._old_pid}, "handover": handover.value}
         if self._successors is None:  # no handover was asked for
             evidence["patient"] = False
-        if self._exceeded_grace and _endings(world).ending(self.node) == "SIGKILL":
+        if self._exceeded_grace and _terminator(world).ending(self.node) == "SIGKILL":
             evidence["overran"] = True
         return evidence
 
@@ -111,7 +141,7 @@ class Restart:
         not killed before the end of its grace period."""
         port = await await_port(world, self.node, PortState.REFUSES, world.patience.refuse_s)
         is_gone = self._old_pid is not None and await world.processes.gone(self._old_pid)
-        ending = _endings(world).ending(self.node)
+        ending = _terminator(world).ending(self.node)
         seen: dict[str, object] = {self.node: {"pid_gone": is_gone, "port": port.value, "ended_by": ending}}
         if not is_gone or port is not PortState.REFUSES:
             return Proof.of(False, **seen, reason="it has not ended")
@@ -148,24 +178,22 @@ class Restart:
 
         If it does not come up with them, that failure is recorded, and the proof holds if it starts with the old ones.
         """
-        restarts = _restarts(world)
-        node = self.node
-        if world.processes.incarnation(node) <= self._old_incarnation:
+        if world.processes.incarnation(self.node) <= self._old_incarnation:
             return Proof.of(False, reason="it was not started again")
         if self._change and not self._is_change_applied:
             return Proof.of(False, reason="another fault has started it without the change")
-        reported = await self._await_answer(world, self._change)
-        observed: dict[str, object] = {
-            "pid": world.processes.pid(node),
-            "incarnation": world.processes.incarnation(node),
-        }
-        if reported is None:
-            return await self._handle_failed_start(world, restarts, observed)
-        if isinstance(reported, LeverError):
-            return Proof.of(
-                False, **{node: observed}, reason=f"it does not report its version and settings: {reported}"
-            )
-        return self._prove_change(reported, observed)
+        return await self._prove_start_or_roll_back(world)
+
+    async def _prove_start_or_roll_back(self, world: World) -> Proof:
+        """Wait for the started node, and check its version and settings. If it never answers, undo their change."""
+        answer = await self._await_answer(world, self._change)
+        process = _process_evidence(world, self.node)
+        if answer is None:
+            return await self._handle_failed_start(world, _restarts(world), process)
+        if isinstance(answer, LeverError):
+            evidence = {self.node: process}
+            return Proof.of(False, **evidence, reason=f"it does not report its version and settings: {answer}")
+        return self._prove_change(answer, process)
 
     async def _handle_failed_start(self, world: World, restarts: Restarts, observed: dict[str, object]) -> Proof:
         """Record that the node did not come up. Return a proof that holds only if it does after a rollback."""
@@ -187,31 +215,38 @@ class Restart:
         return Proof.of(True, **{self.node: observed})
 
     async def _await_answer(self, world: World, change: Change) -> Reported | LeverError | None:
-        """Wait until the started node answers, and return what it reports about the version and settings in `change`.
+        """Poll the started node until it reports its version and settings, and return that report.
 
-        Return None if it has exited for good or never answers, and the error if only the request for that report fails.
-        Other active faults extend the wait.
+        Return the last error if the node is up but the request fails, and None if the node does not come up.
         """
-        restarts = _restarts(world)
-        node = self.node
-        now = asyncio.get_running_loop().time
-        deadline = now() + world.patience.start_s
-        latest_deadline = deadline + HELD_MOST_S
+        deadline = _StartDeadline(world.patience.start_s)
         while True:
-            report_error: LeverError | None = None
-            if await self._probe_port(world) is PortState.ANSWERS:
-                try:
-                    return await restarts.reported(node, change) if change else Reported()
-                except LeverError as error:
-                    report_error = error
-            is_dead = world.processes.state(node) is NodeState.DEAD
-            if is_dead and not restarts.is_supervised(node) and not world.ledger.faults_on(node):
+            answer = await self._ask_once(world, change)
+            if isinstance(answer, Reported):
+                return answer
+            is_dead = world.processes.state(self.node) is NodeState.DEAD
+            if is_dead and not self._will_be_restarted(world):
                 return None
-            if self._has_other_faults():
-                deadline = min(now() + world.patience.start_s, latest_deadline)
-            if now() >= deadline:
-                return None if is_dead else report_error
-            await asyncio.sleep(world.patience.poll_s if report_error is None else ASK_PAUSE_S)
+            if self._has_other_faults():  # they may delay the start
+                deadline.renew()
+            if deadline.has_passed():
+                return None if is_dead else answer
+            await asyncio.sleep(world.patience.poll_s if answer is None else ASK_PAUSE_S)
+
+    async def _ask_once(self, world: World, change: Change) -> Reported | LeverError | None:
+        """Ask the node for its changed version and settings. Return its report, the error, or None if it is silent."""
+        if await self._probe_port(world) is not PortState.ANSWERS:
+            return None
+        if not change:  # a plain restart, with nothing to verify
+            return Reported()
+        try:
+            return await _restarts(world).reported(self.node, change)
+        except LeverError as error:
+            return error
+
+    def _will_be_restarted(self, world: World) -> bool:
+        """Return whether a supervisor, or the healing of a fault on it, will start the dead node again."""
+        return _restarts(world).is_supervised(self.node) or bool(world.ledger.faults_on(self.node))
 
     async def _probe_port(self, world: World) -> PortState:
         """Return the state of the node's port, and set `has_open_port` once it no longer refuses connections."""
@@ -249,8 +284,9 @@ class Replacement(Restart):
         return replace(ended, what=f"{ended.what}; {deleted}")
 
     async def _hand_over(self, world: World) -> tuple[Handover, str]:
-        """Hand the leadership over, unless the node's configuration makes it the leader even with an empty store."""
-        if self._successors is not None and _restarts(world).leads_when_empty(self.node):
+        """Hand the leadership over, unless the node's configuration fixes it as the leader: it would return as one."""
+        is_handover_requested = self._successors is not None
+        if is_handover_requested and _restarts(world).leads_when_empty(self.node):
             return Handover.IMPOSSIBLE, ""
         return await super()._hand_over(world)
 
@@ -261,11 +297,33 @@ class Replacement(Restart):
         return await super().prove_injected(world)
 
 
+class _StartDeadline:
+    """The time by which a started node must answer. It can be put off by `HELD_MOST_S` in all."""
+
+    def __init__(self, timeout_s: float) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._timeout_s = timeout_s
+        self._deadline = self._loop.time() + timeout_s
+        self._latest_deadline = self._deadline + HELD_MOST_S
+
+    def renew(self) -> None:
+        """Count the timeout from now, but not beyond the latest deadline."""
+        self._deadline = min(self._loop.time() + self._timeout_s, self._latest_deadline)
+
+    def has_passed(self) -> bool:
+        return self._loop.time() >= self._deadline
+
+
+def _process_evidence(world: World, node: str) -> dict[str, object]:
+    """Identify a node's current process for the history."""
+    return {"pid": world.processes.pid(node), "incarnation": world.processes.incarnation(node)}
+
+
 def _restarts(world: World) -> Restarts:
     assert world.restarts is not None, "a roll refuses a world without it"
     return world.restarts
 
 
-def _endings(world: World) -> GracefulTermination:
+def _terminator(world: World) -> GracefulTermination:
     assert world.endings is not None, "a roll refuses a world without it"
     return world.endings

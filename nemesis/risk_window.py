@@ -18,7 +18,7 @@ from typing import Final
 from nemesis.disk_levers import SyncHoldingDisks
 from nemesis.fault import UnsupportedError
 from nemesis.targets import TargetError
-from nemesis.watching import SendsSeen
+from nemesis.watching import Sends, SendsSeen
 from nemesis.world import Matrix, NodeState, Pair, Part, Role, RoleReport, World
 
 LONGEST_S: Final = 0.5
@@ -68,8 +68,11 @@ class RiskWindow:
         self.pairs = _links_to_cut(request, nodes, roles)
         self._is_cut = False
         self._nodes_with_blocked_fsync: list[str] = []
-        self._probing: asyncio.Future[Matrix] | None = None
-        self._may_be_blocked_by_older_send = self._was_nothing_acknowledged = False  # in the last attempt
+        self._leak_probe: asyncio.Future[Matrix] | None = None
+
+        # The stop is attempted again if the sends during it show nothing. The flags describe the last attempt.
+        self._may_be_blocked_by_older_send = False
+        self._was_nothing_acknowledged = False
         self._attempt_spans_ns: list[tuple[int, int]] = []  # of all attempts, on the clock of the history
 
     async def run(self) -> None:
@@ -77,28 +80,38 @@ class RiskWindow:
 
         Raises FaultError and LeverError; call `abandon` then.
         """
-        if self._request.stopped is not Stopped.FSYNC and not self.pairs:
-            raise TargetError(f"window={self._request.stopped}: no other node copies from {', '.join(self._nodes)}")
+        self._check_has_followers()
         is_conclusive = await self._attempt_until_conclusive()
-        if is_conclusive and len(self._nodes_with_blocked_fsync) > 1 and self._was_nothing_acknowledged:
-            # A follower that lags may have written an older message after its fsyncs were stopped, and so have
-            # blocked every send. No client can see that, but it seldom happens twice.
+        if is_conclusive and self._needs_confirmation():
             await self._let_cluster_recover()
-            await self._attempt_until_conclusive()
+            await self._attempt_until_conclusive()  # the fault follows, whatever this shows
+
+    def _check_has_followers(self) -> None:
+        """Raise TargetError if replication is to stop, but the targets have no replication links (`pairs`)."""
+        what_to_stop = self._request.stopped
+        if what_to_stop is not Stopped.FSYNC and not self.pairs:
+            raise TargetError(f"window={what_to_stop}: no other node copies from {', '.join(self._nodes)}")
+
+    def _needs_confirmation(self) -> bool:
+        """Return whether nothing was acknowledged while the fsyncs of several nodes were blocked.
+
+        That can be chance: a lagging follower may hang in the fsync of an older message, and so block every send.
+        """
+        return self._was_nothing_acknowledged and len(self._nodes_with_blocked_fsync) > 1
 
     async def leaks(self) -> list[Pair]:
         """Return the pairs of hosts between which a probe has passed the cut."""
-        if self._probing is None:
+        if self._leak_probe is None:
             return []
-        matrix = await self._probing
+        matrix = await self._leak_probe
         return sorted(self.pairs & (matrix.datagrams | matrix.flows))
 
     async def end_cut(self) -> None:
         """Restore the replication links that were cut, after the background check for leaking packets has ended."""
         if not self._is_cut:
             return
-        if self._probing is not None:
-            await asyncio.wait([self._probing])
+        if self._leak_probe is not None:
+            await asyncio.wait([self._leak_probe])
         async with self._world.ledger.network_lock:
             await self._world.network.restore(self._cut_id)
             self._world.ledger.restore(self._cut_id)
@@ -140,61 +153,52 @@ class RiskWindow:
         return await self._attempt()
 
     async def _let_cluster_recover(self) -> None:
-        """Let replication and fsyncs go on for a while, so that the cluster recovers before they are stopped again.
-
-        If a send in flight may have blocked the last attempt, also wait until none is in flight.
-        """
-        await self.abandon()
-        sends = self._world.sends
-        read_sends = sends.watch(self._led_groups) if sends is not None and self._may_be_blocked_by_older_send else None
-        await asyncio.sleep(2 * self._request.longest_s)  # TCP retransmits, so the failure timers start anew
-        if read_sends is not None:
-            await self._await_no_send_in_flight(read_sends)
-
-    async def _await_no_send_in_flight(self, read_sends: Callable[[], SendsSeen]) -> None:
-        """Wait a while for a moment at which no send is under way. With slow disks, chance seldom meets one."""
-        previous_sends = read_sends()
-        loop = asyncio.get_running_loop()
-        deadline = loop.time() + GAP_WAIT_WINDOWS * self._request.longest_s
-        while loop.time() < deadline:
-            await asyncio.sleep(POLL_S)
-            sends = read_sends()
-            all_are_acknowledged = sends.acknowledged >= len(sends.begun_ns)
-            if sends == previous_sends and all_are_acknowledged:
-                return
-            previous_sends = sends
+        """Let replication and fsyncs go on for a while, so that the cluster recovers before they are stopped again."""
+        await self.abandon()  # resumes both
+        recovery_s = 2 * self._request.longest_s  # TCP has backed off during the stop, and must retransmit
+        if self._world.sends is not None and self._may_be_blocked_by_older_send:
+            take_snapshot = self._world.sends.watch(self._led_groups)
+            await asyncio.sleep(recovery_s)
+            await _await_no_send_in_flight(take_snapshot, timeout_s=GAP_WAIT_WINDOWS * self._request.longest_s)
+        else:
+            await asyncio.sleep(recovery_s)
 
     async def _attempt(self) -> bool:
-        """Stop replication or fsyncs, wait while the clients send, and record that time span.
-
-        Return whether the sends show if the broker acknowledges meanwhile; always True without the lab's own load.
-        """
-        world = self._world
-        sends = self._world.sends
-        read_sends_since_opening = None if sends is None else sends.watch(self._led_groups)
+        """Stop replication or fsyncs, wait, and record that time span. Return whether the attempt is conclusive."""
+        if self._world.sends is not None:
+            return await self._attempt_under_load(self._world.sends)
         await self._stop_replication_or_fsyncs()
-        begin_ns = world.now_ns()
-        if sends is None or read_sends_since_opening is None:
-            await asyncio.sleep(self._request.longest_s)
-            is_conclusive = True
-        else:
-            sends_while_open = await self._await_sends(sends.watch(self._led_groups))
-            is_conclusive = self._judge_sends(sends_while_open, read_sends_since_opening())
-        self._attempt_spans_ns.append((begin_ns, world.now_ns()))
+        begin_ns = self._world.now_ns()
+        await asyncio.sleep(self._request.longest_s)
+        self._attempt_spans_ns.append((begin_ns, self._world.now_ns()))
+        return True  # no sends can be observed, so another attempt would show no more
+
+    async def _attempt_under_load(self, sends: Sends) -> bool:
+        """Stop replication or fsyncs until enough sends were made. Return whether their outcomes are conclusive."""
+        snapshot_all_sends = sends.watch(self._led_groups)  # stopping takes time, and this sees the sends during it
+        await self._stop_replication_or_fsyncs()
+        begin_ns = self._world.now_ns()
+        sends_after_stop = await self._await_sends(sends.watch(self._led_groups))
+        self._may_be_blocked_by_older_send = self._may_older_send_block(snapshot_all_sends())
+        self._was_nothing_acknowledged = not sends_after_stop.acknowledged
+        is_conclusive = self._is_conclusive(sends_after_stop)
+        self._attempt_spans_ns.append((begin_ns, self._world.now_ns()))
         return is_conclusive
 
-    def _judge_sends(self, while_open: SendsSeen, since_opening: SendsSeen) -> bool:
-        """Return whether a send was acknowledged, or clearly left waiting, while replication or fsyncs were stopped.
+    def _may_older_send_block(self, since_stopping_began: SendsSeen) -> bool:
+        """Return whether any send was acknowledged after the lab began to block the fsyncs of several nodes.
 
-        Waiting proves nothing if a message was in flight while the fsyncs of several nodes were being stopped. One node
-        may have synced it, and another may take no further message until its own fsync returns.
+        One node may have synced that message, while another hangs in its fsync and takes no further ones.
         """
-        was_in_flight = since_opening.acknowledged + since_opening.acknowledged_older > 0
-        self._may_be_blocked_by_older_send = len(self._nodes_with_blocked_fsync) > 1 and was_in_flight
-        self._was_nothing_acknowledged = not while_open.acknowledged
-        if while_open.acknowledged > 0:
+        acknowledgements = since_stopping_began.acknowledged + since_stopping_began.acknowledged_older
+        return acknowledgements > 0 and len(self._nodes_with_blocked_fsync) > 1
+
+    def _is_conclusive(self, sends: SendsSeen) -> bool:
+        """Return whether a send was acknowledged, or clearly left waiting, while replication or fsyncs were stopped."""
+        if sends.acknowledged > 0:
             return True
-        return self._conclusive_sends(while_open) > 0 and not self._may_be_blocked_by_older_send
+        has_overdue_send = self._conclusive_sends(sends) > 0
+        return has_overdue_send and not self._may_be_blocked_by_older_send
 
     async def _stop_replication_or_fsyncs(self) -> None:
         """Stop the targets' replication, their fsyncs, or both, as requested."""
@@ -210,7 +214,7 @@ class RiskWindow:
             await world.network.cut(self._cut_id, self.pairs)
             world.ledger.cut(self._cut_id, self.pairs)
         self._is_cut = True
-        self._probing = asyncio.ensure_future(world.network.matrix(world.ledger.intended()))
+        self._leak_probe = asyncio.ensure_future(world.network.matrix(world.ledger.cut_links()))
 
     async def _hold_syncs(self) -> None:
         """Block the fsyncs of all targets that have a process. Raises the first error after all disks have answered."""
@@ -247,6 +251,20 @@ class RiskWindow:
         return disks
 
 
+async def _await_no_send_in_flight(take_snapshot: Callable[[], SendsSeen], timeout_s: float) -> None:
+    """Wait until all sends are acknowledged and none has begun or ended for one poll interval, or until the timeout."""
+    previous = take_snapshot()
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + timeout_s
+    while loop.time() < deadline:
+        await asyncio.sleep(POLL_S)
+        current = take_snapshot()
+        all_are_acknowledged = current.acknowledged >= len(current.begun_ns)
+        if all_are_acknowledged and current == previous:
+            return
+        previous = current
+
+
 def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> list[str]:
     """Return the groups whose sends only these nodes can acknowledge."""
     led_by_nodes: set[str] = set()
@@ -264,13 +282,14 @@ def _groups_led_by(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> l
 
 
 def _links_to_cut(request: WindowRequest, nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:
-    """Return the replication links of `nodes` that the request cuts: those that lead to other nodes, all, or none."""
-    if request.cuts_outside:
-        own_hosts = {roles[node].host for node in nodes}
-        return frozenset((source, peer) for source, peer in _links_to_peers(nodes, roles) if peer not in own_hosts)
+    """Return the links from the targets (`nodes`) to their peers that the option ``window`` cuts before a fault."""
+    links = _links_to_peers(nodes, roles)
+    if request.cuts_outside:  # the targets still replicate to each other
+        target_hosts = {roles[node].host for node in nodes}
+        return frozenset((source, peer) for source, peer in links if peer not in target_hosts)
     if request.stopped is Stopped.REPLICATION:
-        return _links_to_peers(nodes, roles)
-    return frozenset()
+        return links
+    return frozenset()  # only fsyncs are stopped
 
 
 def _links_to_peers(nodes: Collection[str], roles: Mapping[str, RoleReport]) -> frozenset[Pair]:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import NamedTuple
 
 from nemesis.fault import Action, Done, FaultError, FaultRun, MissedError, Proof, Record, UnsupportedError, Verified
@@ -57,6 +58,11 @@ class Step(NamedTuple):
     restart: Restart
     run: FaultRun
 
+    @property
+    def has_succeeded(self) -> bool:
+        """Whether the node's shutdown and start are proven, and it needed no rollback."""
+        return _is_proven(self.run) and not self.restart.failure
+
 
 class RollStoppedError(Exception):
     """The roll cannot go on; the text says why."""
@@ -74,51 +80,71 @@ class Roll:
     permanent = True
 
     def __init__(self, asked: str, *, word: str, change: Change, pace: Pace) -> None:
+        """For ``roll:brokers,version=9.1.0``, `word` is the target "brokers", and `asked` is all after the colon."""
         self.asked = asked
-        self.surroundings = Surroundings()
+        self.surroundings = Surroundings()  # callbacks, which the scheduler of faults replaces
         self._target_selector = word
         self._change = change
         self._pace = pace
         self._nodes: tuple[str, ...] = ()
-        self._steps: list[Step] = []
+        self._node_restarts: list[Step] = []
+        self._start_tasks: list[asyncio.Future[Record]] = []
         self._abort_reason = ""  # why it has stopped before its end
 
     async def inject(self, world: World, fault_id: str) -> Done:
         """Restart all targets, or stop at the first that does not come back. Raises FaultError if none was touched."""
-        if (restarts := world.restarts) is None or world.endings is None:
+        restarts = world.restarts
+        can_shut_down = world.endings is not None
+        if restarts is None or not can_shut_down:
             raise UnsupportedError("roll: these nodes cannot be restarted in order")
         async with world.ledger.roll_lock:
-            node_starts: list[asyncio.Future[Record]] = []
             versions_before = {node: restarts.version(node) for node in world.processes.nodes()}
-            try:
-                await self._roll(world, restarts, fault_id, node_starts)
-                await asyncio.gather(*node_starts)
-                self._raise_if_a_step_failed()
-            except RollStoppedError as stop:
-                await asyncio.gather(*node_starts)
-                self._abort_reason = str(stop)
-            finally:
-                for start in node_starts:
-                    start.cancel()
+            await self._roll_or_abort(world, restarts, fault_id)
         return self._summary(restarts, versions_before)
+
+    async def _roll_or_abort(self, world: World, restarts: Restarts, fault_id: str) -> None:
+        """Restart the nodes, and wait until every start has finished. If the roll cannot go on, store the reason."""
+        try:
+            await self._roll(world, restarts, fault_id)
+            await asyncio.gather(*self._start_tasks)
+            self._raise_if_a_step_failed()
+        except RollStoppedError as stop:
+            await asyncio.gather(*self._start_tasks)
+            self._abort_reason = str(stop)
+        finally:
+            for task in self._start_tasks:  # they are pending only after a cancellation or an unexpected error
+                task.cancel()
 
     def _summary(self, restarts: Restarts, versions: Mapping[str, str]) -> Done:
         """Return what the whole rolling restart did, with the times of its first shutdown.
 
         `versions` has each node's version from before. Raises MissedError if no node was stopped.
         """
-        if not self._steps or (first_shutdown := self._steps[0].run.injected) is None:
+        first_shutdown = self._first_shutdown()
+        succeeded_nodes = [step.restart.node for step in self._node_restarts if step.has_succeeded]
+        return Done(
+            targets=self._nodes,
+            what=f"restarted {', '.join(succeeded_nodes) or 'no node'}",
+            evidence=self._progress_evidence(succeeded_nodes) | self._change_evidence(restarts, versions),
+            t_begun_ns=first_shutdown.t_begun_ns,
+            t_done_ns=first_shutdown.t_done_ns,
+        )
+
+    def _first_shutdown(self) -> Record:
+        """Return the record of the first node's shutdown (its "injection"). Raises MissedError if there was none."""
+        shutdown = self._node_restarts[0].run.injected if self._node_restarts else None
+        if shutdown is None:
             raise MissedError(self._abort_reason)
-        restarted = [restart.node for restart, step in self._steps if _is_proven(step) and not restart.failure]
-        evidence = {
+        return shutdown
+
+    def _progress_evidence(self, succeeded_nodes: list[str]) -> dict[str, object]:
+        """Return for the history which nodes the roll was to restart, and how far it came."""
+        return {
             "nodes": list(self._nodes),
-            "steps": [step.id for _, step in self._steps],
-            "restarted": restarted,
-            "patient": self._pace.is_patient,
-            **self._change_evidence(restarts, versions),
+            "steps": [step.run.id for step in self._node_restarts],
+            "restarted": succeeded_nodes,
+            "patient": self._pace.is_patient,  # whether it waited for a healthy cluster between the nodes
         }
-        what = f"restarted {', '.join(restarted) or 'no node'}"
-        return Done(self._nodes, what, first_shutdown.t_done_ns, evidence, t_begun_ns=first_shutdown.t_begun_ns)
 
     async def prove_injected(self, world: World) -> Proof:
         """Every target was restarted, and each of these steps is proven."""
@@ -134,74 +160,83 @@ class Roll:
         del world
         return Proof.of(True)
 
-    async def _roll(
-        self, world: World, restarts: Restarts, fault_id: str, node_starts: list[asyncio.Future[Record]]
-    ) -> None:
-        """Stop and start the targets one after the other. The future of each start is appended to `node_starts`.
-
-        A patient roll waits for a healthy cluster after each node. Any other waits only for the node's port, so its
-        futures may still be pending afterwards.
-        """
-        roles = await self._choose_nodes(world, restarts)
+    async def _roll(self, world: World, restarts: Restarts, fault_id: str) -> None:
+        """Choose the targets, and restart them one after the other."""
+        self._nodes, roles = await self._choose_nodes(world, restarts)
         remaining = list(self._nodes)
         while remaining:
-            if self._pace.is_patient and self._steps:
-                roles = await world.roles.roles()
             node = self._next_node(remaining, roles, restarts)
-            await self._await_process(world, restarts, node)
-            self._raise_if_a_step_failed()
             remaining.remove(node)
-            step = await self._stop_node(world, restarts, fault_id, node)
-            await asyncio.sleep(self._down_s(restarts))
-            start = self._start_in_background(step, restarts, node_starts)
-            await self._await_recovery(step.restart, start, restarts, remaining)
+            await self._restart_node(world, restarts, fault_id, node, remaining)
+            if remaining and self._pace.is_patient:  # it takes leaders last, and these may have changed
+                roles = await world.roles.roles()
+
+    async def _restart_node(
+        self, world: World, restarts: Restarts, fault_id: str, node: str, remaining: Sequence[str]
+    ) -> None:
+        """Stop one node, start it again, and wait until the next of the `remaining` nodes may be stopped."""
+        await self._await_process(world, restarts, node)
+        self._raise_if_a_step_failed()
+        step = await self._stop_node(world, restarts, fault_id, node)
+        await asyncio.sleep(self._down_s(restarts))
+        start_task = self._start_in_background(step, restarts)
+        if self._pace.is_patient:
+            await start_task
+            await self._await_recovery(node, restarts, remaining)
+        else:
+            await self._await_open_port(step, restarts, is_last=not remaining)
 
     def _next_node(self, remaining: Sequence[str], roles: Mapping[str, RoleReport], restarts: Restarts) -> str:
         """Return the remaining node that comes first in the restart order; among equals, the one listed last."""
         return min(
-            reversed(remaining), key=lambda node: _restart_order(roles.get(node), self._pace.is_patient, restarts)
+            reversed(remaining),
+            key=lambda node: _restart_order(roles.get(node), restarts, leaders_last=self._pace.is_patient),
         )
 
     async def _stop_node(self, world: World, restarts: Restarts, fault_id: str, node: str) -> Step:
         """Shut one node down, and return its step of the rolling restart.
 
-        Unless the roll has ``wait=port``, the node first hands its leadership to those that are restarted already.
+        In a patient roll, the node first hands its leadership to the nodes that are restarted already.
         """
-        successors = [step.restart.node for step in self._steps] if self._pace.is_patient else None
-        step = self._new_step(world, restarts, fault_id, node, successors)
-        run_and_record = self.surroundings.run_and_record
-        await run_and_record(step.run, Action.INJECT)
+        restarted_nodes = [step.restart.node for step in self._node_restarts]
+        step = self._new_step(
+            world, restarts, fault_id, node, successors=restarted_nodes if self._pace.is_patient else None
+        )
+        await self._shut_down(step)
         return step
 
-    async def _await_recovery(
-        self, restart: Restart, start: Awaitable[Record], restarts: Restarts, remaining: Sequence[str]
-    ) -> None:
-        """Wait until the next node may be stopped: for a healthy cluster, or with ``wait=port`` for an open port."""
-        node = restart.node
+    async def _shut_down(self, step: Step) -> None:
+        """Stop a step's node. The history records that as the injection of a fault, which the node's start heals."""
+        await self.surroundings.run_and_record(step.run, Action.INJECT)
+
+    async def _await_recovery(self, node: str, restarts: Restarts, remaining: Sequence[str]) -> None:
+        """After a node's start, wait for a healthy cluster, unless that needs the restart of `remaining` nodes."""
+        self._raise_if_a_step_failed()
+        if not self._is_replication_blocked(restarts, remaining):
+            error_text = f"after the restart of {node} the cluster was not healthy"
+            await self._await_health(restarts, error_text, quote_log_of=node)
+
+    async def _await_open_port(self, step: Step, restarts: Restarts, *, is_last: bool) -> None:
+        """Wait for the node's port. With the option ``settle``, then let replicas catch up before the next node."""
+        await step.restart.has_open_port.wait()
+        if self._pace.settle_s and not is_last:
+            await self._let_replicas_catch_up(restarts)
+
+    def _is_replication_blocked(self, restarts: Restarts, remaining: Sequence[str]) -> bool:
+        """Return whether a fixed leader has restarted with an empty store, while followers still have their old logs.
+
+        They cannot follow it until their own restart deletes their ephemeral stores.
+        """
+        has_empty_leader = any(restarts.leads_when_empty(step.restart.node) for step in self._node_restarts)
+        return has_empty_leader and any(restarts.is_ephemeral(node) for node in remaining)
+
+    async def _choose_nodes(self, world: World, restarts: Restarts) -> tuple[tuple[str, ...], Mapping[str, RoleReport]]:
+        """Return the nodes to restart, and the current roles. A patient roll first waits for a healthy cluster."""
         if self._pace.is_patient:
-            await start
-            self._raise_if_a_step_failed()
-            if self._can_replicas_catch_up(restarts, remaining):
-                await self._await_health(restarts, f"after the restart of {node} the cluster was not healthy", node)
-        else:
-            await restart.has_open_port.wait()
-            if remaining and self._pace.settle_s:
-                await self._let_replicas_catch_up(restarts)
-
-    def _can_replicas_catch_up(self, restarts: Restarts, remaining: Sequence[str]) -> bool:
-        """Return False if a leader has restarted with an empty store, and some `remaining` node has yet to lose its
-        own. With its longer log, such a node cannot follow that leader."""
-        has_empty_leader = any(restarts.leads_when_empty(step.restart.node) for step in self._steps)
-        if not has_empty_leader:
-            return True
-        return not any(restarts.is_ephemeral(node) for node in remaining)
-
-    async def _choose_nodes(self, world: World, restarts: Restarts) -> Mapping[str, RoleReport]:
-        """Wait for a healthy cluster, store the nodes to restart in `_nodes`, and return the current roles."""
-        await self._await_health(restarts, "the cluster was not healthy")
+            await self._await_health(restarts, error_text="the cluster was not healthy")
         roles = await roles_for(self._target_selector, world)
-        self._nodes = _processes_among(world, roles, resolve(self._target_selector, roles, world.rng))
-        return roles
+        selected = resolve(self._target_selector, roles, world.rng)
+        return _processes_among(world, roles, selected), roles
 
     def _new_step(
         self, world: World, restarts: Restarts, fault_id: str, node: str, successors: Sequence[str] | None
@@ -213,9 +248,9 @@ class Roll:
         restart_class = Replacement if restarts.is_ephemeral(node) else Restart
         _target, _, options = self.asked.partition(",")
         restart = restart_class(node, options, self._change, successors, self._is_start_hindered, self._pace.grace_s)
-        step_id = f"{fault_id}.{len(self._steps) + 1}"
+        step_id = f"{fault_id}.{len(self._node_restarts) + 1}"
         step = Step(restart, FaultRun(step_id, restart, world))
-        self._steps.append(step)
+        self._node_restarts.append(step)
         return step
 
     def _is_start_hindered(self) -> bool:
@@ -224,53 +259,42 @@ class Roll:
     def _down_s(self, restarts: Restarts) -> float:
         return restarts.down_s if self._pace.down_s is None else self._pace.down_s
 
-    def _start_in_background(
-        self, step: Step, restarts: Restarts, node_starts: list[asyncio.Future[Record]]
-    ) -> asyncio.Future[Record]:
-        """Start a stopped node in the background. Return the future of that start, and append it to `node_starts`."""
+    def _start_in_background(self, step: Step, restarts: Restarts) -> asyncio.Future[Record]:
+        """Start a stopped node in the background. Return the future of that start, and append it to `_start_tasks`."""
         start = asyncio.ensure_future(self._start_node(step.run, restarts, step.restart.node))
-        node_starts.append(start)
+        self._start_tasks.append(start)
         # Even a failed start must wake those that wait for the port.
         start.add_done_callback(lambda _: step.restart.has_open_port.set())
         return start
 
     async def _let_replicas_catch_up(self, restarts: Restarts) -> None:
         """Wait until all replicas have caught up, at most for the time of the option ``settle``."""
-        target_offsets: dict[str, int] = {}
         limit_s = min(self._pace.settle_s, restarts.recover_s)
-        await self._await_no_obstacles(limit_s, lambda: restarts.obstacles(target_offsets), min(STEADY_S, limit_s))
+        await self._await_no_obstacles(limit_s, _new_health_check(restarts), steady_s=min(STEADY_S, limit_s))
 
     async def _start_node(self, step: FaultRun, restarts: Restarts, node: str) -> Record:
         """Start a stopped node, and return the record of that. A leader that returns empty gets its topic again."""
-        run_and_record = self.surroundings.run_and_record
-        record = await run_and_record(step, Action.HEAL)
-        if record.verified is Verified.TRUE and restarts.leads_when_empty(node):
+        start_record = await self.surroundings.run_and_record(step, Action.HEAL)  # the start heals the shutdown
+        is_back_as_empty_leader = start_record.verified is Verified.TRUE and restarts.leads_when_empty(node)
+        if is_back_as_empty_leader:
             await restarts.restore_topic(node)
-        return record
+        return start_record
 
     def _raise_if_a_step_failed(self) -> None:
         """Raise RollStoppedError if a node has not come back, or if a finished restart could not be verified."""
-        for restart, step in self._steps:
+        for restart, step in self._node_restarts:
             if restart.failure:
                 raise RollStoppedError(restart.failure)
             if step.healed is not None and not _is_proven(step):
                 raise RollStoppedError(f"the restart of {restart.node} is not proven: {_failure_reasons(step)}")
 
-    async def _await_health(self, restarts: Restarts, complaint: str, restarted: str = "") -> None:
-        """Wait until all nodes answer and all replicas have caught up. A roll with ``wait=port`` skips this.
-
-        At the timeout, raise RollStoppedError with `complaint`, the reasons, and a log line of the node `restarted`.
-        """
-        if not self._pace.is_patient:
-            return
-        target_offsets: dict[str, int] = {}
-        obstacles = await self._await_no_obstacles(
-            restarts.recover_s, lambda: restarts.obstacles(target_offsets), STEADY_S
-        )
-        if obstacles:
-            line = restarts.complaint(restarted) if restarted else ""
-            logged = f"; the log of {restarted} says: {line}" if line else ""
-            raise RollStoppedError(f"{complaint} within {restarts.recover_s:g} s: {'; '.join(obstacles)}{logged}")
+    async def _await_health(self, restarts: Restarts, error_text: str, quote_log_of: str = "") -> None:
+        """Wait until all nodes answer and all replicas have caught up. Raises RollStoppedError at the timeout."""
+        timeout_s = restarts.recover_s
+        problems = await self._await_no_obstacles(timeout_s, _new_health_check(restarts), steady_s=STEADY_S)
+        if problems:
+            log_quote = _log_quote(restarts, quote_log_of) if quote_log_of else ""
+            raise RollStoppedError(f"{error_text} within {timeout_s:g} s: {'; '.join(problems)}{log_quote}")
 
     async def _await_process(self, world: World, restarts: Restarts, node: str) -> None:
         """Wait until the node runs, since another fault may hold it."""
@@ -312,14 +336,14 @@ class Roll:
     def _change_evidence(self, restarts: Restarts, versions_before: Mapping[str, str]) -> dict[str, object]:
         """Return from which version to which the roll led, which settings it changed, and what no node reported."""
         evidence: dict[str, object] = {"settings": self._change.shown_settings} if self._change.settings else {}
-        unreported_settings = {name for step in self._steps for name in step.restart.untold} - {"version"}
+        unreported_settings = {name for step in self._node_restarts for name in step.restart.untold} - {"version"}
         if unreported_settings:
             evidence["untold"] = sorted(unreported_settings)
         return evidence | self._version_evidence(restarts, versions_before)
 
     def _version_evidence(self, restarts: Restarts, versions_before: Mapping[str, str]) -> dict[str, object]:
         """Describe the upgrade or downgrade of the first node whose version has changed; empty if none has."""
-        for step in self._steps:
+        for step in self._node_restarts:
             old_version = versions_before[step.restart.node]
             new_version = step.restart.version
             if new_version and new_version != old_version:
@@ -330,6 +354,18 @@ class Roll:
                     "version": new_version,
                 }
         return {}
+
+
+def _new_health_check(restarts: Restarts) -> Callable[[], Awaitable[Sequence[str]]]:
+    """Return a function that lists the silent nodes and lagging replicas. Use a new one for each wait."""
+    offsets_to_reach: dict[str, int] = {}  # the first call fills it, so that new messages do not move the goal
+    return partial(restarts.obstacles, offsets_to_reach)
+
+
+def _log_quote(restarts: Restarts, node: str) -> str:
+    """Return the end of an error message that quotes a complaint from a node's log; empty if it has none."""
+    line = restarts.complaint(node)
+    return f"; the log of {node} says: {line}" if line else ""
 
 
 def _is_proven(step: FaultRun) -> bool:
@@ -363,17 +399,22 @@ def stage_of(report: RoleReport) -> int:
     return 2 if report.role is Role.PROXY else 0
 
 
-def _restart_order(report: RoleReport | None, is_patient: bool, restarts: Restarts) -> tuple[int, int]:
-    """Return a node's sort key in a rolling restart: the stage of its role, and its rank within that stage.
-
-    Only a patient roll, which hands leadership over, ranks the nodes: those that lead the fewest groups come first.
-    """
+def _restart_order(report: RoleReport | None, restarts: Restarts, *, leaders_last: bool) -> tuple[int, int]:
+    """Return a node's sort key in a rolling restart: controllers, brokers, proxies, and optionally leaders last."""
     if report is None:
         return 0, 0
-    stage = stage_of(report)
-    if not is_patient:
-        return stage, 0
+    rank = _leadership_rank(report, restarts) if leaders_last else 0
+    return stage_of(report), rank
+
+
+def _leadership_rank(report: RoleReport, restarts: Restarts) -> int:
+    """Return how many partitions a node leads, or -1 for a fixed leader that loses its store at a restart.
+
+    Such a leader must restart before its followers, which could not follow it with their longer logs.
+    """
     if restarts.leads_when_empty(report.node):
-        return stage, -1  # before its followers, which could not follow an empty leader with their longer logs
-    led_partitions = sum(part.role is Role.MASTER for part in report.parts)
-    return stage, led_partitions or int(report.role is Role.MASTER)
+        return -1
+    led_partitions = sum(partition.role is Role.MASTER for partition in report.parts)
+    if led_partitions:
+        return led_partitions
+    return 1 if report.role is Role.MASTER else 0  # as in a system without partitions

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import re
 from collections.abc import Mapping
+from functools import partial
 from typing import Final
 
 from nemesis.effects import Effect, Effects, Need
@@ -62,21 +63,23 @@ def _parse_pace(text: str, options: Mapping[str, str]) -> Pace:
 
 
 def _parse_roll(request: Request) -> FaultSpec:
-    """Return the fault for a text such as ``roll:brokers,version=9.1.0``: a rolling restart, or with ``stop=all`` a
-    full one. Secrets among its settings are masked in its description."""
-    text = request.text
-    options = request.options
-    change = _parse_change(text, options)
-    pace = _parse_pace(text, options)
-    fault_class = FullRestart if options.get("stop") == "all" else Roll
-    masked = request.mask(change.settings)
-    if masked != change.settings:
-        change = dataclasses.replace(change, masked=masked)
-        options = {**options, "set": "+".join(f"{key}={value}" for key, value in masked.items())}
-    spec = request.spec(
-        lambda description: fault_class(description, word=request.target_selector, change=change, pace=pace), options
-    )
-    return dataclasses.replace(spec, change=change)
+    """Return the rolling restart for a text such as ``roll:brokers,version=9.1.0``; with ``stop=all`` a full one."""
+    change = _parse_change(request.text, request.options)
+    pace = _parse_pace(request.text, request.options)
+    change, masked_options = _mask_secrets(change, request)
+    fault_class = FullRestart if request.options.get("stop") == "all" else Roll
+    build_fault = partial(fault_class, word=request.target_selector, change=change, pace=pace)
+    spec = request.spec(build_fault, shown=masked_options)
+    return dataclasses.replace(spec, change=change)  # so that a plan can be checked without building the fault
+
+
+def _mask_secrets(change: Change, request: Request) -> tuple[Change, Mapping[str, str]]:
+    """Hide the passwords among new settings. Return the change with a masked copy of them, and the options to show."""
+    masked_settings = request.mask(change.settings)
+    if masked_settings == change.settings:
+        return change, request.options
+    set_option = "+".join(f"{key}={value}" for key, value in masked_settings.items())
+    return dataclasses.replace(change, masked=masked_settings), {**request.options, "set": set_option}
 
 
 ROLL: Final = Kind(

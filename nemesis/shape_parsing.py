@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 
 from nemesis import shapes
-from nemesis.option_values import CatalogueError, destructive_names, unknown_word
+from nemesis.option_values import CatalogueError, nearest_word, unknown_word
 from nemesis.shapes import Shape
-from nemesis.suggest import suggestion, synonym
-from nemesis.targets import PLURALS, ROLE_WORDS, THAT_NODE, WORDS, is_data_centre
+from nemesis.suggest import synonym
+from nemesis.targets import PLURALS, ROLE_WORDS, THAT_NODE, is_data_centre
+from nemesis.targets import WORDS as TARGET_KEYWORDS
 
 SHAPES = (
     "halves",
@@ -29,7 +30,7 @@ _PLAIN_SHAPES = {
     shape.word: shape.shape for shape in shapes.SHAPES if shape.takes != "TARGET" and shape.shape is not Shape.NAMED
 } | {"majorities-ring": Shape.RING}
 TARGETED_SHAPES = {shape.word.removesuffix("-"): shape.shape for shape in shapes.SHAPES if shape.takes == "TARGET"}
-_NUMBERED = re.compile(r"-\d+$")  # names of nodes and hosts
+_NODE_NUMBER = re.compile(r"-\d+$")  # names of nodes and hosts
 _QUOTE_OR_BLANK = re.compile("[ \t\"']")
 _MEMBER = re.compile(r"[^\[\]]+")  # not empty, and without brackets
 
@@ -44,36 +45,54 @@ def parse_shape(text: str, asked: str) -> tuple[Shape, str, tuple[tuple[str, ...
         return Shape.NAMED, "", _parse_components(text, asked)
     name, _, target = asked.partition(":")
     if name in _PLAIN_SHAPES:
-        shape = _PLAIN_SHAPES[name]
-        if target and shape is not Shape.REPLICATION:
-            raise CatalogueError(f"{text}: {name} takes no target")
-        return shape, target, ()
+        _check_no_target(text, name, target)
+        return _PLAIN_SHAPES[name], target, ()
     if name in TARGETED_SHAPES:
         return TARGETED_SHAPES[name], target or "master", ()
     if name.startswith("isolate-"):
-        if isolated := _isolated_target(text, name.removeprefix("isolate-")):
-            return Shape.ISOLATE, isolated, ()
-    elif suggested_target := (name if name in WORDS else synonym(name, WORDS)):
-        raise CatalogueError(f"{text}: unknown partition {name}; did you mean isolate-{suggested_target}?")
+        return Shape.ISOLATE, _isolated_target(text, name), ()
+    _reject_target_as_shape(text, name)
+    raise _unknown_shape_error(text, name)
+
+
+def _check_no_target(text: str, shape_name: str, target: str) -> None:
+    """Raise CatalogueError for a text such as ``halves:leader``. Only ``replication:GROUP`` may name something."""
+    if target and _PLAIN_SHAPES[shape_name] is not Shape.REPLICATION:
+        raise CatalogueError(f"{text}: {shape_name} takes no target")
+
+
+def _reject_target_as_shape(text: str, name: str) -> None:
+    """Raise CatalogueError for a text such as ``partition:leader``, and suggest ``isolate-leader``."""
+    target = name if name in TARGET_KEYWORDS else synonym(name, TARGET_KEYWORDS)
+    if target:
+        raise CatalogueError(f"{text}: unknown partition {name}; did you mean isolate-{target}?")
+
+
+def _unknown_shape_error(text: str, name: str) -> CatalogueError:
+    """Return the error for an unknown shape of a partition, which suggests the known ones."""
     known = [*SHAPES, *_PLAIN_SHAPES, *TARGETED_SHAPES, "[[client-1],[leader]]"]
-    raise unknown_word(text, "partition", name or "(none)", known)
+    return unknown_word(text, "partition", name or "(none)", known)
 
 
-def _isolated_target(text: str, target: str) -> str | None:
-    """Return the target of ``isolate-TARGET`` if it can be valid, or else None.
-
-    Raises CatalogueError with a corrected fault `text` if the target is a node's name or a misspelt word.
-    """
-    if target in WORDS or is_data_centre(target):
+def _isolated_target(text: str, shape_name: str) -> str:
+    """Return "leader" for ``isolate-leader``. Raises CatalogueError if the target cannot be valid."""
+    target = shape_name.removeprefix("isolate-")
+    if target in TARGET_KEYWORDS or is_data_centre(target):
         return target
-    if _NUMBERED.search(target):
+    _reject_miswritten_target(text, target)
+    if not target.isalnum():
+        raise _unknown_shape_error(text, shape_name)
+    return target  # it may be a role of the system, such as "controller", which is checked later
+
+
+def _reject_miswritten_target(text: str, target: str) -> None:
+    """Raise CatalogueError with the corrected `text` for ``isolate-broker-1`` (no colon) or ``isolate-leadr``."""
+    if _NODE_NUMBER.search(target):
         message = f"{text}: a name follows a colon: did you mean isolate:{target}?"
-        raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate:{target}"))
-    if suggested_target := suggestion(target, WORDS, grave=destructive_names()):
-        message = f"{text}: unknown target {target}; did you mean isolate-{suggested_target}?"
-        raise CatalogueError(message, text.replace(f"isolate-{target}", f"isolate-{suggested_target}"))
-    may_be_role_of_system = target.isalnum()  # `check_names` finds out whether it is
-    return target if may_be_role_of_system else None
+        raise CatalogueError(message, meant=text.replace(f"isolate-{target}", f"isolate:{target}"))
+    if keyword := nearest_word(target, TARGET_KEYWORDS):
+        message = f"{text}: unknown target {target}; did you mean isolate-{keyword}?"
+        raise CatalogueError(message, meant=text.replace(f"isolate-{target}", f"isolate-{keyword}"))
 
 
 def _parse_components(text: str, asked: str) -> tuple[tuple[str, ...], ...]:
@@ -93,8 +112,11 @@ def _parse_components(text: str, asked: str) -> tuple[tuple[str, ...], ...]:
 
 
 def _check_member(text: str, name: str) -> None:
-    """Raise CatalogueError if a member of a split is a target word that names no role, such as ``majority``."""
-    _group, _, word = name.rpartition("/")  # as in broker-a/leader
-    role_words = (*ROLE_WORDS, *PLURALS)
-    if word in WORDS and word not in (*role_words, THAT_NODE):
-        raise CatalogueError(f"{text}: {word} is not a role; known: {', '.join(role_words)}")
+    """Check one entry of a partition such as ``[[client-1],[broker-a/leader]]``.
+
+    Names, roles and ``that-node`` are allowed. Any other keyword, such as ``majority``, raises CatalogueError.
+    """
+    _group, _, word = name.rpartition("/")
+    roles = (*ROLE_WORDS, *PLURALS)
+    if word in TARGET_KEYWORDS and word not in (*roles, THAT_NODE):
+        raise CatalogueError(f"{text}: {word} is not a role; known: {', '.join(roles)}")

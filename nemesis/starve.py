@@ -53,24 +53,31 @@ class Starve(ResourceFault):
 
     async def _check_injected(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether the node's limits are set and its measured CPU time stays within them, and the evidence."""
-        cpu_limit = self._requested_limits.cpu
-        for _attempt in range(LOOKS):  # the first one may count CPU time from before the limit
-            measured = await _limits(world).look(target.node)
-            evidence = measured.told()
-            is_within_cpu_limit = cpu_limit is None or measured.cpu <= cpu_limit * (1 + CPU_EXCESS_SHARE) + CPU_MARGIN
-            if is_within_cpu_limit:
+        for _attempt in range(LOOKS):  # the first measurement may count CPU time from before the limit
+            measured, evidence = await _measure(world, target.node)
+            if _is_within_cpu_limit(measured.cpu, limit=self._requested_limits.cpu):
                 return _has_intended_limits(world, target, measured), evidence
         return False, evidence
 
     async def _check_healed(self, world: World, target: TargetNode) -> tuple[bool, dict[str, object]]:
         """Return whether only the limits of other faults remain and the node answers, and the evidence."""
-        measured = await _limits(world).look(target.node)
+        measured, evidence = await _measure(world, target.node)
         is_lifted = _has_intended_limits(world, target, measured)
-        evidence = measured.told()
-        if target.node in self._left_to_others:  # another fault may keep it from answering
+        if target.node in self._held_by_other_faults:  # they may keep it from answering
             return is_lifted, evidence
-        port = await await_port(world, target.node, PortState.ANSWERS, world.patience.start_s)
-        return is_lifted and port is PortState.ANSWERS, {**evidence, "port": port.value}
+        port_state = await await_port(world, target.node, PortState.ANSWERS, timeout_s=world.patience.start_s)
+        return is_lifted and port_state is PortState.ANSWERS, {**evidence, "port": port_state.value}
+
+
+async def _measure(world: World, node: str) -> tuple[LimitProbe, dict[str, object]]:
+    """Return a node's limits and CPU use, and the same figures as evidence for the history."""
+    measured = await _limits(world).look(node)
+    return measured, measured.told()
+
+
+def _is_within_cpu_limit(used: float, limit: float | None) -> bool:
+    """Return whether a used share of a CPU fits the limit, with a relative and an absolute tolerance."""
+    return limit is None or used <= limit * (1 + CPU_EXCESS_SHARE) + CPU_MARGIN
 
 
 def _active_limits(world: World, target: TargetNode) -> list[Share]:
@@ -129,8 +136,8 @@ def _parse_memory(text: str, memory: str | None) -> int | None:
 
 def _parse_starve(request: Request) -> FaultSpec:
     """Return the spec of a fault such as ``starve:leader,cpu=10%``. Raises CatalogueError."""
-    share = _parse_share(request.text, request.options)
-    return request.spec(lambda asked: Starve(asked, share, word=request.target_selector, after_s=request.after_s))
+    limits = _parse_share(request.text, request.options)
+    return request.spec_on_targets(Starve, share=limits)
 
 
 STARVE: Final = Kind(

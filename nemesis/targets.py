@@ -160,32 +160,40 @@ class VacantTargetError(TargetError):
 
 def needs_leader(word: str) -> bool:
     """Whether a target such as ``broker-a/leader+client`` includes a leader, which may not exist during an election."""
-    for part in word.split("+"):
-        _group, _, target_word = part.strip().rpartition("/")
-        role = ROLE_WORDS.get(target_word.removesuffix("s"))
-        if role is Role.MASTER or target_word in LED_WORDS:
-            return True
-    return False
+    keywords = [part.strip().rpartition("/")[-1] for part in word.split("+")]
+    return any(_includes_leader(keyword) for keyword in keywords)
+
+
+def _includes_leader(keyword: str) -> bool:
+    """Return True for "leader" and "master", their plurals, "leader-minority" and "leader-majority"."""
+    singular = keyword.removesuffix("s")
+    return ROLE_WORDS.get(singular) is Role.MASTER or keyword in LED_WORDS
 
 
 def has_leader(word: str, roles: Mapping[str, RoleReport]) -> bool:
     """Whether each group in a target such as ``broker-a/leader`` has a living leader; all groups if it names none."""
     reports = list(roles.values())
-    led_groups: set[str] = set()
-    for member in in_each_group(reports + _second_role_reports(reports)):
-        if member.role is Role.MASTER and member.alive:
-            led_groups.update((member.group, member.kind))  # a role can stand for a group: controller/leader
-    return bool(led_groups) and _groups_meant(word, reports) <= led_groups
+    with_leader = _scopes_with_leader(reports)
+    required = _named_scopes(word) or _replication_groups(reports)
+    return bool(with_leader) and required <= with_leader
 
 
-def _groups_meant(word: str, reports: Sequence[RoleReport]) -> set[str]:
-    """Return the groups that a word such as ``broker-a/leader`` names, or all groups if it names none."""
-    named_groups = {part.strip().rpartition("/")[0] for part in word.split("+")}
-    named_groups.discard("")
-    if named_groups:
-        return named_groups
-    brokers = in_each_group(report for report in reports if report.group)
-    return {report.group for report in brokers if report.role is not Role.UNKNOWN}
+def _scopes_with_leader(reports: list[RoleReport]) -> set[str]:
+    """Return the groups (such as "broker-a") and the kinds of nodes (such as "controller") with a living leader."""
+    replicas = in_each_group(reports + _embedded_role_reports(reports))  # one for each node and group
+    leaders = [replica for replica in replicas if replica.role is Role.MASTER and replica.alive]
+    return {leader.group for leader in leaders} | {leader.kind for leader in leaders}
+
+
+def _named_scopes(selector: str) -> set[str]:
+    """Return what stands before the slashes: ``broker-a/leader+client`` gives {"broker-a"}."""
+    return {part.strip().rpartition("/")[0] for part in selector.split("+")} - {""}
+
+
+def _replication_groups(reports: Sequence[RoleReport]) -> set[str]:
+    """Return the groups in which the role of at least one replica is known."""
+    replicas = in_each_group(report for report in reports if report.group)  # one for each node and group
+    return {replica.group for replica in replicas if replica.role is not Role.UNKNOWN}
 
 
 def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
@@ -197,7 +205,7 @@ def in_each_group(reports: Iterable[RoleReport]) -> list[RoleReport]:
     return by_group
 
 
-def _second_role_reports(reports: Iterable[RoleReport]) -> list[RoleReport]:
+def _embedded_role_reports(reports: Iterable[RoleReport]) -> list[RoleReport]:
     """Return a report for the second role of each broker that has one, such as a Kafka broker that is a controller."""
     return [replace(report, group=report.hosted.group, parts=(report.hosted,)) for report in reports if report.hosted]
 
@@ -229,58 +237,69 @@ def selected_hosts(
 
 def _resolve_part(part: str, roles: Mapping[str, RoleReport], rng: random.Random) -> Sequence[str]:
     """Return the nodes that a target without ``+`` means, such as ``broker-a/leader``. Raises TargetError."""
-    if part in roles:
+    is_node_name = part in roles
+    if is_node_name:
         return [part]
-    reports = list(roles.values())
-    part = _translate_hosted_role(part, reports)
-    scope, slash, word = part.rpartition("/")
-    if slash:
-        reports = _in_scope(scope, word, reports)
-    matching_reports = _by_word(word, reports, rng)
-    if not matching_reports:
-        raise VacantTargetError(part, reports)
-    return [report.node for report in matching_reports]
+    all_nodes = list(roles.values())
+    selector = _redirect_embedded_role(part, all_nodes)  # "controller" may become "namesrv"
+    scope, slash, keyword = selector.rpartition("/")
+    candidates = _candidates_in_scope(scope, keyword, all_nodes) if slash else all_nodes
+    selected = _by_word(keyword, candidates, rng)
+    if not selected:
+        raise VacantTargetError(selector, candidates)
+    return [report.node for report in selected]
 
 
-def _translate_hosted_role(part: str, reports: Sequence[RoleReport]) -> str:
-    """Rewrite a target whose role runs inside other nodes; return any other target unchanged.
+def _redirect_embedded_role(selector: str, reports: Sequence[RoleReport]) -> str:
+    """Rewrite a target such as ``controller`` if that role runs inside name servers, or only inside brokers."""
+    for role in _roles_inside_name_servers(reports):
+        selector = re.sub(rf"^{role}(?=s?$|/)", "namesrv", selector)  # in ROLE, ROLEs and ROLE/…
+    return f"{selector}/leader" if _runs_only_inside_brokers(selector, reports) else selector
 
-    ``controller`` becomes ``namesrv`` if the name servers run the controllers, as RocketMQ's do. It becomes
-    ``controller/leader`` if only brokers run them.
-    """
+
+def _roles_inside_name_servers(reports: Sequence[RoleReport]) -> set[str]:
+    """Return the further roles that name servers run, such as "controller". Each is reported as a group."""
     name_servers = [report for report in reports if report.role is Role.NAME_SERVER]
-    roles_in_name_servers = {hosted.group for report in name_servers for hosted in report.parts}
-    for role in roles_in_name_servers:
-        part = re.sub(rf"^{role}(?=s?$|/)", "namesrv", part)  # matches ROLE, ROLEs and ROLE/…
-    runs_in_brokers = any(part == report.group for report in _second_role_reports(reports))
-    has_own_nodes = any(part == report.kind for report in reports)
-    if runs_in_brokers and not has_own_nodes:
-        return f"{part}/leader"
-    return part
+    return {membership.group for report in name_servers for membership in report.parts}
 
 
-def _in_scope(scope: str, word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the candidates for the target ``scope/word``. The scope is a role, a zone or a group."""
-    if members := _role_as_broker_group(scope, word, reports):
-        return members
-    if members := [report for report in reports if scope in (report.kind, report.site)]:
-        return members
-    if members := [report for report in in_each_group(reports) if report.group == scope]:
-        return members
-    noun = "site" if is_data_centre(scope) else "broker group"
-    raise TargetError(f"no {noun} is called {scope}")
+def _runs_only_inside_brokers(role: str, reports: Sequence[RoleReport]) -> bool:
+    """Return whether a role has no nodes of its own, as Kafka's controllers have none in combined mode."""
+    embedded_roles = {report.group for report in _embedded_role_reports(reports)}
+    standalone_roles = {report.kind for report in reports}
+    return role in embedded_roles - standalone_roles
 
 
-def _role_as_broker_group(role: str, word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the candidates for the target ``role/word``, such as ``controller/majority``.
+def _candidates_in_scope(scope: str, keyword: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the nodes among which the target ``scope/keyword`` selects. Raises TargetError for an unknown scope."""
+    candidates = (
+        _relabelled_as_brokers(scope, keyword, reports)  # controller/majority
+        or [report for report in reports if scope in (report.kind, report.site)]  # broker/one, site-b/one
+        or [replica for replica in in_each_group(reports) if replica.group == scope]  # broker-a/leader
+    )
+    if not candidates:
+        noun = "site" if is_data_centre(scope) else "broker group"
+        raise TargetError(f"no {noun} is called {scope}")
+    return candidates
 
-    Their reports are relabelled as brokers of one group, since words such as ``majority`` select only among brokers.
+
+def _relabelled_as_brokers(kind: str, keyword: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the nodes of a kind such as "controller", relabelled as the brokers of one group.
+
+    That lets a target such as ``controller/majority`` work, since its keyword selects only among brokers.
     """
-    non_brokers = [report for report in reports if report.role in (Role.OTHER, Role.NAME_SERVER)]
-    members = [report for report in non_brokers if report.kind == role]
-    if ROLE_WORDS.get(word) is Role.MASTER:  # of the brokers that also run this role, only its leader is known
-        members += [report for report in _second_role_reports(reports) if report.group == role]
-    return [replace(report, role=Role.UNKNOWN, group=role) for report in members]
+    wants_leader = ROLE_WORDS.get(keyword) is Role.MASTER  # inside brokers, only the leader is known
+    members = _helper_nodes(kind, reports, include_embedded=wants_leader)
+    generic_broker = Role.UNKNOWN
+    return [replace(member, role=generic_broker, group=kind) for member in members]
+
+
+def _helper_nodes(kind: str, reports: Sequence[RoleReport], *, include_embedded: bool) -> list[RoleReport]:
+    """Return the non-brokers of a kind such as "controller", and optionally the brokers that run one inside."""
+    standalone = [report for report in reports if report.kind == kind and report.role in (Role.OTHER, Role.NAME_SERVER)]
+    if not include_embedded:
+        return standalone
+    return standalone + [report for report in _embedded_role_reports(reports) if report.group == kind]
 
 
 def _by_word(word: str, reports: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
@@ -345,34 +364,40 @@ def _by_declared_role(word: str, reports: Sequence[RoleReport], rng: random.Rand
 
 
 def _candidates_for_role_word(word: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return all nodes that a word such as ``leader`` or ``clients`` can mean. Raises UnknownTargetError."""
+    """Return the nodes for a word such as ``leader`` or ``clients``, preferably living ones, and no stale leaders."""
     singular = PLURALS.get(word, word)
     if singular == "broker":
         return _brokers(reports)
     if singular not in ROLE_WORDS:
         raise UnknownTargetError(word)
-    role = ROLE_WORDS[singular]
-    members = _with_role(role, reports)
-    if singular in (PRODUCER, CONSUMER):
-        members = [report for report in members if singular in report.clients]
-    members = _prefer_living(members, keep_slow=word.endswith("s"))
-    if role is Role.MASTER:
-        members = [report for report in members if _has_newest_epoch(report, members)]
+    means_all = word.endswith("s")  # so a node that is only slow to answer must not be missed
+    members = _prefer_living(_nodes_acting_as(singular, reports), keep_slow=means_all)
+    if ROLE_WORDS[singular] is Role.MASTER:
+        return [report for report in members if _has_newest_epoch(report, members)]
+    return members
+
+
+def _nodes_acting_as(role_name: str, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the nodes with a role such as "follower". For "producer" or "consumer", the client hosts that run one."""
+    members = _with_role(ROLE_WORDS[role_name], reports)
+    if role_name in (PRODUCER, CONSUMER):
+        return [host for host in members if role_name in host.clients]
     return members
 
 
 def _with_role(role: Role, reports: Sequence[RoleReport]) -> list[RoleReport]:
-    """Return the nodes with a role. Leaders are listed once for each group that they lead.
-
-    A broker that leads one group and follows in another counts as a follower only if no broker merely follows.
-    """
-    nodes = [report for report in reports if report.role is role]
-    replicas = [report for report in in_each_group(_brokers(reports)) if report.role is role]
+    """Return the nodes with a role. A leader is listed once for each group (or partition) that it leads."""
     if role is Role.MASTER:
-        return replicas
-    if role is Role.SLAVE:
-        return nodes or replicas
+        return _replicas_with_role(Role.MASTER, reports)
+    nodes = [report for report in reports if report.role is role]
+    if role is Role.SLAVE and not nodes:  # every broker leads some group, but may follow in another
+        return _replicas_with_role(Role.SLAVE, reports)
     return nodes
+
+
+def _replicas_with_role(role: Role, reports: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return one report for each broker and each group in which it has this role."""
+    return [replica for replica in in_each_group(_brokers(reports)) if replica.role is role]
 
 
 def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
@@ -389,40 +414,49 @@ def _with_longest_log(brokers: Sequence[RoleReport]) -> Sequence[RoleReport]:
 
 def _non_leader(brokers: Sequence[RoleReport], rng: random.Random) -> Sequence[RoleReport]:
     """Draw a living broker that leads nothing, or else one that follows somewhere. Prefer the group coordinator."""
-    following = {report.node for report in in_each_group(brokers) if report.role is Role.SLAVE}
-    living = [report for report in brokers if report.alive]
-    followers = [report for report in living if report.node in following]
-    # A broker without a replica affects the load only if it is the coordinator.
-    involved = [report for report in living if report in followers or report.coordinates]
-    leading_nothing = [report for report in involved if report.role is not Role.MASTER]
-    candidates = leading_nothing or followers
-    coordinators = [report for report in candidates if report.coordinates]
+    candidates = _non_leader_candidates([broker for broker in brokers if broker.alive])
+    coordinators = [broker for broker in candidates if broker.coordinates]
     return _draw_one(coordinators or candidates, rng)
+
+
+def _non_leader_candidates(brokers: Sequence[RoleReport]) -> list[RoleReport]:
+    """Return the followers and coordinators that lead nothing, or else all brokers that follow in some group."""
+    follower_names = {replica.node for replica in _replicas_with_role(Role.SLAVE, brokers)}
+    non_leaders = [broker for broker in brokers if broker.role is not Role.MASTER]
+    # A broker without a replica affects the load only if it is the coordinator.
+    preferred = [broker for broker in non_leaders if broker.node in follower_names or broker.coordinates]
+    return preferred or [broker for broker in brokers if broker.node in follower_names]
 
 
 def _names_declared_role(word: str, report: RoleReport) -> bool:
     """Whether `word`, such as ``controller`` or ``controllers``, names this node's system-specific role."""
-    spellings = (report.kind, f"{report.kind}s", f"{report.kind}es", f"{report.kind[:-1]}ies")
-    if not report.kind or word not in spellings:
+    return _has_system_specific_kind(report) and word in _singular_and_plurals(report.kind)
+
+
+def _singular_and_plurals(noun: str) -> tuple[str, ...]:
+    """Return a noun and all its possible English plurals."""
+    return noun, f"{noun}s", f"{noun}es", f"{noun[:-1]}ies"
+
+
+def _has_system_specific_kind(report: RoleReport) -> bool:
+    """Return whether a node is of a kind that its system defines, such as "controller", and not of a built-in one."""
+    if not report.kind:
         return False
-    if report.role is Role.OTHER or report.kind in (PRODUCER, CONSUMER):  # a system may reuse these two names
-        return True
-    built_in_roles = (*ROLE_WORDS, "broker")
-    return report.kind not in built_in_roles
+    reserved_names = {*ROLE_WORDS, "broker"} - {PRODUCER, CONSUMER}  # a system may reuse these two
+    has_no_built_in_role = report.role is Role.OTHER
+    return has_no_built_in_role or report.kind not in reserved_names
 
 
 def _prefer_living(members: list[RoleReport], *, keep_slow: bool) -> list[RoleReport]:
-    """Return the members that answer, or all of them if that leaves none.
-
-    `keep_slow` also keeps a member that runs without answering, unless another member of its group answers.
-    """
-    answering_groups = {report.group for report in members if report.alive}
-    kept = []
-    for report in members:
-        is_slow = report.running and report.group not in answering_groups
-        if report.alive or (keep_slow and is_slow):
-            kept.append(report)
+    """Return the members that answer (`alive`), and with `keep_slow` the slow ones; all if that leaves none."""
+    kept = [member for member in members if member.alive or (keep_slow and _may_be_only_slow(member, members))]
     return kept or members
+
+
+def _may_be_only_slow(silent: RoleReport, with_same_role: Sequence[RoleReport]) -> bool:
+    """Return whether a silent node's process runs, and no node of its group answers in its place."""
+    is_replaced = any(other.alive and other.group == silent.group for other in with_same_role)
+    return silent.running and not is_replaced
 
 
 def _has_newest_epoch(report: RoleReport, masters: Sequence[RoleReport]) -> bool:

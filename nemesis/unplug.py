@@ -25,9 +25,10 @@ class Unplug:
     permanent = False
 
     def __init__(self, asked: str, *, word: str, after_s: float = 0.0) -> None:
+        """`asked` is the fault's text for the history, and `word` its target, such as "leader"."""
         self.asked = asked
         self._target_selector = word
-        self._after_s = after_s  # seconds after the moment of an election that the word waits for
+        self._delay_after_election_s = after_s  # for a target such as "elected"
         self._fault_id = ""
         self._unplugged: dict[str, int] = {}  # host to the number of its unplugged interface
 
@@ -38,23 +39,32 @@ class Unplug:
         """
         self._fault_id = fault_id
         cables = _cables(world)
-        roles = await roles_for(self._target_selector, world)
-        self._target_selector, election_evidence = await await_election_target(
-            self._target_selector, world, self._after_s
+        hosts, evidence = await self._choose_hosts(world)
+        await self._check_spare_interfaces(world, hosts)
+        async with world.ledger.network_lock:
+            interface_by_host = self._reserve_active_interfaces(world, hosts)
+            begun_ns = world.now_ns()
+            descriptions = [await cables.unplug(host, interface) for host, interface in interface_by_host.items()]
+            done_ns = world.now_ns()
+        return Done(
+            targets=hosts, what="; ".join(descriptions), evidence=evidence, t_begun_ns=begun_ns, t_done_ns=done_ns
         )
-        hosts = dict.fromkeys(roles[node].host for node in resolve(self._target_selector, roles, world.rng))
+
+    async def _choose_hosts(self, world: World) -> tuple[tuple[str, ...], dict[str, object]]:
+        """Return the targets' hosts. A target such as "elected" waits for an election, whose evidence is returned."""
+        roles = await roles_for(self._target_selector, world)
+        selector, evidence = await await_election_target(self._target_selector, world, self._delay_after_election_s)
+        hosts = dict.fromkeys(roles[node].host for node in resolve(selector, roles, world.rng))
+        return tuple(hosts), evidence
+
+    async def _check_spare_interfaces(self, world: World, hosts: tuple[str, ...]) -> None:
+        """Raise FaultError if one of the hosts has no second working network interface."""
         for host in hosts:
             if not await self._has_spare(world, host):
                 raise FaultError(f"{host} has only one network interface and would be cut off: use blackhole:{host}")
-        async with world.ledger.network_lock:
-            self._reserve_active_interfaces(world, tuple(hosts))
-            begun_ns = world.now_ns()
-            descriptions = [await cables.unplug(host, interface) for host, interface in self._unplugged.items()]
-            done_ns = world.now_ns()
-        return Done(tuple(hosts), "; ".join(descriptions), done_ns, dict(election_evidence), t_begun_ns=begun_ns)
 
-    def _reserve_active_interfaces(self, world: World, hosts: tuple[str, ...]) -> None:
-        """Record the interface that each host uses as unplugged by this fault.
+    def _reserve_active_interfaces(self, world: World, hosts: tuple[str, ...]) -> dict[str, int]:
+        """Return the interface that each host uses, and record it as unplugged by this fault.
 
         Raises FaultError if another fault has unplugged one. The kernel reports that late, so the records decide.
         """
@@ -64,6 +74,7 @@ class Unplug:
         for host in hosts:
             self._unplugged[host] = _cables(world).plugged(host).index(True)  # the first one with a carrier
             world.ledger.set_condition(self._fault_id, host, UnpluggedInterface())
+        return self._unplugged
 
     @staticmethod
     async def _has_spare(world: World, host: str) -> bool:

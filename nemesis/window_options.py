@@ -46,25 +46,33 @@ def _parse_window(text: str, options: Mapping[str, str]) -> WindowRequest | None
 
     Return None without a window. Raises CatalogueError, whose message quotes `text`, the whole fault.
     """
-    if (stopped := options.get("window")) is None:
+    value = options.get("window")
+    if value is None:
         if "longest" in options:
             raise CatalogueError(f"{text}: longest is the length of a window; add one, such as window=replication")
         return None
-    cuts_targets_from_other_brokers = stopped in (Stopped.OUTSIDE_REPLICATION, FSYNC_AND_OUTSIDE)
-    stopped = Stopped.FSYNC if stopped == FSYNC_AND_OUTSIDE else stopped
-    _check_window(text, stopped)
-    return WindowRequest(Stopped(stopped), _longest_s(text, options), cuts_targets_from_other_brokers)
+    what_to_stop = _parse_what_to_stop(text, value)
+    _check_window_fits_fault(text, what_to_stop)
+    cuts_links_to_non_targets = value in (Stopped.OUTSIDE_REPLICATION, FSYNC_AND_OUTSIDE)
+    return WindowRequest(what_to_stop, _longest_s(text, options), cuts_outside=cuts_links_to_non_targets)
 
 
-def _check_window(text: str, word: str) -> None:
-    """Raise CatalogueError if `word`, the value of the option ``window``, is unknown or does not fit the fault."""
-    known_words = [member.value for member in Stopped]
-    if word not in known_words:
-        raise CatalogueError(f"{text}: window={word}{render_nearest(word, known_words)}")
+def _parse_what_to_stop(text: str, value: str) -> Stopped:
+    """Return whether a value of the option ``window`` stops fsyncs or replication. Raises CatalogueError."""
+    if value == FSYNC_AND_OUTSIDE:  # "fsync+outside-replication", whose second half the caller handles
+        return Stopped.FSYNC
+    known_values = [member.value for member in Stopped]
+    if value not in known_values:
+        raise CatalogueError(f"{text}: window={value}{render_nearest(value, known_values)}")
+    return Stopped(value)
+
+
+def _check_window_fits_fault(text: str, what_to_stop: Stopped) -> None:
+    """Raise CatalogueError if fsyncs or replication cannot usefully be stopped before the fault `text`."""
     effects = effects_of(text)
-    if word == Stopped.FSYNC and not effects.has(Effect.LOSES_UNSYNCED):
+    if what_to_stop is Stopped.FSYNC and not effects.has(Effect.LOSES_UNSYNCED):
         raise CatalogueError(f"{text}: an fsync matters only to a power cut; write window=replication, or use power")
-    if effects.permanent:
+    if effects.permanent:  # a destroy without rejoin=yes is never healed, so its links would stay cut
         raise CatalogueError(f"{text}: the cut of this window lasts until the healing; add rejoin=yes")
 
 
