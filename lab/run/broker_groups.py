@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from lab.plans.topology import Group
@@ -12,6 +13,33 @@ from nemesis.world import LeverError
 
 POLL_S: Final = 0.25
 MARGIN_S: Final = 1.0
+
+
+@dataclass(slots=True)
+class _Traffic:
+    """The message counts of a group at the newest poll. It is quiet once it has stored nothing for ``quiet_s``."""
+
+    quiet_s: float
+    unchanged_since: float
+    stored: int | None = None  # None without a leader
+    backlog: int = 0
+    is_quiet: bool = False
+
+    def note_poll(self, stored: int | None, backlog: int, now: float) -> None:
+        """Keep the counts of a poll. The quiet time begins anew if `stored` has changed or is unknown."""
+        if stored is None or stored != self.stored:
+            self.unchanged_since = now
+        self.stored = stored
+        self.backlog = backlog
+        self.is_quiet = now - self.unchanged_since >= self.quiet_s
+
+    def why_still_needed(self) -> str:
+        """Return why the group cannot be shut down yet; empty if it can."""
+        if self.stored is None:
+            return "it has no leader"
+        if not self.is_quiet:
+            return "it still gets messages"
+        return f"{self.backlog} of its messages are not consumed" if self.backlog else ""
 
 
 class GroupOperator:
@@ -64,29 +92,30 @@ class GroupOperator:
         return f"took the write permission from {group}"
 
     async def await_consumed(self, group: str) -> str:
-        """Wait until a closed group gets no more messages and all are consumed; return a text with their number.
+        """Before a group is stopped, wait until it gets no more messages and all are consumed.
 
-        All producers have new routes once the queues have not grown for `route_poll`. Raises LeverError on a timeout.
+        Return a text with their number. Raises LeverError on a timeout.
         """
         plan = self._cluster.plan
+        quiet_s = plan.load.route_poll.s + MARGIN_S  # within this time, all producers refresh their routes
+        timeout_s = 2 * quiet_s + plan.drain.consume_within.s  # once to refresh, and once to see that nothing comes
+        traffic = await self._poll_traffic(group, quiet_s, timeout_s)
+        if reason := traffic.why_still_needed():
+            raise LeverError(f"{group} was not stopped: {reason}")
+        consumed = ", and all are consumed" if plan.load.consumes else ""
+        return f"it stays at {traffic.stored} messages{consumed}"
+
+    async def _poll_traffic(self, group: str, quiet_s: float, timeout_s: float) -> _Traffic:
+        """Poll a group's message counts until it is no longer needed or the time is over; return the last counts."""
         clock = self._cluster.clock
-        quiet_s = plan.load.route_poll.s + MARGIN_S
-        deadline = clock.monotonic() + 2 * quiet_s + plan.drain.consume_within.s
-        stored: int | None = None
-        unchanged_since = clock.monotonic()
+        deadline = clock.monotonic() + timeout_s
+        traffic = _Traffic(quiet_s, unchanged_since=clock.monotonic())
         while True:
             leader = await self._leader(group)
-            now_stored, backlog = await self._calls.counts(leader) if leader else (None, 0)
-            if now_stored != stored or leader is None:
-                stored = now_stored
-                unchanged_since = clock.monotonic()
-            is_quiet = clock.monotonic() - unchanged_since >= quiet_s
-            if is_quiet and not backlog:
-                consumed = ", and all are consumed" if plan.load.consumes else ""
-                return f"it stays at {stored} messages{consumed}"
-            if clock.monotonic() >= deadline:
-                reason = f"{backlog} of its messages are not consumed" if is_quiet else "it still gets messages"
-                raise LeverError(f"{group} was not stopped: {reason if leader else 'it has no leader'}")
+            stored, backlog = await self._calls.counts(leader) if leader else (None, 0)
+            traffic.note_poll(stored, backlog, clock.monotonic())
+            if not traffic.why_still_needed() or clock.monotonic() >= deadline:
+                return traffic
             await asyncio.sleep(POLL_S)
 
     async def _leader(self, group: str) -> View | None:

@@ -13,6 +13,7 @@ from nemesis.disk_levers import CountingDisks, DiskUse
 from nemesis.effects import Need
 from nemesis.world import LeverError
 
+_NO_REQUESTS: Final = DiskUse()
 POLL_S: Final = 0.25
 IDLE_NS: Final = 15_000_000_000
 """A node under load that has not used its disk for so long keeps its messages in memory."""
@@ -27,23 +28,24 @@ class DiskWatch:
     """
 
     def __init__(self, cluster: TestCluster, nodes: Sequence[str], acknowledged: Callable[[], Counter[str]]) -> None:
+        """Prepare to watch the disks of `nodes` during a fault. `acknowledged` counts the messages of each queue."""
         self._cluster = cluster
         self._nodes = nodes
         self._acknowledged = acknowledged
-        self._acknowledged_before = acknowledged()
-        self._use_before = DiskUse()
-        self._checkpoint = ""
-        self._serves_without_room = False
+        self._acknowledged_at_begin = acknowledged()
+        self._use_at_begin = DiskUse()
+        self._checkpoint_description = ""  # set once the nodes were asked to flush their data
+        self._serves_on_full_disk = False
 
     async def begin(self) -> None:
         """Begin to count the nodes' disk requests, and trigger a checkpoint so that they write now and not in
         minutes."""
-        self._use_before = await self._total_use()
+        self._use_at_begin = await self._total_use()
         await self._begin_checkpoints()
 
     async def after_healing(self) -> None:
         """Repeat the checkpoint of `begin`, since a node retries only those that it has scheduled itself."""
-        if self._checkpoint:
+        if self._checkpoint_description:
             await self._begin_checkpoints()
 
     async def _begin_checkpoints(self) -> None:
@@ -51,49 +53,60 @@ class DiskWatch:
         if (checkpoint := self._cluster.system.abilities.checkpoint) is not None:
             for node in self._nodes:
                 with contextlib.suppress(LeverError):  # the fault may have ended the node
-                    self._checkpoint = await checkpoint(node)
+                    self._checkpoint_description = await checkpoint(node)
 
     async def await_use(self, clock: LoadClock, deadline_ns: int) -> None:
-        """Wait for the nodes' first write or fsync, and then for the time `DISK_IN_USE`; at most until the deadline."""
-        while await self._use_since_begin() == DiskUse():
-            if clock.now() >= deadline_ns or not await clock.sleep_unless_stopped(POLL_S):
+        """Wait for the nodes' first write or fsync, and let them use the disk for a while; at most until a deadline."""
+        while await self._use_since_begin() == _NO_REQUESTS:
+            if not await _await_next_poll(clock, deadline_ns):
                 return
-        await clock.wait_until_unless_stopped(min(deadline_ns, clock.now() + DISK_IN_USE.ns))
+        used_enough_at_ns = clock.now() + DISK_IN_USE.ns
+        await clock.wait_until_unless_stopped(min(deadline_ns, used_enough_at_ns))
 
     async def await_lack_of_room(self, clock: LoadClock, is_disturbed: Callable[[], bool], deadline_ns: int) -> bool:
-        """Wait until a full disk disturbs the service, and return whether it did.
-
-        Give up at the deadline, if the nodes do not use the disk, or if they acknowledge many messages despite refused
-        writes. One refused write proves nothing, since its file may be unimportant.
-        """
+        """Wait until a full disk disturbs the service, and return whether it did. Give up if it seems harmless."""
         first_use_deadline_ns = clock.now() + IDLE_NS
         while not is_disturbed():
-            use = await self._use_since_begin()
-            self._serves_without_room = use.no_space > 0 and self._fewest_new_messages() >= MESSAGES_PER_BLOCK
-            is_disk_unused = use == DiskUse() and clock.now() >= first_use_deadline_ns
-            if self._serves_without_room or is_disk_unused or clock.now() >= deadline_ns:
+            if await self._seems_harmless(clock, first_use_deadline_ns):
                 return False
-            is_load_running = await clock.sleep_unless_stopped(POLL_S)
-            if not is_load_running:
+            if not await _await_next_poll(clock, deadline_ns):
                 return False
         return True
+
+    async def _seems_harmless(self, clock: LoadClock, first_use_deadline_ns: int) -> bool:
+        """Return whether the nodes have not used their full disk in time, or keep serving despite refused writes.
+
+        The latter is kept as evidence. It takes enough new messages that each file would need another disk block.
+        """
+        use = await self._use_since_begin()
+        self._serves_on_full_disk = use.no_space > 0 and self._fewest_new_messages() >= MESSAGES_PER_BLOCK
+        is_disk_unused = use == _NO_REQUESTS and clock.now() >= first_use_deadline_ns
+        return self._serves_on_full_disk or is_disk_unused
 
     async def evidence(self) -> dict[str, object]:
         """Return the evidence for a disk fault's record: the nodes' disk requests since `begin` by kind, the checkpoint
         that was triggered, and whether they kept serving on a full disk."""
+        requests = await self._use_since_begin()
+        return {
+            **requests._asdict(),
+            **self._file_system_evidence(),
+            "checkpoint": self._checkpoint_description,
+            "served_without_room": self._serves_on_full_disk,
+        }
+
+    def _file_system_evidence(self) -> dict[str, object]:
+        """Return the type of the nodes' file system, if they use a real one directly and not through FUSE."""
         plan = self._cluster.plan
-        requests: dict[str, object] = {**(await self._use_since_begin())._asdict()}
-        if has_effect(plan, Need.DISK_WITHOUT_FUSE) and not plan.simulated:
-            requests["file_system"] = disk_of(plan)
-        return {**requests, "checkpoint": self._checkpoint, "served_without_room": self._serves_without_room}
+        is_direct = has_effect(plan, Need.DISK_WITHOUT_FUSE) and not plan.simulated
+        return {"file_system": disk_of(plan)} if is_direct else {}
 
     def _fewest_new_messages(self) -> int:
         """Return the smallest number of messages acknowledged since the watch began, among the queues that got any."""
-        return min((self._acknowledged() - self._acknowledged_before).values(), default=0)
+        return min((self._acknowledged() - self._acknowledged_at_begin).values(), default=0)
 
     async def _use_since_begin(self) -> DiskUse:
         """Return the disk requests since `begin`. A power cut resets the counters; a negative difference is 0."""
-        counts = zip(await self._total_use(), self._use_before, strict=True)
+        counts = zip(await self._total_use(), self._use_at_begin, strict=True)
         return DiskUse(*(max(0, now - before) for now, before in counts))
 
     async def _total_use(self) -> DiskUse:
@@ -104,3 +117,8 @@ class DiskWatch:
         uses = [await disks.use(node) for node in self._nodes]
         counts_by_kind = zip(*uses, strict=True)
         return DiskUse(*map(sum, counts_by_kind))
+
+
+async def _await_next_poll(clock: LoadClock, deadline_ns: int) -> bool:
+    """Sleep until the next poll. Return False if the deadline has passed or the load has stopped."""
+    return clock.now() < deadline_ns and await clock.sleep_unless_stopped(POLL_S)

@@ -6,9 +6,9 @@ Only nodes that the plan destroyed or removed are excluded, and each of them is 
 
 import asyncio
 import math
-from collections.abc import Awaitable, Callable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from typing import Final, NamedTuple
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
 
 import msgspec
 
@@ -18,14 +18,16 @@ from lab.infrastructure import MACHINE_CLOCK, Clock
 from lab.plans.duration import Duration
 from lab.plans.plan import Drain as Bounds
 from lab.plans.topology import Group, Queue, Topology
+from lab.run.drain_catch_up import ReplicaCatchUp
+from lab.run.drain_polling import ReadinessPoller
 from lab.run.drain_protocols import Clients, DrainedCluster, Recorder, Recovery
-from lab.run.drain_readiness import EXTENSION, ReadinessWait
+from lab.run.drain_readiness import EXTENSION
 from lab.run.held_messages import HeldMessages
-from lab.run.readiness import RoutedLeaders, replication_lag
 from lab.run.waits import Waits
 from lab.systems.interface.contract import Declaration, View, Views
 from lab.workloads.client_process import Sentinel
 
+_PlacedAndMissing = tuple[Sequence[Sentinel], Sequence[Queue]]
 READY_POLL_S: Final = 0.1
 EVERYTHING: Final = "*"
 LAST_TRY: Final = Duration.seconds(5)
@@ -60,14 +62,6 @@ class Outcome:
     ready: dict[str, bool] = field(default_factory=dict)
 
 
-class _Poll(NamedTuple):
-    """What the nodes and name servers have answered in one round of questions."""
-
-    views: Mapping[str, Views]
-    routed: RoutedLeaders
-    holding_groups: set[str]  # their leaders still hold messages back
-
-
 def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
     """Return the time limits of the drain: those of the plan, but longer for nodes that start or elect slowly."""
     recover_within = max(planned.recover_within, Duration.seconds(math.ceil(system.recover_s)))
@@ -77,13 +71,18 @@ def drain_bounds(planned: Bounds, system: Declaration) -> Bounds:
 def brief_bounds(bounds: Bounds, election_s: float) -> Bounds:
     """Return shortened time limits for the last phase of a run that is already known to be invalid. They still allow
     for one election, since only a final read shows the size of the loss and its cause."""
-    limit = Duration.seconds(math.ceil(max(LEAST_WAIT_S, election_s, BRIEF_SHARE * bounds.recover_within.s)))
+    limit = _brief_limit(bounds.recover_within, election_s)
     return msgspec.structs.replace(
         bounds,
         recover_within=min(bounds.recover_within, limit),
-        consume_within=min(bounds.consume_within, LAST_TRY),
-        budget=min(bounds.budget, limit),
+        consume_within=min(bounds.consume_within, LAST_TRY),  # a few seconds; the verdict is certain without consumers
+        budget=min(bounds.budget, limit),  # the time for the final read
     )
+
+
+def _brief_limit(usual_limit: Duration, election_s: float) -> Duration:
+    """Return a share of the usual time limit, but at least one election and `LEAST_WAIT_S`, in whole seconds."""
+    return Duration.seconds(math.ceil(max(LEAST_WAIT_S, election_s, BRIEF_SHARE * usual_limit.s)))
 
 
 class DrainPhase:
@@ -118,6 +117,11 @@ class DrainPhase:
         read_keys: Callable[[int, int], Awaitable[tuple[bool, str]]] | None = None,
         is_brief: bool = False,
     ) -> None:
+        """Keep the parts of a run that the drain uses. `bounds` has time limits, and `limits` names retention settings.
+
+        `read_keys(round, deadline_ns)` is the final read of a key-value workload. `record_vanished(deadline_s)` records
+        what crashed nodes still lack. `is_brief` is for a run that is already known to be invalid.
+        """
         self._is_brief = is_brief
         self._topology = topology
         self._bounds = bounds
@@ -126,60 +130,92 @@ class DrainPhase:
         self._record = record
         self._consumes = consumes
         self._consuming_removes = consumes and consuming_removes
-        self._held_back = held_back
-        self._limits = limits
+        self._retention_settings = limits
         self._clock = clock
         self._waits = waits or Waits(clock)
-        self._poll_s = poll_s
+        self._readiness = ReadinessPoller(
+            topology=topology,
+            bounds=bounds,
+            cluster=cluster,
+            record=record,
+            held_back=held_back,
+            clock=clock,
+            waits=self._waits,
+            poll_s=poll_s,
+        )
         self._recovery = recovery
         self._record_vanished = record_vanished
         self._read_keys = read_keys
         self._is_healed_and_running = False  # all faults are healed, and all nodes run
-        self._without_leader: set[str] = set()  # the groups that cannot get one, so that waiting is useless
         self._marker_counter = 0
-        self._turn = 0  # how often the reading of everything has begun
-        self._is_catching_up = False  # whether a replica made progress when the last wait for readiness ended
+        self._read_back_count = 0
 
     async def run(self) -> Outcome:
         """Stop the load, heal all faults, read all messages back, and wait for the consumers.
 
         Each step is recorded with its success, so a cluster that does not recover raises no exception.
         """
-        outcome = Outcome()
-        self._record_step(DrainRule.LOAD_STOPPED, *await self._clients.stop_load())
-        is_healed, healing = await self._cluster.heal_all()
-        self._record_step(DrainRule.HEALED, is_healed, healing)
-        are_running, revival = await self._cluster.revive()
-        self._record_step(DrainRule.ALL_RUNNING, are_running, revival)
+        is_healed = await self._stop_load_and_heal()
+        if self._consuming_removes:  # consumers would delete the messages that are to be read
+            return await self._read_with_suspended_consumers(is_healed=is_healed)
+        outcome = await self._read_and_restart(is_healed=is_healed)
+        await self._finish(outcome, are_consumers_late=False)
+        return outcome
+
+    async def _stop_load_and_heal(self) -> bool:
+        """Stop the load, heal all faults, and start the stopped nodes. Return whether the healing has succeeded."""
+        await self._run_step(DrainRule.LOAD_STOPPED, self._clients.stop_load())
+        is_healed = await self._run_step(DrainRule.HEALED, self._cluster.heal_all())
+        are_running = await self._run_step(DrainRule.ALL_RUNNING, self._cluster.revive())
         self._is_healed_and_running = is_healed and are_running
+        return is_healed
+
+    async def _read_with_suspended_consumers(self, *, is_healed: bool) -> Outcome:
+        """Suspend the consumers, read all messages back, and resume them. If they do not stop, nothing is read."""
         deadline_ns = self._clock.monotonic_ns() + self._bounds.consume_within.ns
-        are_consumers_late = self._consuming_removes and not await self._clients.suspend_consumers(deadline_ns)
-        if are_consumers_late and not await self._suspend_late_consumers():
-            # Two reads of a queue that consumers are emptying would differ, which would count against the system.
-            outcome.ready = await self._wait_until_ready(self._remaining_s())
-            self._record_step(DrainRule.READ_BACK, False, _LATE_CONSUMERS)
-            outcome.behind = dict(await self._clients.consume_until({}, deadline_ns))
-            return outcome
+        stopped_in_time = await self._clients.suspend_consumers(deadline_ns)
+        have_stopped = stopped_in_time or await self._suspend_late_consumers()
+        if not have_stopped:
+            return await self._give_up_reading(deadline_ns)
+        outcome = await self._read_and_restart(is_healed=is_healed)
+        self._clients.resume_consumers()
+        await self._finish(outcome, are_consumers_late=not stopped_in_time)
+        return outcome
+
+    async def _give_up_reading(self, deadline_ns: int) -> Outcome:
+        """Record the final read as failed, because consumers are still emptying the queues.
+
+        Two reads of such a queue would differ, which would count against the system.
+        """
+        ready = await self._readiness.wait_until_ready(self._remaining_s())
+        self._record_step(DrainRule.READ_BACK, ok=False, detail=_LATE_CONSUMERS)
+        consumer_lags = await self._clients.consume_until({}, deadline_ns)  # there are no end offsets to reach
+        return Outcome(ready=ready, behind=dict(consumer_lags))
+
+    async def _read_and_restart(self, *, is_healed: bool) -> Outcome:
+        """Read everything back. Restart all nodes and read again if the cluster hangs, and if the plan asks for it."""
+        outcome = Outcome()
         await self._read_back(outcome, self._remaining_s())
         if is_healed and self._recovery is not None:
             await self._restart_if_hung(outcome, self._recovery)
         if self._bounds.restart_all:
-            ok, detail = await self._cluster.restart_all()
-            self._record_step(DrainRule.RESTARTED, ok, detail)
-            await self._read_back(outcome, self._same_for_all(self._bounds.recover_within.s))
-        if self._consuming_removes:
-            self._clients.resume_consumers()
-        await self._await_consumers(outcome, is_late=are_consumers_late)
-        self._retention(await self._cluster.views())
+            await self._run_step(DrainRule.RESTARTED, self._cluster.restart_all())
+            await self._read_back(outcome, self._limit_for_each_group(self._bounds.recover_within.s))
         return outcome
+
+    async def _finish(self, outcome: Outcome, *, are_consumers_late: bool) -> None:
+        """Wait for the consumers, if the load has any, and record whether retention has removed messages."""
+        if self._consumes:
+            await self._await_consumers(outcome, is_late=are_consumers_late)
+        self._record_retention(await self._cluster.views())
 
     def _remaining_s(self) -> dict[str, float]:
         """Return for each group how long it may still take to serve."""
         if (recovery := self._recovery) is None:
-            return self._same_for_all(self._bounds.recover_within.s)
+            return self._limit_for_each_group(self._bounds.recover_within.s)
         return {group.name: max(recovery.remaining_s(group.name), LEAST_WAIT_S) for group in self._topology.groups}
 
-    def _same_for_all(self, seconds: float) -> dict[str, float]:
+    def _limit_for_each_group(self, seconds: float) -> dict[str, float]:
         return {group.name: seconds for group in self._topology.groups}
 
     async def _restart_if_hung(self, outcome: Outcome, recovery: Recovery) -> None:
@@ -193,9 +229,9 @@ class DrainPhase:
         views = await self._cluster.views()
         if self._lacks_topic(views):
             return
-        self._retention(views)  # without this rule, the reading before the restart would prove no loss
-        self._record_step(DrainRule.ALL_RUNNING, *await self._cluster.restart_after(hangs))
-        await self._read_back(outcome, self._same_for_all(recovery.joining_s))
+        self._record_retention(views)  # the read so far proves a loss only if retention has removed nothing
+        await self._run_step(DrainRule.ALL_RUNNING, self._cluster.restart_after(hangs))
+        await self._read_back(outcome, limits_s=self._limit_for_each_group(recovery.joining_s))
 
     def _hangs(self, outcome: Outcome, recovery: Recovery) -> list[Hang]:
         """Return a `Hang` for each group that has not recovered although the system's own timers have expired."""
@@ -209,14 +245,17 @@ class DrainPhase:
 
     def _hang_sign(self, group: Group, outcome: Outcome) -> HangSign | None:
         """Return what shows that a group hangs. None if it works, is still catching up, or cannot get a leader."""
-        if not self._cluster.members(group) or group.name in self._without_leader:
+        if not self._cluster.members(group) or group.name in self._readiness.without_leader:
             return None
-        if not outcome.ready[group.name]:
-            return None if self._is_catching_up else HangSign.NOT_READY
-        if self._read_keys is not None:
-            return None
-        queues = {queue for queue in self._topology.queues if queue.group == group.name}
-        return None if queues <= outcome.sentinels.keys() else HangSign.NO_END_MARKER
+        if outcome.ready[group.name]:
+            return HangSign.NO_END_MARKER if self._lacks_end_marker(group, outcome) else None
+        return None if self._readiness.is_catching_up else HangSign.NOT_READY
+
+    def _lacks_end_marker(self, group: Group, outcome: Outcome) -> bool:
+        """Return whether a queue of this group has acknowledged no end marker (sentinel)."""
+        if self._read_keys is not None:  # a key-value workload sends no end markers
+            return False
+        return any(queue not in outcome.sentinels for queue in self._topology.queues if queue.group == group.name)
 
     async def _suspend_late_consumers(self) -> bool:
         """Give consumers that have missed their deadline more time to finish and leave their group; return whether they
@@ -229,33 +268,54 @@ class DrainPhase:
 
     async def _read_back(self, outcome: Outcome, limits_s: Mapping[str, float]) -> None:
         """Wait until the groups are ready, each for its time in `limits_s`; then read all messages or keys back."""
-        self._turn += 1
-        recovered_by_s = self._clock.monotonic() + max(limits_s.values())
-        outcome.ready = await self._wait_until_ready(limits_s)
-        if self._turn == 1 and self._is_healed_and_running and self._record_vanished is not None:
-            await self._record_vanished(recovered_by_s)
+        self._read_back_count += 1
+        outcome.ready = await self._await_recovery(limits_s)
         is_any_ready = any(outcome.ready.values())
-        is_topic_gone = not is_any_ready and self._lacks_topic(await self._cluster.views())
-        budget = min(self._bounds.budget, LAST_TRY) if is_topic_gone else self._bounds.budget
-        now_ns = self._clock.monotonic_ns()
-        read_deadline_ns = now_ns + budget.ns
-        if self._read_keys is not None:
-            deadline_ns = read_deadline_ns if is_any_ready else min(read_deadline_ns, now_ns + LAST_TRY.ns)
-            self._waits.note("not every key is read", deadline_ns)
-            self._record_step(DrainRule.READ_BACK, *await self._read_keys(self._turn, deadline_ns))
-            self._waits.end()
+        time_limit = await self._read_time_limit(is_any_ready=is_any_ready)
+        if self._read_keys is None:
+            await self._read_messages(outcome, time_limit, marker_limit_s=max(limits_s.values()))
         else:
-            marker_deadline_ns = min(read_deadline_ns, now_ns + int(max(limits_s.values()) * 1e9))
-            await self._read_messages(outcome, marker_deadline_ns, read_deadline_ns)
+            await self._read_all_keys(time_limit if is_any_ready else min(time_limit, LAST_TRY))
 
-    async def _read_messages(self, outcome: Outcome, marker_deadline_ns: int, read_deadline_ns: int) -> None:
-        """Append an end marker to each queue, read up to it, and dump the replicas' logs once they have caught up."""
-        await self._place_end_markers(outcome, marker_deadline_ns)
-        self._waits.note("not everything is read back", read_deadline_ns)
-        await self._read_queues_twice(outcome, read_deadline_ns, self._turn)
-        views = await self._caught_up_views(outcome, read_deadline_ns)
+    async def _await_recovery(self, limits_s: Mapping[str, float]) -> dict[str, bool]:
+        """Wait for the groups, each for its time in `limits_s`, and return whether each is ready.
+
+        Before the first read, also record what has vanished from the nodes that crashed.
+        """
+        deadline_s = self._clock.monotonic() + max(limits_s.values())
+        ready = await self._readiness.wait_until_ready(limits_s)
+        if self._read_back_count == 1 and self._is_healed_and_running and self._record_vanished is not None:
+            await self._record_vanished(deadline_s)
+        return ready
+
+    async def _read_time_limit(self, *, is_any_ready: bool) -> Duration:
+        """Return how long the final read may take: the plan's budget, or a few seconds if the topic is gone."""
+        is_topic_gone = not is_any_ready and self._lacks_topic(await self._cluster.views())
+        return min(self._bounds.budget, LAST_TRY) if is_topic_gone else self._bounds.budget
+
+    async def _read_all_keys(self, time_limit: Duration) -> None:
+        """Carry out and record the final read of a key-value workload."""
+        assert self._read_keys is not None
+        deadline_ns = self._clock.monotonic_ns() + time_limit.ns
+        self._waits.note("not every key is read", deadline_ns)
+        await self._run_step(DrainRule.READ_BACK, self._read_keys(self._read_back_count, deadline_ns))
         self._waits.end()
-        await self._dump_replicas(views, outcome, self._turn)
+
+    async def _read_messages(self, outcome: Outcome, time_limit: Duration, marker_limit_s: float) -> None:
+        """Append an end marker to each queue within `marker_limit_s`, and read up to it. `time_limit` covers both."""
+        now_ns = self._clock.monotonic_ns()
+        marker_limit_ns = min(time_limit.ns, int(marker_limit_s * 1e9))
+        await self._place_end_markers(outcome, deadline_ns=now_ns + marker_limit_ns)
+        await self._read_queues_and_replicas(outcome, deadline_ns=now_ns + time_limit.ns)
+
+    async def _read_queues_and_replicas(self, outcome: Outcome, deadline_ns: int) -> None:
+        """Read all queues as a client, and dump the replicas' logs once they have caught up."""
+        self._waits.note("not everything is read back", deadline_ns)  # shown to the user until end()
+        await self._read_queues_twice(outcome, deadline_ns)  # the checks compare the two reads
+        views = await self._caught_up_views(self._ready_groups_with_marker(outcome), deadline_ns)
+        self._waits.end()
+        for group in self._topology.groups:
+            await self._dump_replicas(group, views[group.name], self._awaited_markers(group, outcome))
 
     def _lacks_topic(self, views: Mapping[str, Views]) -> bool:
         """Return whether every member of every group answers that it does not have the topic. A broker for publish and
@@ -265,155 +325,36 @@ class DrainPhase:
             answers += [views[group.name].get(node) for node in self._cluster.members(group)]
         return bool(answers) and all(view is not None and view.lacks_topic for view in answers)
 
-    # --- D4
-
-    async def _wait_until_ready(self, limits_s: Mapping[str, float]) -> dict[str, bool]:
-        """Wait until all groups are Ready; a replica that is still catching up at the deadline gets more time. Return
-        for each group whether it is Ready."""
-        wait = ReadinessWait(self._bounds, limits_s, self._clock.monotonic())
-        while True:
-            poll = await self._poll_readiness(wait)
-            if wait.has_succeeded():
-                break
-            self._is_catching_up = wait.is_catching_up()
-            if not wait.unready_groups():
-                self._waits.end()
-            elif self._gives_up(wait, poll):
-                break
-            else:
-                self._show_unready(wait)
-            await asyncio.sleep(self._poll_s)
-        if self._held_back is not None:
-            self._held_back.record_overdue(wait.now)
-        return self._report_readiness(wait.reasons, wait.amounts, wait.steady_groups())
-
-    async def _poll_readiness(self, wait: ReadinessWait) -> _Poll:
-        """Ask all nodes and name servers once, update `wait` with their answers, and return these."""
-        groups = self._topology.groups
-        views, routed = await asyncio.gather(self._cluster.views(), self._cluster.routed_leaders())
-        reasons = {group.name: self._cluster.reasons_not_ready(group, views[group.name], routed) for group in groups}
-        holding_groups = await self._add_held_messages(reasons, views)
-        self._without_leader = {group.name for group in groups if self._cluster.cannot_get_leader(group)}
-        for name in self._without_leader:
-            reasons[name] = ()  # such a group is only awaited until its replicas have stopped growing
-        lags = {group.name: replication_lag(self._cluster.members(group), views[group.name]) for group in groups}
-        wait.note_poll(self._clock.monotonic(), reasons, self._unsettled_amounts(views), lags)
-        return _Poll(views, routed, holding_groups)
-
-    async def _add_held_messages(self, reasons: dict[str, tuple[str, ...]], views: Mapping[str, Views]) -> set[str]:
-        """Add unpublished delayed or uncommitted messages to the `reasons` why each group is not ready. Return the
-        groups that have such messages."""
-        holding_groups: set[str] = set()
-        if self._held_back is not None:
-            for name, answers in views.items():
-                held = await self._held_back.reasons(name, answers, reasons[name], self._clock.monotonic())
-                if held:
-                    reasons[name] += held
-                    holding_groups.add(name)
-        return holding_groups
-
-    def _gives_up(self, wait: ReadinessWait, poll: _Poll) -> bool:
-        """Return whether to stop waiting for the groups that are not ready: they only wait for nodes that cannot start,
-        or the time is over and no leader may still publish delayed or uncommitted messages."""
-        if self._waits_in_vain(wait.unready_groups(), poll):
-            return True
-        if self._held_back is not None and self._held_back.may_release(wait.extended_deadline(), wait.now):
-            return False
-        return wait.has_timed_out()
-
-    def _show_unready(self, wait: ReadinessWait) -> None:
-        """Tell the progress output which groups the drain waits for, why, and until when."""
-        descriptions = [f"{name}: {', '.join(wait.reasons[name])}" for name in wait.unready_groups()]
-        self._waits.note(f"not ready: {'; '.join(descriptions)}", int(wait.next_deadline() * 1e9))
-
-    def _report_readiness(
-        self, reasons_by_group: Mapping[str, Sequence[str]], amounts: Mapping[str, list[int]], steady: set[str]
-    ) -> dict[str, bool]:
-        """Record the result of the wait for each group, and return whether each was ready at the last poll.
-
-        The wait has succeeded only for the `steady` groups, which were ready for long enough without a break.
-        """
-        ready = {}
-        for group in self._topology.groups:
-            if group.name in self._without_leader:
-                ready[group.name] = False
-                detail = self._cluster.report_lost_leader(group)
-                self._record.step(DrainRule.READY, group.name, False, detail, self._cluster.excluded())
-                continue
-            reasons = reasons_by_group[group.name]
-            ready[group.name] = not reasons
-            ok = not reasons and group.name in steady
-            if ok:
-                detail = f"ready for {self._bounds.ready_for}"
-                if group.name in amounts:
-                    detail += f"; its replicas report the ends {amounts[group.name]}, which alone proves nothing"
-            else:
-                detail = "; ".join(reasons) or f"was not ready for {self._bounds.ready_for} without a break"
-            self._record.step(DrainRule.READY, group.name, ok, detail, self._cluster.excluded())
-        return ready
-
-    def _waits_in_vain(self, unready_groups: Sequence[str], poll: _Poll) -> bool:
-        """Return whether some nodes cannot start, and no group waits for anything else."""
-        failed = set(self._cluster.failed())
-        groups = [group for group in self._topology.groups if group.name in unready_groups]
-        return bool(failed) and all(self._waits_only_for(failed, group, poll) for group in groups)
-
-    def _waits_only_for(self, failed: set[str], group: Group, poll: _Poll) -> bool:
-        """Return whether a group consists of `failed` nodes, or lacks nothing but their answers to be ready."""
-        members = set(self._cluster.members(group))
-        if members <= failed:
-            return True
-        if group.name in poll.holding_groups:
-            return False
-        answers = poll.views[group.name]
-        silent_members = (members & failed).difference(answers)
-        silent_name_servers = {node for node, leaders in poll.routed.items() if node in failed and leaders is None}
-        other_routes = {node: leaders for node, leaders in poll.routed.items() if node not in silent_name_servers}
-        reasons = self._cluster.reasons_not_ready(group, answers, other_routes)
-        return len(reasons) == len(silent_members)  # each silent member is one reason
-
-    def _unsettled_amounts(self, views: Mapping[str, Views]) -> dict[str, list[int]]:
-        """Return how much each replica holds, for the groups in which a follower may still be storing messages.
-
-        These are the groups whose members report different amounts, and those without a leader to compare with.
-        """
-        unsettled = {}
-        for group in self._topology.groups:
-            answers = views[group.name]
-            answering_members = [node for node in self._cluster.members(group) if node in answers]
-            amounts = [answers[node].amount or 0 for node in answering_members]
-            if len(set(amounts)) > 1:
-                unsettled[group.name] = amounts
-        for name in self._without_leader:
-            unsettled[name] = [view.end or view.amount or 0 for view in views[name].values()]
-        return unsettled
-
     # --- D5 to D7
 
     async def _place_end_markers(self, outcome: Outcome, deadline_ns: int) -> None:
         """Send an end marker (sentinel) to each queue, and record which ones were acknowledged."""
-        # A group that never became Ready may still accept sentinels, but must not use up the time of the others.
-        ready_queues = [queue for queue in self._topology.queues if outcome.ready.get(queue.group)]
-        leaderless_queues = [queue for queue in self._topology.queues if queue.group in self._without_leader]
-        unready_queues = [queue for queue in self._topology.queues if queue not in (*ready_queues, *leaderless_queues)]
-        self._waits.note("a last message is not acknowledged", deadline_ns)
-        placed: tuple[Sentinel, ...] = ()
-        missing: tuple[Queue, ...] = ()
-        if ready_queues:
-            placed, missing = await self._clients.place_sentinels(ready_queues, deadline_ns, self._marker_counter)
-        if unready_queues:
-            short_deadline_ns = min(self._clock.monotonic_ns() + LAST_TRY.ns, deadline_ns)
-            self._waits.note("a last message is not acknowledged", short_deadline_ns)
-            late_placed, late_missing = await self._clients.place_sentinels(
-                unready_queues, short_deadline_ns, self._marker_counter
-            )
-            placed = (*placed, *late_placed)
-            missing = (*missing, *late_missing)
+        leaderless = [queue for queue in self._topology.queues if queue.group in self._readiness.without_leader]
+        placed, missing = await self._mark_ready_queues(outcome.ready, deadline_ns)
+        late_placed, late_missing = await self._mark_unready_queues(outcome.ready, deadline_ns)
         outcome.sentinels = {}
-        self._note_placed(outcome, placed)
-        for queue in (*missing, *leaderless_queues):
-            detail = "no end marker was acknowledged in time"
-            self._record.step(DrainRule.END_MARKER, str(queue), False, detail, self._cluster.excluded())
+        self._note_placed(outcome, (*placed, *late_placed))
+        detail = "no end marker was acknowledged in time"
+        for queue in (*missing, *late_missing, *leaderless):
+            self._record_step(DrainRule.END_MARKER, ok=False, detail=detail, scope=str(queue))
+
+    async def _mark_ready_queues(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
+        """Send an end marker (sentinel) to each queue whose group is ready."""
+        queues = [queue for queue in self._topology.queues if ready.get(queue.group)]
+        self._waits.note("a last message is not acknowledged", deadline_ns)
+        if not queues:
+            return (), ()
+        return await self._clients.place_sentinels(queues, deadline_ns, self._marker_counter)
+
+    async def _mark_unready_queues(self, ready: Mapping[str, bool], deadline_ns: int) -> _PlacedAndMissing:
+        """Try briefly to send end markers (sentinels) to groups that are not ready, but may still accept them."""
+        unready = [queue for queue in self._topology.queues if not ready.get(queue.group)]
+        queues = [queue for queue in unready if queue.group not in self._readiness.without_leader]
+        if not queues:
+            return (), ()
+        short_deadline_ns = min(self._clock.monotonic_ns() + LAST_TRY.ns, deadline_ns)
+        self._waits.note("a last message is not acknowledged", short_deadline_ns)
+        return await self._clients.place_sentinels(queues, short_deadline_ns, self._marker_counter)
 
     def _note_placed(self, outcome: Outcome, placed: Sequence[Sentinel]) -> None:
         """Add acknowledged end markers to the `outcome`, and record each in the history."""
@@ -422,7 +363,7 @@ class DrainPhase:
             outcome.sentinels[sentinel.queue] = sentinel
             place = "" if sentinel.offset is None else f" at offset {sentinel.offset}"
             detail = f"end marker{place}, acknowledged {sentinel.ack}"
-            self._record.step(DrainRule.END_MARKER, str(sentinel.queue), True, detail, self._cluster.excluded())
+            self._record_step(DrainRule.END_MARKER, ok=True, detail=detail, scope=str(sentinel.queue))
 
     async def _read_to_markers(self, round_number: int, sentinels: Sequence[Sentinel], deadline_ns: int) -> set[Queue]:
         """Read the queues of these end markers, and return those in which the marker was not reached."""
@@ -431,99 +372,106 @@ class DrainPhase:
         _, incomplete = await self._clients.drain(round_number, sentinels, deadline_ns)
         return set(incomplete)
 
-    async def _read_queues_twice(self, outcome: Outcome, deadline_ns: int, turn: int) -> None:
-        """Read each queue twice up to its end marker (sentinel), and record whether that succeeded.
+    async def _read_queues_twice(self, outcome: Outcome, deadline_ns: int) -> None:
+        """Read each queue twice up to its end marker (sentinel), and record whether that succeeded."""
+        first_round = 2 * self._read_back_count - 1  # rounds are numbered 1 and 2, and after a restart 3 and 4
+        unread_first, next_deadline_ns = await self._read_with_retry(outcome, first_round, deadline_ns)
+        markers = tuple(outcome.sentinels.values())
+        unread_second = await self._read_to_markers(first_round + 1, markers, next_deadline_ns)
+        self._record_reads(complete=set(outcome.sentinels) - unread_first - unread_second)
 
-        A broker may lose a marker too, so a queue of a ready group gets a second one if the first is not found.
+    async def _read_with_retry(self, outcome: Outcome, round_number: int, deadline_ns: int) -> tuple[set[Queue], int]:
+        """Read each queue up to its end marker (sentinel). A broker may lose that too, so ready groups get a retry.
+
+        Return the queues that stay unread, and the deadline, which a retry renews.
         """
-        first_round = 2 * turn - 1  # turn 1 has the rounds 1 and 2; a turn after a restart has the next two
-        unread = await self._read_to_markers(first_round, tuple(outcome.sentinels.values()), deadline_ns)
-        queues_to_retry = [queue for queue in outcome.sentinels if queue in unread and outcome.ready.get(queue.group)]
-        if queues_to_retry:
-            deadline_ns = self._clock.monotonic_ns() + min(self._bounds.budget, LAST_TRY).ns
-            new_markers, _ = await self._clients.place_sentinels(queues_to_retry, deadline_ns, self._marker_counter)
-            self._note_placed(outcome, new_markers)
-            unread -= {sentinel.queue for sentinel in new_markers}
-            unread |= await self._read_to_markers(first_round, new_markers, deadline_ns)
-        unread |= await self._read_to_markers(first_round + 1, tuple(outcome.sentinels.values()), deadline_ns)
-        unread |= set(self._topology.queues) - set(outcome.sentinels)
+        unread = await self._read_to_markers(round_number, tuple(outcome.sentinels.values()), deadline_ns)
+        to_retry = [queue for queue in outcome.sentinels if queue in unread and outcome.ready.get(queue.group)]
+        if not to_retry:
+            return unread, deadline_ns
+        retry_deadline_ns = self._clock.monotonic_ns() + min(self._bounds.budget, LAST_TRY).ns
+        read_at_retry = await self._read_to_new_markers(outcome, to_retry, round_number, retry_deadline_ns)
+        return unread - read_at_retry, retry_deadline_ns
+
+    async def _read_to_new_markers(
+        self, outcome: Outcome, queues: Sequence[Queue], round_number: int, deadline_ns: int
+    ) -> set[Queue]:
+        """Send new end markers to these queues, and return the queues that could be read up to them."""
+        markers, _ = await self._clients.place_sentinels(queues, deadline_ns, self._marker_counter)
+        self._note_placed(outcome, markers)
+        unread = await self._read_to_markers(round_number, markers, deadline_ns)
+        return {marker.queue for marker in markers} - unread
+
+    def _record_reads(self, complete: set[Queue]) -> None:
+        """Record for each queue whether its final reads are complete."""
         for queue in self._topology.queues:
-            ok = queue not in unread
+            ok = queue in complete
             detail = "read twice up to its end marker" if ok else "was not read up to its end marker"
-            self._record.step(DrainRule.READ_BACK, str(queue), ok, detail, self._cluster.excluded())
+            self._record_step(DrainRule.READ_BACK, ok, detail, scope=str(queue))
 
-    async def _caught_up_views(self, outcome: Outcome, deadline_ns: int) -> Mapping[str, Views]:
-        """Wait until the replicas have copied and indexed the end markers; return the last status of all nodes, by
-        group.
+    async def _caught_up_views(self, groups: Sequence[Group], deadline_ns: int) -> Mapping[str, Views]:
+        """Wait until the replicas of these groups have caught up; return the last status of all nodes, by group.
 
-        Followers may do so only after the acknowledgement. They get at least `recover_within`, even past the deadline.
-        Only ready groups that have acknowledged a marker are awaited.
+        They get at least `recover_within`, even past the deadline.
         """
         deadline_ns = max(deadline_ns, self._clock.monotonic_ns() + self._bounds.recover_within.ns)
-        with_sentinel = {queue.group for queue in outcome.sentinels}
-        awaited_names = {name for name in with_sentinel if outcome.ready.get(name)}
-        awaited = [group for group in self._topology.groups if group.name in awaited_names]
-        goals: dict[str, int] = {}  # by group: the log end that all replicas must reach
+        catch_up = ReplicaCatchUp(self._cluster, groups)
         while True:
             views = await self._cluster.views()
-            lagging = [group for group in awaited if self._has_lagging_replica(group, views[group.name], goals)]
-            if not lagging:
-                indexed = dict(views)
-                for name in awaited_names:
-                    indexed[name] = {node: _up_to_index(view) for node, view in views[name].items()}
-                return indexed
+            if not catch_up.lagging_groups(views):
+                return catch_up.without_unindexed_records(views)  # those are newer than the awaited ones
             if self._clock.monotonic_ns() >= deadline_ns:
                 return views
             self._waits.note("a replica does not answer, or lacks the last messages", deadline_ns)
             await asyncio.sleep(READY_POLL_S)
 
-    def _has_lagging_replica(self, group: Group, answers: Views, goals: dict[str, int]) -> bool:
-        """Tell whether a replica does not answer, or has not indexed its log up to the group's goal.
+    def _ready_groups_with_marker(self, outcome: Outcome) -> list[Group]:
+        """Return the groups that are ready and have acknowledged an end marker (sentinel)."""
+        with_marker = {queue.group for queue in outcome.sentinels}
+        return [group for group in self._topology.groups if group.name in with_marker and outcome.ready.get(group.name)]
 
-        The first call in which all replicas answer stores that goal in `goals`: the highest log end among them.
-        """
-        members = self._cluster.members(group)
-        if not answers.keys() >= set(members):
-            return True
-        highest_end = max((_final_end(answers[node]) for node in members), default=0)
-        lowest_indexed_end = min((_final_end(_up_to_index(answers[node])) for node in members), default=0)
-        return lowest_indexed_end < goals.setdefault(group.name, highest_end)
+    def _awaited_markers(self, group: Group, outcome: Outcome) -> list[str]:
+        """Return the values of the end markers (sentinels) for which a dump of the group's replicas waits."""
+        if self._is_brief and not outcome.ready.get(group.name):  # the run is invalid anyway, so save the time
+            return []
+        return [sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name]
 
-    async def _dump_replicas(self, views: Mapping[str, Views], outcome: Outcome, turn: int) -> None:
-        """Dump the log of each replica, and record for each group whether all its dumps are complete."""
-        for group in self._topology.groups:
-            awaited_markers = [
-                sentinel.value for queue, sentinel in outcome.sentinels.items() if queue.group == group.name
-            ]
-            if self._is_brief and not outcome.ready.get(group.name):
-                awaited_markers = []
-            results = []
-            for node in self._cluster.members(group):
-                view = views[group.name].get(node)
-                if view is None:
-                    results.append((False, f"{node} does not answer"))
-                else:
-                    results.append(await self._cluster.dump(group, view, awaited_markers, turn))
-            ok = bool(results) and all(is_complete for is_complete, _ in results)
-            detail = "; ".join(description for _, description in results)
-            self._record.step(DrainRule.REPLICAS_READ, group.name, ok, detail, self._cluster.excluded())
+    async def _dump_replicas(self, group: Group, answers: Views, markers: list[str]) -> None:
+        """Dump the log of each replica of a group up to the end markers, and record whether all dumps are complete."""
+        results = [await self._dump_replica(group, node, answers, markers) for node in self._cluster.members(group)]
+        ok = bool(results) and all(is_complete for is_complete, _ in results)
+        detail = "; ".join(description for _, description in results)
+        self._record_step(DrainRule.REPLICAS_READ, ok, detail, scope=group.name)
+
+    async def _dump_replica(self, group: Group, node: str, answers: Views, markers: list[str]) -> tuple[bool, str]:
+        """Dump a node's log if the node has answered. Return whether the dump is complete, with a description."""
+        view = answers.get(node)
+        if view is None:
+            return False, f"{node} does not answer"
+        return await self._cluster.dump(group, view, markers, self._read_back_count)
 
     # --- D9, D10
 
     async def _await_consumers(self, outcome: Outcome, *, is_late: bool) -> None:
         """Wait until the consumers have passed the end markers, and record the result for each queue. `is_late` says
         that they have already missed an earlier deadline."""
-        if not self._consumes:
-            return
-        skips_wait = not outcome.sentinels and await self._has_nothing_to_consume()
-        deadline_ns = self._clock.monotonic_ns() + (0 if skips_wait else self._bounds.consume_within.ns)
-        goal_offsets = {queue: (sentinel.offset or 0) + 1 for queue, sentinel in outcome.sentinels.items()}
-        self._waits.note("the consumers have not handled everything", deadline_ns)
-        settled, description = await self._cluster.settle(goal_offsets, deadline_ns)
-        self._record_step(DrainRule.CONSUMED, settled and not is_late, _LATE_CONSUMERS if is_late else description)
+        deadline_ns = await self._consumer_deadline_ns(has_end_markers=bool(outcome.sentinels))
+        goal_offsets = {queue: (marker.offset or 0) + 1 for queue, marker in outcome.sentinels.items()}
+        self._waits.note("the consumers have not handled everything", deadline_ns)  # shown to the user until end()
+        await self._await_redeliveries(goal_offsets, deadline_ns, is_late=is_late)
         outcome.behind = dict(await self._clients.consume_until(goal_offsets, deadline_ns))
         self._waits.end()
         self._record_consumer_lags(outcome)
+
+    async def _consumer_deadline_ns(self, *, has_end_markers: bool) -> int:
+        """Return when the consumers must have finished: after `consume_within`, or now if nothing can be consumed."""
+        skips_wait = not has_end_markers and await self._has_nothing_to_consume()
+        return self._clock.monotonic_ns() + (0 if skips_wait else self._bounds.consume_within.ns)
+
+    async def _await_redeliveries(self, goal_offsets: Mapping[Queue, int], deadline_ns: int, *, is_late: bool) -> None:
+        """Wait until rejected messages were delivered again, and record the result. Late consumers fail in any case."""
+        settled, description = await self._cluster.settle(goal_offsets, deadline_ns)
+        self._record_step(DrainRule.CONSUMED, settled and not is_late, _LATE_CONSUMERS if is_late else description)
 
     def _record_consumer_lags(self, outcome: Outcome) -> None:
         """Record for each queue whether it has an end marker, and the consumer group has passed that."""
@@ -532,39 +480,46 @@ class DrainPhase:
             ok = lag == 0 and queue in outcome.sentinels
             problem = f"the consumer group lacks {lag}" if lag else "no end marker"
             detail = "consumed and committed" if ok else problem
-            self._record.step(DrainRule.CONSUMED, str(queue), ok, detail, self._cluster.excluded())
+            self._record_step(DrainRule.CONSUMED, ok=ok, detail=detail, scope=str(queue))
 
     async def _has_nothing_to_consume(self) -> bool:
         """Return whether no group can get a leader, no member of any group has started, or none has the topic."""
-        if len(self._without_leader) == len(self._topology.groups):
+        if len(self._readiness.without_leader) == len(self._topology.groups):
             return True
         members = {node for group in self._topology.groups for node in self._cluster.members(group)}
         failed = self._cluster.failed()
         return (bool(failed) and members.issubset(failed)) or self._lacks_topic(await self._cluster.views())
 
-    def _retention(self, views: Mapping[str, Views]) -> None:
-        """Record whether all queues still have their oldest messages: no replica reports a trimmed queue, and at least
-        one replica of each group has answered."""
-        if self._read_keys is not None:
+    def _record_retention(self, views: Mapping[str, Views]) -> None:
+        """Record whether all queues still have their oldest messages. `views` has the nodes' answers by group."""
+        if self._read_keys is not None:  # a key-value workload has no queues
             return
-        problems: list[str] = []
-        for answers in views.values():
-            for view in answers.values():
-                problems += view.trimmed
+        problems = [*_trimming_reports(views), *self._silent_group_reports(views)]
+        self._record_step(DrainRule.RETAINED, ok=not problems, detail=self._retention_text(problems))
+
+    def _silent_group_reports(self, views: Mapping[str, Views]) -> Iterator[str]:
+        """Yield a sentence for each group of which no member has answered."""
         for group in self._topology.groups:
             if views[group.name].keys().isdisjoint(self._cluster.members(group)):
-                problems.append(f"no replica of {group.name} reported the first offsets of its queues")
-        if problems:
-            detail = "; ".join(problems)
-        elif self._limits:
-            detail = f"the checks compare what is missing with {', '.join(self._limits)}"
-        else:
-            detail = "nothing was trimmed"
-        self._record_step(DrainRule.RETAINED, not problems, detail)
+                yield f"no replica of {group.name} reported the first offsets of its queues"
 
-    def _record_step(self, rule: str, ok: bool, detail: str) -> None:
-        """Record in the history whether a step of the drain has succeeded for the cluster as a whole."""
-        self._record.step(rule, EVERYTHING, ok, detail, self._cluster.excluded())
+    def _retention_text(self, problems: Sequence[str]) -> str:
+        """Describe the retention step: its problems, or else the settings that may explain missing messages."""
+        if problems:
+            return "; ".join(problems)
+        if self._retention_settings:
+            return f"the checks compare what is missing with {', '.join(self._retention_settings)}"
+        return "nothing was trimmed"
+
+    async def _run_step(self, rule: str, action: Awaitable[tuple[bool, str]]) -> bool:
+        """Await one step of the drain, record its result under this rule, and return whether it has succeeded."""
+        ok, detail = await action
+        self._record_step(rule, ok, detail)
+        return ok
+
+    def _record_step(self, rule: str, ok: bool, detail: str, scope: str = EVERYTHING) -> None:
+        """Record whether a step of the drain has succeeded for a queue, a group or the whole cluster (`scope`)."""
+        self._record.step(rule, scope, ok, detail, self._cluster.excluded())
 
 
 def render_step(rule: str, scope: str, ok: bool, detail: str) -> str:
@@ -574,11 +529,8 @@ def render_step(rule: str, scope: str, ok: bool, detail: str) -> str:
     return f"{title}{scope_text}: {'' if ok else 'FAILED: '}{detail}"
 
 
-def _up_to_index(view: View) -> View:
-    """Return the view without the newest records of the replica, which it has not indexed yet."""
-    return view if view.indexed_end is None else replace(view, end=min(view.end or 0, view.indexed_end))
-
-
-def _final_end(view: View) -> int:
-    """Return the end of the part of a replica's log that is final: its commit position, or else the end of the log."""
-    return (view.end or 0) if view.commit is None else view.commit
+def _trimming_reports(answers_by_group: Mapping[str, Views]) -> Iterator[str]:
+    """Yield the sentences in which nodes report queues whose oldest messages are removed."""
+    for answers in answers_by_group.values():
+        for answer in answers.values():
+            yield from answer.trimmed

@@ -1,9 +1,10 @@
 """The third phase of a run: heals all faults, reads every message back, and records the evidence that is left on the
 nodes. `lab.run.drain` has the rules of the reading."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
 
+from checkers.claims import Claims
 from checkers.drain_rules import EARLY_END
 from lab.errors import SetupError
 from lab.plans.plan import Drain as Bounds
@@ -21,25 +22,38 @@ from lab.workers.messages import JournalSize, ReportJournalSize
 
 
 async def drain_run(load: LoadPhase, *, has_hit_stores: bool, before_end: Callable[[], None] = lambda: None) -> None:
-    """End the load, heal all faults, read all messages back, and record the evidence that is left on the nodes.
+    """Carry out the last phase of a run: read all messages back, and record the evidence that is left on the nodes.
 
-    ``has_hit_stores`` says whether a fault has acted on a store; the proof that the messages lay there may stop all
-    nodes. ``before_end`` may write further events. Raises SetupError if a worker hangs or has died.
+    ``has_hit_stores`` says whether a fault has acted on a node's files. ``before_end`` may write further events.
+    Raises SetupError if a worker hangs or has died.
     """
+    _record_samples(load)
+    outcome = await _read_back(load)  # first ends the load and heals all faults
+    await load.observers.stop()
+    await _record_evidence(load, outcome, has_hit_stores=has_hit_stores)
+    before_end()
+    load.recording.record.phase("drain-end")
+
+
+async def _record_evidence(load: LoadPhase, outcome: Outcome, *, has_hit_stores: bool) -> None:
+    """Record the final state of consumer groups, node logs, the stores that a fault has hit, and workers' journals."""
     cluster = load.cluster
     recording = load.recording
-    _record_samples(load)
-    outcome = await _read_back(load)
-    await load.observers.stop()
     await _record_consumer_group(cluster, recording, outcome)
     _record_logs(cluster, recording)
     if cluster.system.declaration.stores_need_evidence and has_hit_stores:
-        cluster.stop_supervising()
-        recording.ignore_exits()  # the nodes may be started with empty stores, which is no part of the run
-        recording.record.note("stores", await store_evidence(cluster, recording.run_id))
+        await _record_store_evidence(cluster, recording)
     recording.sizes |= await _journal_sizes(load)
-    before_end()
-    recording.record.phase("drain-end")
+
+
+async def _record_store_evidence(cluster: TestCluster, recording: RunRecording) -> None:
+    """Record whether the messages really lay in the folders that the faults have hit.
+
+    To find that out, the nodes may be restarted with empty folders. Those exits are no part of the run.
+    """
+    cluster.stop_supervising()
+    recording.ignore_exits()
+    recording.record.note("stores", await store_evidence(cluster, recording.run_id))
 
 
 def _record_samples(load: LoadPhase) -> None:
@@ -54,35 +68,45 @@ def _record_samples(load: LoadPhase) -> None:
 async def _read_back(load: LoadPhase) -> Outcome:
     """Heal all faults, wait until the cluster is ready, and read all messages back. A run that is already known to be
     invalid gets shorter time limits."""
-    cluster = load.cluster
-    record = load.recording.record
-    data = "messages" if cluster.system.abilities.calls is None else "keys"
-    load.show.line(f"load ends; now all faults are healed, the cluster gets ready, and all {data} are read back")
-    claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
-    record.differences(claims.differences)
-    bounds = drain_bounds(cluster.plan.drain, cluster.system.declaration)
+    _announce_drain(load)
+    claims = _recorded_claims(load)
+    bounds = drain_bounds(load.cluster.plan.drain, load.cluster.system.declaration)
     violation = load.certain_violation()
     if violation:
         bounds = brief_bounds(bounds, claims.election_s)
-        record.note(EARLY_END, violation)
-        load.show.line(f"{violation}, so the cluster gets only {bounds.recover_within} to recover")
-    limit_settings = [limit.setting for limit in claims.limits]
-    return await _drain_phase(load, bounds, limit_settings, is_brief=bool(violation)).run()
+        _report_early_end(load, violation, bounds)
+    retention_settings = [limit.setting for limit in claims.limits]
+    return await _drain_phase(load, bounds, retention_settings, is_brief=bool(violation)).run()
 
 
-def _drain_phase(load: LoadPhase, bounds: Bounds, limit_settings: Sequence[str], *, is_brief: bool) -> DrainPhase:
+def _announce_drain(load: LoadPhase) -> None:
+    """Tell the user that the load ends, and what follows."""
+    sends_messages = load.cluster.system.abilities.calls is None
+    data = "messages" if sends_messages else "keys"
+    load.show.line(f"load ends; now all faults are healed, the cluster gets ready, and all {data} are read back")
+
+
+def _recorded_claims(load: LoadPhase) -> Claims:
+    """Return what the running system promises, and write the differences that it lists into the history."""
+    nodes_by_group = {group.name: group.nodes for group in load.cluster.topology.groups}
+    claims = load.cluster.system.claims(nodes_by_group)
+    load.recording.record.differences(claims.differences)
+    return claims
+
+
+def _report_early_end(load: LoadPhase, violation: str, bounds: Bounds) -> None:
+    """Record and show the violation because of which the drain has shorter time limits."""
+    load.recording.record.note(EARLY_END, violation)
+    load.show.line(f"{violation}, so the cluster gets only {bounds.recover_within} to recover")
+
+
+def _drain_phase(load: LoadPhase, bounds: Bounds, retention_settings: Sequence[str], *, is_brief: bool) -> DrainPhase:
     """Set up the drain for a run's cluster and workers. A brief drain does not restart a cluster that hangs."""
     assert load.scheduler is not None, "the load has begun"
     cluster = load.cluster
     abilities = cluster.system.abilities
     record = load.recording.record
     workers = PhaseRecordingWorkers(load.pool, cluster.plan, record)
-    held_messages = None
-    if abilities.held_back is not None:
-        held_messages = HeldMessages(abilities.held_back, abilities.release_within_s, record.note)
-    key_reader = None
-    if abilities.calls is not None:
-        key_reader = partial(read_keys, cluster, workers, abilities.calls.traits)
     return DrainPhase(
         cluster.topology,
         bounds,
@@ -91,16 +115,32 @@ def _drain_phase(load: LoadPhase, bounds: Bounds, limit_settings: Sequence[str],
         ShownSteps(record, load.show),
         consumes=cluster.plan.load.consumes,
         consuming_removes=abilities.consuming_removes,
-        held_back=held_messages,
-        limits=limit_settings,
+        held_back=_unpublished_messages(load),
+        limits=retention_settings,
         clock=cluster.clock,
         waits=load.waits,
-        recovery=None if is_brief else load.limits,
+        recovery=None if is_brief else load.limits,  # how long each group may still take to recover
         record_vanished=None if is_brief else load.holdings.record_vanished,
-        read_keys=key_reader,
+        read_keys=_key_reader(cluster, workers),
         is_brief=is_brief,
         poll_s=cluster.plan.poll_pause_s(READY_POLL_S),
     )
+
+
+def _unpublished_messages(load: LoadPhase) -> HeldMessages | None:
+    """Return a tracker of the delayed or uncommitted messages that leaders hold back; None if the system has none."""
+    abilities = load.cluster.system.abilities
+    if abilities.held_back is None:
+        return None
+    return HeldMessages(abilities.held_back, abilities.release_within_s, load.recording.record.note)
+
+
+def _key_reader(
+    cluster: TestCluster, workers: PhaseRecordingWorkers
+) -> Callable[[int, int], Awaitable[tuple[bool, str]]] | None:
+    """Return the function for the final read of a key-value workload; None if the workload sends messages."""
+    key_workload = cluster.system.abilities.calls
+    return None if key_workload is None else partial(read_keys, cluster, workers, key_workload.traits)
 
 
 async def _record_consumer_group(cluster: TestCluster, recording: RunRecording, outcome: Outcome) -> None:

@@ -61,23 +61,28 @@ class ReadinessWait:
     def steady_groups(self) -> set[str]:
         """Return the groups that have been Ready for long enough, and whose replicas are not copying."""
         ready_for_s = self._bounds.ready_for.s
-        steady = {group for group, since in self._ready_since.items() if self.now - since >= ready_for_s}
+        long_ready = {group for group, since in self._ready_since.items() if self.now - since >= ready_for_s}
+        return long_ready - self._copying_groups()
+
+    def _copying_groups(self) -> set[str]:
+        """Return the groups whose replicas hold unequal amounts of data, if an amount has changed within `COPYING_S`.
+
+        After the deadline there are none, so that the wait ends.
+        """
+        unequal_groups = set(self.amounts)
         copying_until = min(self._amounts_changed_at + COPYING_S, self._deadline())
-        if self.now < copying_until:
-            copying_groups = self.amounts.keys()
-            return steady.difference(copying_groups)
-        return steady
+        return unequal_groups if self.now < copying_until else set()
 
     def has_succeeded(self) -> bool:
         """Return whether all groups have been ready for long enough, and no replica is still copying."""
         return self.steady_groups() == set(self.reasons)
 
     def is_catching_up(self) -> bool:
-        """Return whether a replica has recently reduced its lag, or changed the amount that it holds."""
-        if not self._is_stalled():
-            return True
-        stalled_after_s = STALLED * self._limit_s()
-        return bool(self.amounts) and self.now < self._amounts_changed_at + stalled_after_s
+        """Return whether a replica has recently reduced its lag, or changed the amount of data that it holds."""
+        has_lag_shrunk = not self._is_stalled()
+        recent_s = STALLED * self._limit_s()  # a share of the time limit of this wait
+        has_amount_changed = bool(self.amounts) and self.now < self._amounts_changed_at + recent_s
+        return has_lag_shrunk or has_amount_changed
 
     def has_timed_out(self) -> bool:
         """Return whether the deadline has passed. While the lag of a replica shrinks, the extended one applies."""

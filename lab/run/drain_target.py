@@ -3,6 +3,7 @@ dump replicas."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -17,7 +18,7 @@ from lab.run.lost_leaders import lost_leader
 from lab.run.readiness import RoutedLeaders
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
-from lab.systems.interface.contract import View, Views
+from lab.systems.interface.contract import ReplicaDump, View, Views
 from lab.systems.interface.dump_files import write_messages
 from nemesis.fault import Verified
 from nemesis.world import LeverError, NodeState, PortState
@@ -48,10 +49,11 @@ class DrainTarget:
         healed = await self._schedule.heal_all()
         unproven = [record for record in healed if record.verified is not Verified.TRUE]
         problems = [f"{record.id} ({record.kind}) is not proven healed" for record in unproven]
-        changed_rules = await self._cluster.network.baseline()
+        changed_rules = await self._cluster.network.baseline()  # returns the deviations from the baseline
         problems += [f"filter rule {rule}" for rule in changed_rules]
-        summary = f"{len(healed)} {'fault was' if len(healed) == 1 else 'faults were'} still open, and healed"
-        return not problems, "; ".join(problems) or (summary if healed else "no fault was still open")
+        if problems:
+            return False, "; ".join(problems)
+        return True, _healing_summary(len(healed))
 
     async def revive(self) -> tuple[bool, str]:
         """Resume, restart or replace the nodes that do not run. Return whether all nodes answer now, with a
@@ -61,7 +63,7 @@ class DrainTarget:
         done += await cluster.operator.replace_destroyed()
         failed += cluster.operator.unreplaced.values()
         done += await cluster.operator.demote_strays()
-        failed += await self._describe_silent_nodes(started, has_other_failures=bool(failed))
+        failed += await self._report_silent_nodes(started, has_other_failures=bool(failed))
         for node in self.excluded():
             fate = "removed" if node in cluster.roles.left else "destroyed"
             done.append(f"{node} was {fate}, so it is not restarted")
@@ -90,20 +92,24 @@ class DrainTarget:
                     errors.append(str(error))
         return done, errors, started
 
-    async def _describe_silent_nodes(self, started: Sequence[str], *, has_other_failures: bool) -> list[str]:
-        """Wait for the nodes that run or were just ``started``; return a message for each that does not answer.
+    async def _report_silent_nodes(self, started: Sequence[str], *, has_other_failures: bool) -> list[str]:
+        """Report each node that runs or was just ``started``, but does not answer. Return the messages.
 
-        A crashed node has failed for good if it keeps exiting although no other node is missing.
+        A failure is final if the node keeps crashing although no other node is missing.
         """
-        cluster = self._cluster
-        silent = [node for node in cluster.running_nodes() if not await self._answers_in_time(node)]
-        silent += [node for node in started if node not in silent and not await self._answers_in_time(node)]
-        is_only_failure = len(silent) == 1 and not has_other_failures and not self.excluded()
-        messages = []
-        for node in silent:
-            is_final = is_only_failure and cluster.restarts.has_crashed(node) and await self._is_in_crash_loop(node)
-            messages.append(self._report_silent_node(node, is_final=is_final))
-        return messages
+        silent = await self._silent_nodes(started)
+        are_others_missing = len(silent) != 1 or has_other_failures or bool(self.excluded())
+        if are_others_missing:
+            return [self._report_silent_node(node) for node in silent]
+        node = silent[0]
+        keeps_crashing = self._cluster.restarts.has_crashed(node) and await self._is_in_crash_loop(node)
+        return [self._report_silent_node(node, is_final=keeps_crashing)]
+
+    async def _silent_nodes(self, started: Sequence[str]) -> list[str]:
+        """Wait for the nodes that run or were just ``started``, and return those that do not come up."""
+        silent = [node for node in self._cluster.running_nodes() if not await self._comes_up(node)]
+        # A started node may have exited again, and is then not among the running ones.
+        return silent + [node for node in started if node not in silent and not await self._comes_up(node)]
 
     def excluded(self) -> tuple[str, ...]:
         """Return the nodes that the plan destroyed or removed."""
@@ -148,23 +154,26 @@ class DrainTarget:
 
     async def restart_after(self, hangs: Sequence[Hang]) -> tuple[bool, str]:
         """Record which groups have not recovered (``hangs``), and restart all nodes. Return whether all run again, with
-        a description.
-
-        Nodes are stopped as an operator would do it: with their stop signal, and with SIGKILL if they do not end.
-        """
-        cluster = self._cluster
+        a description."""
         for hang in hangs:
             self._record.note(HANG, msgspec.to_builtins(hang))
-        nodes = [node for node in cluster.running_nodes() if node in cluster.topology.nodes]
-        nodes += self._exited_nodes()
-        grace_s = min(cluster.system.declaration.patience.end_s, STOP_GRACE_S)
-        done, failed = await self._restart(
-            nodes, lambda node: cluster.supervisor.terminate(node, grace_s, OPERATOR_RESTART)
-        )
-        self._record.note(OPERATOR_RESTART, {"nodes": nodes, "done": done, "failed": failed})
-        failed += cluster.operator.unreplaced.values()
+        errors = await self._restart_gracefully()
+        errors += self._cluster.operator.unreplaced.values()  # destroyed nodes that could not be replaced stay down
         groups = ", ".join(hang.group for hang in hangs)
-        return not failed, "; ".join([f"{groups} did not recover, so all nodes were restarted", *failed])
+        return not errors, "; ".join([f"{groups} did not recover, so all nodes were restarted", *errors])
+
+    async def _restart_gracefully(self) -> list[str]:
+        """Restart all nodes as an operator would, record that, and return the error messages."""
+        nodes = [node for node in self._cluster.running_nodes() if node in self._cluster.topology.nodes]
+        nodes += self._exited_nodes()
+        actions, errors = await self._restart(nodes, stop=self._stop_gracefully)
+        self._record.note(OPERATOR_RESTART, {"nodes": nodes, "done": actions, "failed": errors})
+        return errors
+
+    async def _stop_gracefully(self, node: str) -> str:
+        """Send a node its stop signal, and SIGKILL if it does not end in time. Return what was done."""
+        grace_s = min(self._cluster.system.declaration.patience.end_s, STOP_GRACE_S)
+        return await self._cluster.supervisor.terminate(node, grace_s, OPERATOR_RESTART)
 
     def _exited_nodes(self) -> list[str]:
         """Return the nodes that have ended since the drain began, and that another start may bring back."""
@@ -196,46 +205,48 @@ class DrainTarget:
         failed += [
             f"after all were restarted, {self._report_silent_node(node)}"
             for node in nodes
-            if not await self._answers_in_time(node)
+            if not await self._comes_up(node)
         ]
         return done, failed
 
     async def dump(self, group: Group, view: View, sentinels: Collection[str], turn: int) -> tuple[bool, str]:
-        """Write all that one replica stores to a file. Return whether it was read completely, with a description.
+        """Write all that one replica stores to a file. Return whether that went without a problem, with a description.
 
-        ``view`` is the replica's status, ``sentinels`` are the last messages of the queues, and ``turn`` numbers the
-        dumps of a run. A node that answers that it does not have the topic gets an empty file; if all nodes do, the
-        messages are proven lost.
+        ``view`` is the replica's status, ``sentinels`` are the queues' last messages, and ``turn`` numbers the dumps.
         """
-        cluster = self._cluster
-        node = view.node
-        file_name = self._dump_file_name(group, node, turn)
+        path = self._cluster.folder.replicas / self._dump_file_name(group, view.node, turn)
         if view.lacks_topic:
-            dump = write_messages((), "", 0, cluster.folder.replicas / file_name)
-        elif (replicas := cluster.system.abilities.replicas) is not None:
-            dump = await replicas.dump(group, view, sentinels, cluster.folder.replicas / file_name)
-        else:
-            return True, f"{node}: skipped, no replica()"
-        self._record.note(
-            "dump",
-            {
-                "group": group.name,
-                "node": node,
-                "incarnation": cluster.supervisor.incarnation(node),
-                "file": f"replicas/{file_name}",
-                "digest": dump.digest,
-                "begin": dump.begin,
-                "end": dump.end,
-                "commit": dump.commit,
-                "epochs": [list(term) for term in dump.terms],
-                "complete": not dump.problem,
-                **({"topic_missing": True} if view.lacks_topic else {}),
-            },
-        )
+            self._record_empty_dump(group, view, path)
+            return True, f"{view.node} answers that the topic does not exist"
+        reader = self._cluster.system.abilities.replicas
+        if reader is None:  # reading single replicas is optional for a system
+            return True, f"{view.node}: skipped, no replica()"
+        dump = await reader.dump(group, view, sentinels, path)
+        self._record_dump(group, view, path, dump)
+        return not dump.problem, _dump_summary(view.node, dump)
+
+    def _record_empty_dump(self, group: Group, view: View, path: Path) -> None:
+        """Write an empty dump for a node that lacks the topic. If all nodes get one, the messages are proven lost."""
+        dump = write_messages(messages=(), queue="", message_bytes=0, path=path)
+        self._record_dump(group, view, path, dump)
+
+    def _record_dump(self, group: Group, view: View, path: Path, dump: ReplicaDump) -> None:
+        """Write the event that describes a replica's dump file into the history."""
+        event: dict[str, object] = {
+            "group": group.name,
+            "node": view.node,
+            "incarnation": self._cluster.supervisor.incarnation(view.node),
+            "file": f"replicas/{path.name}",
+            "digest": dump.digest,
+            "begin": dump.begin,
+            "end": dump.end,
+            "commit": dump.commit,
+            "epochs": [list(term) for term in dump.terms],
+            "complete": not dump.problem,
+        }
         if view.lacks_topic:
-            return True, f"{node} answers that the topic does not exist"
-        summary = f"{node}: {dump.records} records from {dump.begin} to {dump.end}"
-        return not dump.problem, f"{summary}, then {dump.problem}" if dump.problem else summary
+            event["topic_missing"] = True
+        self._record.note("dump", event)
 
     def _dump_file_name(self, group: Group, node: str, turn: int) -> str:
         """Return NODE.GROUP.TURN.jsonl.zst. The node's first group and the first turn are left out of the name."""
@@ -298,17 +309,30 @@ class DrainTarget:
         state = self._cluster.supervisor.state(node)
         return state is NodeState.RUNNING or (state is NodeState.DEAD and self._cluster.restarts.is_supervised(node))
 
-    async def _answers_in_time(self, node: str) -> bool:
-        """Return whether the node answers within its time limit. It is asked at least once, even if the lab itself was
-        paused past the limit. A supervised node may exit once more after the healing."""
-        supervisor = self._cluster.supervisor
-        patience = self._cluster.system.declaration.patience
-        deadline = self._cluster.clock.monotonic() + patience.start_s
+    async def _comes_up(self, node: str) -> bool:
+        """Return whether a node's port answers within the time for a start, and the node survives its recovery."""
+        deadline = self._cluster.clock.monotonic() + self._cluster.system.declaration.patience.start_s
+        return await self._await_port(node, deadline) and await self._survives_recovery(node, deadline)
+
+    async def _await_port(self, node: str, deadline: float) -> bool:
+        """Probe a node's port until it answers. Return False at the deadline, or if the node has ended for good."""
+        probe_timeout_s = self._cluster.system.declaration.patience.ask_s
         while self._runs_or_will_run(node):
-            if await supervisor.port(node, patience.ask_s) is PortState.ANSWERS:
-                return await self._survives_recovery(node, deadline)
-            if self._cluster.clock.monotonic() >= deadline:
+            if await self._cluster.supervisor.port(node, probe_timeout_s) is PortState.ANSWERS:
+                return True
+            if self._cluster.clock.monotonic() >= deadline:  # only after a probe: the lab itself may have been paused
                 return False
             self._waits.note(f"{node} does not answer", int(deadline * 1e9))
             await asyncio.sleep(ANSWER_POLL_S)
         return False
+
+
+def _healing_summary(fault_count: int) -> str:
+    if not fault_count:
+        return "no fault was still open"
+    return f"{fault_count} {'fault was' if fault_count == 1 else 'faults were'} still open, and healed"
+
+
+def _dump_summary(node: str, dump: ReplicaDump) -> str:
+    summary = f"{node}: {dump.records} records from {dump.begin} to {dump.end}"
+    return f"{summary}, then {dump.problem}" if dump.problem else summary

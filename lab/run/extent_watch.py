@@ -8,7 +8,7 @@ import asyncio
 import itertools
 import math
 from collections.abc import Callable, Coroutine, Iterable, Mapping
-from typing import Final
+from typing import Final, NamedTuple
 
 from checkers.claims import Limit
 from checkers.facts.extents import EXTENT
@@ -56,6 +56,13 @@ def _recorded_fields(extent: Extent) -> dict[str, object]:
     return fields
 
 
+class _CommandSleep(NamedTuple):
+    """One unbroken sleep of the process of an admin command."""
+
+    step_id: str
+    context_switches: SleepState
+
+
 class ExtentWatch:
     """Implements `nemesis.command_lever.TopicWatch`. ``record`` writes an event of the lab, and ``now_ns`` is the clock
     of the history."""
@@ -63,13 +70,14 @@ class ExtentWatch:
     def __init__(
         self, cluster: TestCluster, record: Callable[[str, object], object], now_ns: Callable[[], int]
     ) -> None:
+        """Prepare to record what each queue holds (its extent) while retention or admin commands remove messages."""
         self._cluster = cluster
         self._record = record
         self._now_ns = now_ns
         self._tasks: list[asyncio.Task[None]] = []
-        self._running_removals = 0
+        self._running_removals = 0  # how many such commands are running
         self._fault_change_count = 0  # of the injections and healings so far
-        self._asleep_since: dict[tuple[str, SleepState], int] = {}  # by the id and the state of a command
+        self._asleep_since: dict[_CommandSleep, int] = {}  # a command whose process sleeps cannot remove anything
 
     def start(self) -> None:
         """Start to record periodically what the topic holds, if it has a retention limit.
@@ -80,9 +88,15 @@ class ExtentWatch:
         cluster = self._cluster
         cluster.at_close.append(self._cancel)
         claims = cluster.system.claims({group.name: group.nodes for group in cluster.topology.groups})
-        pause_s = reading_pause_s(claims.limits, cluster.plan.load.rate / len(cluster.topology.queues))
-        if math.isfinite(pause_s) and not claims.consuming_removes:
-            self._start_task(self._read_after(itertools.repeat(pause_s)))
+        if not claims.consuming_removes:
+            self._start_periodic_readings(claims.limits)
+
+    def _start_periodic_readings(self, retention_limits: Iterable[Limit]) -> None:
+        """Read the topic's size in the background, several times within the lifetime of a message."""
+        queue_rate = self._cluster.plan.load.rate / len(self._cluster.topology.queues)  # limits apply to each queue
+        pause_s = reading_pause_s(retention_limits, queue_rate)
+        if math.isfinite(pause_s):  # it is infinite if messages never expire
+            self._start_task(self._read_after(pauses_s=itertools.repeat(pause_s)))
 
     async def stop(self) -> None:
         """End all readings. Raises the error that has ended one of them before, such as that of a full disk."""
@@ -94,8 +108,9 @@ class ExtentWatch:
     async def before_removal(self) -> None:
         """Record what the topic holds before a command that may remove messages, and keep recording in the background
         while the command runs."""
-        await asyncio.wait([self._start_task(self._read_without_fault_change())], timeout=PATIENCE_S)
-        self._running_removals += 1
+        reading = self._start_task(self._read_until_up_to_date())
+        await asyncio.wait([reading], timeout=PATIENCE_S)  # a slow reading goes on, but does not delay the command
+        self._running_removals += 1  # until after_removal()
         self._start_task(self._read_while_removing())
 
     async def after_removal(self) -> None:
@@ -125,7 +140,7 @@ class ExtentWatch:
             await asyncio.sleep(pause_s)
             await self._read()
 
-    async def _read_without_fault_change(self) -> None:
+    async def _read_until_up_to_date(self) -> None:
         """Record what the topic holds, and repeat that if a fault was injected or healed during the reading."""
         count_before = None
         while count_before != self._fault_change_count:
@@ -149,24 +164,29 @@ class ExtentWatch:
             await asyncio.sleep(COUNTING_PAUSE_S)
 
     async def _read(self) -> Mapping[Queue, Extent]:
-        """Ask the brokers what each queue holds (its extent), record that, and return it; empty if they do not tell.
-
-        The events also say since when each running command has been asleep, and so cannot have removed anything.
-        """
-        read_extents = self._cluster.system.abilities.extents
-        self._observe_commands()
+        """Ask the brokers what each queue holds (its extent), record that, and return it."""
+        self._observe_commands()  # before and after, to tell which admin commands were idle during the whole reading
         asked_ns = self._now_ns()
-        try:
-            extents = {} if read_extents is None else await read_extents()
-        except TopicUnreadError:
-            extents = await self._extents_of_deleted_topics()
+        extents = await self._ask_brokers()
         self._observe_commands()
+        self._record_extents(extents, asked_ns)
+        return extents
+
+    async def _ask_brokers(self) -> Mapping[Queue, Extent]:
+        """Return what each queue holds (its extent); empty if the system cannot tell."""
+        read_extents = self._cluster.system.abilities.extents
+        try:
+            return {} if read_extents is None else await read_extents()
+        except TopicUnreadError:
+            return await self._extents_of_deleted_topics()
+
+    def _record_extents(self, extents: Mapping[Queue, Extent], asked_ns: int) -> None:
+        """Write an event with what each queue holds, and since when each running admin command has been idle."""
         times: dict[str, object] = {"t_asked": asked_ns}
         if self._asleep_since:
-            times["asleep_since"] = {step_id: since_ns for (step_id, _), since_ns in self._asleep_since.items()}
+            times["asleep_since"] = {sleep.step_id: since_ns for sleep, since_ns in self._asleep_since.items()}
         for queue, extent in extents.items():
             self._record(EXTENT, {"queue": str(queue), **times, **_recorded_fields(extent)})
-        return extents
 
     async def _extents_of_deleted_topics(self) -> Mapping[Queue, Extent]:
         """Return an empty range of messages for each queue of a topic that no broker has any more."""
@@ -176,14 +196,17 @@ class ExtentWatch:
         return {queue: NO_TOPIC for queue in queues if queue.topic in deleted}
 
     def _observe_commands(self) -> None:
-        """Update since when the process of each running command has been asleep. If its state has changed, it has run
-        meanwhile, and its time starts again."""
-        commands = self._cluster.commands
-        states = {} if commands is None else commands.sleep_states()
+        """Note since when each admin command's process sleeps. A known sleep keeps its time; a new one begins now."""
+        sleeps = self._present_sleeps()
         now_ns = self._now_ns()
-        self._asleep_since = {
-            step_and_state: self._asleep_since.get(step_and_state, now_ns) for step_and_state in states.items()
-        }
+        self._asleep_since = {sleep: self._asleep_since.get(sleep, now_ns) for sleep in sleeps}
+
+    def _present_sleeps(self) -> list[_CommandSleep]:
+        """Return the admin commands whose processes sleep. The counts of context switches tell two sleeps apart."""
+        commands = self._cluster.commands
+        if commands is None:
+            return []
+        return [_CommandSleep(step_id, switches) for step_id, switches in commands.sleep_states().items()]
 
     async def _is_deleted(self, topic: str) -> bool:
         """Return whether every broker answers that it does not have the topic."""

@@ -18,8 +18,10 @@ TRIMMING = (Defect(TRIM, 5.0, 2.0),)
 def nodes_at_the_end(request, monkeypatch):
     """Silent nodes do not tell the drain where their logs begin, which is no reason to suspect retention."""
     if request.param == "silent":
-        retention = DrainPhase._retention
-        monkeypatch.setattr(DrainPhase, "_retention", lambda self, views: retention(self, {key: {} for key in views}))
+        retention = DrainPhase._record_retention
+        monkeypatch.setattr(
+            DrainPhase, "_record_retention", lambda self, views: retention(self, {key: {} for key in views})
+        )
 
 
 def trial(retention, defects=()):

@@ -1,0 +1,57 @@
+"""Tells when the replicas have copied and indexed the last messages, so that their logs can be dumped."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from lab.plans.topology import Group
+from lab.run.drain_protocols import DrainedCluster
+from lab.systems.interface.contract import View, Views
+
+
+class ReplicaCatchUp:
+    """One wait for the replicas of these ``groups``."""
+
+    def __init__(self, cluster: DrainedCluster, groups: Sequence[Group]) -> None:
+        self._cluster = cluster
+        self._groups = groups
+        self._goal_by_group: dict[str, int] = {}  # the log end that all replicas must reach
+
+    def lagging_groups(self, views: Mapping[str, Views]) -> list[Group]:
+        """Return the groups with a replica that is silent or behind. `views` has the nodes' answers by group."""
+        return [group for group in self._groups if self._is_lagging(group, views[group.name])]
+
+    def without_unindexed_records(self, views: Mapping[str, Views]) -> Mapping[str, Views]:
+        """Return the nodes' answers by group, with the log of each awaited replica ending where its index ends."""
+        indexed = dict(views)
+        for group in self._groups:
+            indexed[group.name] = {node: _up_to_index(view) for node, view in views[group.name].items()}
+        return indexed
+
+    def _is_lagging(self, group: Group, answers: Views) -> bool:
+        """Return whether a replica does not answer, or has not indexed its log up to the group's goal."""
+        members = self._cluster.members(group)
+        if any(node not in answers for node in members):
+            return True
+        replicas = [answers[node] for node in members]
+        return _lowest_indexed_end(replicas) < self._goal(group, replicas)
+
+    def _goal(self, group: Group, replicas: Sequence[View]) -> int:
+        """Return the highest log end that a group's replicas had at the first call. It is kept, since logs may grow."""
+        highest_end = max(map(_final_end, replicas), default=0)
+        return self._goal_by_group.setdefault(group.name, highest_end)
+
+
+def _lowest_indexed_end(replicas: Sequence[View]) -> int:
+    """Return the log position up to which all replicas have final, indexed records."""
+    indexed_parts = map(_up_to_index, replicas)
+    return min(map(_final_end, indexed_parts), default=0)
+
+
+def _up_to_index(view: View) -> View:
+    """Return the view without the newest records of the replica, which it has not indexed yet."""
+    return view if view.indexed_end is None else replace(view, end=min(view.end or 0, view.indexed_end))
+
+
+def _final_end(view: View) -> int:
+    """Return the end of the part of a replica's log that is final: its commit position, or else the end of the log."""
+    return (view.end or 0) if view.commit is None else view.commit
