@@ -3,7 +3,7 @@
 Its faults end on outcomes, so there is no time to save, and a step without those that it waits for means nothing.
 """
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -21,32 +21,45 @@ def suspected_episodes(plan: Plan, suspects: Collection[str]) -> Iterator[Plan]:
 
 
 def fewer_episodes(plan: Plan) -> Iterator[Plan]:
-    """Yield smaller variants of a failing plan: each episode (a group of dependent faults) alone, then the plan without
-    each episode, and then without each step that no other one needs.
-
-    Of the single episodes, the shortest come first, and among these the latest.
-    """
+    """Yield smaller variants of a failing plan, the smallest first. An episode is a group of dependent faults."""
     episodes = episodes_of(plan)
+    for reduction in (_each_alone, _without_one_episode, _without_one_step):
+        for remaining in reduction(episodes):
+            yield with_episodes(plan, remaining)
+
+
+def _each_alone(episodes: Sequence[Steps]) -> Iterator[list[Steps]]:
+    """Yield each of several episodes alone: the shortest first, and of equally long ones the latest."""
     if len(episodes) > 1:
-        last_first = episodes[::-1]
-        yield from (with_episodes(plan, [episode]) for episode in sorted(last_first, key=len))
-    if len(episodes) > 2:
+        latest_first = episodes[::-1]
+        for episode in sorted(latest_first, key=len):
+            yield [episode]
+
+
+def _without_one_episode(episodes: Sequence[Steps]) -> Iterator[list[Steps]]:
+    """Yield the episodes without the last one, then without the one before it, and so on."""
+    if len(episodes) > 2:  # of two, each has already been tried alone
         for left_out in reversed(episodes):
-            yield with_episodes(plan, [episode for episode in episodes if episode is not left_out])
-    for place, episode in enumerate(episodes):
-        for step in reversed(episode[1:]):
-            if shorter := _without(episode, step.id):
-                yield with_episodes(plan, [*episodes[:place], shorter, *episodes[place + 1 :]])
+            yield [episode for episode in episodes if episode is not left_out]
 
 
-def _without(episode: Steps, name: str) -> list[FaultStep]:
-    """Return the episode without this step; nothing if another step would then lack its beginning or its end."""
-    kept = []
-    for step in episode:
-        is_timed_by_it = name in (step.after, step.during, step.until)
-        ends_only_with_it = step.outlasts == (name,) and step.lasting is None
-        if is_timed_by_it or ends_only_with_it:
-            return []
-        if step.id != name:
-            kept.append(replace(step, outlasts=tuple(other for other in step.outlasts if other != name)))
-    return kept
+def _without_one_step(episodes: Sequence[Steps]) -> Iterator[list[Steps]]:
+    """Yield the episodes without one step, for each step on which no other depends."""
+    for index, episode in enumerate(episodes):
+        for step in reversed(episode[1:]):  # the first step marks the start of its episode
+            if not any(_depends_on(other, step.id) for other in episode):
+                yield [*episodes[:index], _without(episode, step.id), *episodes[index + 1 :]]
+
+
+def _depends_on(step: FaultStep, other_id: str) -> bool:
+    """Return whether a fault step would lack its start or its end without the other step."""
+    starts_by_other = other_id in (step.after, step.during)
+    has_own_duration = step.lasting is not None
+    ends_by_other = step.until == other_id or (step.outlasts == (other_id,) and not has_own_duration)
+    return starts_by_other or ends_by_other
+
+
+def _without(episode: Steps, step_id: str) -> list[FaultStep]:
+    """Return the episode without this step. Its id is also removed from the ids that other steps must outlast."""
+    kept = [step for step in episode if step.id != step_id]
+    return [replace(step, outlasts=tuple(other for other in step.outlasts if other != step_id)) for step in kept]

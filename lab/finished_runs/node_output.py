@@ -6,7 +6,8 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
 
-from checkers.node_logs.reading import OURS, log_files
+from checkers.node_logs.reading import OURS as JSON_LOG_NAME
+from checkers.node_logs.reading import log_files
 from checkers.report.run_description import secrets_of_run
 from checkers.text.escaping import visible
 from checkers.text.passwords import masked_text
@@ -50,7 +51,7 @@ def node_log_lines(run: RunDir, node: str, should_follow: Callable[[], bool]) ->
 
 def _open_new_logs(tails: dict[Path, LogTails], run: RunDir, node_folder: Path) -> None:
     """Add a reader to `tails` for each of a node's log files that has none yet."""
-    for path in _log_files(node_folder):
+    for path in _logs_to_show(node_folder):
         if path not in tails:
             pattern = glob.escape(str(path.relative_to(run.path)))
             tails[path] = LogTails(run.path, [pattern], from_start=True)
@@ -66,9 +67,11 @@ def _node_folder(run: RunDir, node: str) -> Path:
     return run.node(node)
 
 
-def _log_files(folder: Path) -> list[Path]:
+def _logs_to_show(folder: Path) -> list[Path]:
     """Return the logs in a node's folder. Our own nodes write each event twice, so their JSON file is left out, unless
     a simulation has written nothing else."""
     files = [*log_files(folder), *regular_files(folder, "log/*"), *regular_files(folder, "logs/*")]
     has_text = any(path.stat().st_size for path in regular_files(folder, "stderr"))
-    return [path for path in files if path.name != OURS or not has_text]
+    if has_text:
+        return [path for path in files if path.name != JSON_LOG_NAME]
+    return files

@@ -1,9 +1,10 @@
 """Finds out from a run's history which situations have occurred in it."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 
 import numpy as np
 
+from checkers.claims import Claims
 from checkers.facts.drain import promises, split_queue
 from checkers.facts.fault_windows import Window, phases, windows
 from checkers.facts.observations import Status, observe
@@ -27,30 +28,57 @@ def occurred_situations(folder: RunDir) -> tuple[str, ...]:
 
 def timelines(history: History, load: Load) -> list[Timeline]:
     """Return for each replica group of a run its proven faults, changes of leader, sends and deliveries."""
-    faults = [_proven_fault(window) for window in windows(history, phases(history)) if window.is_injection_proven]
-    observed = observe(history)
+    all_faults = windows(history, phases(history))
+    faults = [_proven_fault(fault) for fault in all_faults if fault.is_injection_proven]
+    statuses = observe(history)
     is_acknowledged = promises(history)
-    claims = history.meta.claims
-    copy_period_s = claims.periodic_copy.period_s if claims.periodic_copy and not claims.fails_over else 0.0
-    found = []
-    for name, group in history.meta.groups.items():
-        queues = [number for number, queue in enumerate(history.queues) if split_queue(queue).group == name]
-        is_of_group = np.isin(history.sends.queue, [-1, *queues])  # -1: the send's queue is not known
-        timeline = Timeline(
-            replicas=frozenset(group.voters or group.nodes),
-            faults=faults,
-            takeovers=_takeovers(observed.of_group(name)),
-            acknowledged=_sends(history, is_of_group & is_acknowledged),
-            unanswered=_sends(history, is_of_group & ~is_acknowledged & (history.sends.type != FAIL)),
-            held=_held_messages(history, queues) if load.handling_s else (),
-            rejected=_rejected_messages(history, is_of_group & is_acknowledged) if load.reconsume_share else (),
-            clients=frozenset(history.meta.clients),
-            message_bytes=load.message_bytes if load.sends_messages else 0,
-            waiting_ns=_waiting_ns(load),
-            periodic_copy_ns=int(copy_period_s * NS_PER_S),
-        )
-        found.append(timeline)
-    return found
+    return [
+        _timeline(history, load, name, faults, _takeovers(statuses.of_group(name)), is_acknowledged)
+        for name in history.meta.groups
+    ]
+
+
+def _timeline(
+    history: History,
+    load: Load,
+    group_name: str,
+    faults: list[ProvenFault],
+    takeovers: list[Takeover],
+    is_acknowledged: Mask,
+) -> Timeline:
+    """Return the timeline of one replica group. The masks have one element for each send."""
+    group = history.meta.groups[group_name]
+    queues = _queue_numbers(history, group_name)
+    is_of_group = np.isin(history.sends.queue, [-1, *queues])  # -1: the send's queue is not known
+    is_unanswered = ~is_acknowledged & (history.sends.type != FAIL)
+    return Timeline(
+        replicas=frozenset(group.voters or group.nodes),
+        faults=faults,
+        takeovers=takeovers,
+        acknowledged=_sends(history, is_of_group & is_acknowledged),
+        unanswered=_sends(history, is_of_group & is_unanswered),
+        held=_held_messages(history, queues) if load.handling_s else (),
+        rejected=_redelivery_waits(history, is_of_group & is_acknowledged) if load.reconsume_share else (),
+        clients=frozenset(history.meta.clients),
+        message_bytes=load.message_bytes if load.sends_messages else 0,
+        waiting_ns=_waiting_ns(load),
+        periodic_copy_ns=_periodic_copy_ns(history.meta.claims),
+    )
+
+
+def _queue_numbers(history: History, group_name: str) -> list[int]:
+    """Return the indexes in `history.queues` of a replica group's queues."""
+    return [number for number, queue in enumerate(history.queues) if split_queue(queue).group == group_name]
+
+
+def _periodic_copy_ns(claims: Claims) -> int:
+    """Return how long a replication lag must last to include one of the followers' periodic copies of metadata.
+
+    It is 0 with automatic failover, where a follower that lags for so long might not be elected.
+    """
+    if claims.periodic_copy and not claims.fails_over:
+        return int(claims.periodic_copy.period_s * NS_PER_S)
+    return 0
 
 
 def _waiting_ns(load: Load) -> int:
@@ -130,23 +158,35 @@ def _held_messages(history: History, queues: list[int]) -> list[Span]:
     return [Span(time, handled_at.get(message, int(NEVER))) for message, time in delivered_at.items()]
 
 
-def _rejected_messages(history: History, is_wanted: Mask) -> list[Span]:
-    """Return the time from each failed handling of one of these sends until the same group got the message again."""
+def _redelivery_waits(history: History, is_selected_send: Mask) -> list[Span]:
+    """Return the time from each rejection of a selected message until the same consumer group got it again."""
+    rejected_at: dict[tuple[int, int], int] = {}  # by consumer group and message
+    waits = []
+    for message, time, is_rejection in _consumer_events(history, is_selected_send):
+        if message in rejected_at:
+            waits.append(Span(rejected_at.pop(message), time))
+        if is_rejection:
+            rejected_at[message] = time
+    never_redelivered = [Span(time, int(NEVER)) for time in rejected_at.values()]
+    return sorted(waits + never_redelivered, key=lambda wait: wait.begin)
+
+
+def _consumer_events(history: History, is_selected_send: Mask) -> Iterator[tuple[tuple[int, int], int, bool]]:
+    """Yield ((consumer group, message id), time, is_rejection) for each delivery or handling of a selected message."""
     reads = history.reads
-    wanted = set(history.sends.value[is_wanted].tolist())
+    selected_ids = set(history.sends.value[is_selected_send].tolist())
+    for row in _consumer_rows_by_time(history):
+        time = history.time_of(int(reads.returned[row]))
+        is_failed_handling = reads.kind[row] == HANDLE and reads.type[row] == FAIL
+        for message_id in selected_ids.intersection(_values_of_read(history, row)):
+            yield (int(reads.group[row]), message_id), time, is_failed_handling
+
+
+def _consumer_rows_by_time(history: History) -> list[int]:
+    """Return the rows of `history.reads` that a consumer group has completed, in the order of their completion."""
+    reads = history.reads
     has_group = reads.group >= 0
     is_completed = reads.returned >= 0
     rows = np.flatnonzero(has_group & is_completed)
-    rows_in_time_order = rows[np.argsort(reads.returned[rows])].tolist()
-    rejected_at: dict[tuple[int, int], int] = {}  # by consumer group and message
-    waits = []
-    for row in rows_in_time_order:
-        time = history.time_of(int(reads.returned[row]))
-        for value in wanted.intersection(_values_of_read(history, row)):
-            message = (int(reads.group[row]), value)
-            if message in rejected_at:
-                waits.append(Span(rejected_at.pop(message), time))
-            if reads.kind[row] == HANDLE and reads.type[row] == FAIL:
-                rejected_at[message] = time
-    waits += [Span(time, int(NEVER)) for time in rejected_at.values()]
-    return sorted(waits, key=lambda wait: wait.begin)
+    ordered: list[int] = rows[np.argsort(reads.returned[rows])].tolist()
+    return ordered

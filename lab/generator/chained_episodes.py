@@ -37,9 +37,14 @@ def with_episodes(plan: Plan, episodes: Sequence[Steps]) -> Plan:
     for episode in episodes:
         steps += [replace(episode[0], after=previous, await_recovery=True), *episode[1:]]
         previous = _last_to_end(episode).id
-    chained = replace(plan, fault=tuple(steps))
-    latest_ns = max((fault.at_ns for fault in fault_schedule(chained, 0)), default=0)
-    return replace(chained, time_limit=max(MIN_TIME_LIMIT, Duration.seconds(latest_ns // NS_PER_S + 1)))
+    return _with_fitting_time_limit(replace(plan, fault=tuple(steps)))
+
+
+def _with_fitting_time_limit(plan: Plan) -> Plan:
+    """Return the plan with a time limit just after the start of its last fault, since faults must start within it."""
+    schedule = fault_schedule(plan, seed=0)  # listed faults do not depend on the seed
+    latest_ns = max((fault.at_ns for fault in schedule), default=0)
+    return replace(plan, time_limit=max(MIN_TIME_LIMIT, Duration.seconds(latest_ns // NS_PER_S + 1)))
 
 
 def episodes_of(plan: Plan) -> list[list[FaultStep]]:
@@ -56,8 +61,8 @@ def episodes_of(plan: Plan) -> list[list[FaultStep]]:
 
 
 def _last_to_end(episode: Steps) -> FaultStep:
-    """Return the last step for whose end no other one waits."""
-    awaited: set[str] = set()
+    """Return the step that ends an episode. A step cannot be that if another starts `after` it or `outlasts` it."""
+    ids_ending_earlier: set[str] = set()
     for step in episode:
-        awaited |= {step.after, *step.outlasts}
-    return next(step for step in reversed(episode) if step.id not in awaited)
+        ids_ending_earlier |= {step.after, *step.outlasts}
+    return next(step for step in reversed(episode) if step.id not in ids_ending_earlier)

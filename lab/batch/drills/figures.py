@@ -81,12 +81,16 @@ def read_columns(path: Path) -> list[Column]:
 
 
 def store_column(path: Path, new: Column) -> list[Column]:
-    """Add figures to a file, in place of earlier ones of the same drills on the same system. Return all its columns,
-    with our own nodes first. Raises OSError."""
-    by_system = {(column.version, column.simulated): column for column in read_columns(path)}
-    system = (new.version, new.simulated)
-    earlier = by_system.get(system, new)
-    by_system[system] = msgspec.structs.replace(new, figures=earlier.figures | new.figures)
-    columns = [by_system[key] for key in sorted(by_system)]
+    """Merge one system's drill results (a column) into a JSON file, and return all its columns. Raises OSError."""
+    columns = _merged(read_columns(path), new)
     replace_file(path, msgspec.json.format(msgspec.json.encode(columns), indent=1) + b"\n")
     return columns
+
+
+def _merged(columns: list[Column], new: Column) -> list[Column]:
+    """Return one column of drill results for each system. Results in `new` replace earlier ones of the same drill."""
+    by_system = {(column.version, column.simulated): column for column in columns}
+    system = (new.version, new.simulated)
+    earlier_figures = by_system[system].figures if system in by_system else {}
+    by_system[system] = msgspec.structs.replace(new, figures=earlier_figures | new.figures)
+    return [by_system[key] for key in sorted(by_system)]  # our own nodes have the version "", and so come first

@@ -4,8 +4,8 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from checkers.facts.downtime import Affected
-from checkers.summary import outage_text
+from checkers.facts.downtime import Affected, Downtime
+from checkers.summary import Interval, outage_text
 from checkers.text.escaping import markdown_cell
 from checkers.text.tables import render_markdown
 from lab.batch.drills.catalogue import ENGLISH, Drill, Phrases, catalogue
@@ -38,27 +38,33 @@ def render_figures(figures: Figures | None, language: str = ENGLISH) -> str:
 
 def _outage_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:
     """Yield the phrases that say what was down in a drill and for how long, or that nothing was."""
-    avoided = figures.avoided_outage  # of a broker group that producers routed around
-    if avoided:
-        yield phrases.groups_down.format(groups=avoided.group, time=f"{avoided.seconds:.1f} s")
-    if figures.outage_s is None:
+    bypassed = figures.avoided_outage  # a broker group was down, but producers used the others
+    if bypassed:
+        yield phrases.groups_down.format(groups=bypassed.group, time=f"{bypassed.seconds:.1f} s")
+    if figures.outage_s is None:  # not measured
         return
-    at_least_s, at_most_s = figures.outage_s
-    producers_saw_no_outage = not at_least_s and at_most_s is not None
-    if producers_saw_no_outage:
-        if not avoided:
-            yield phrases.no_outage
-        return
-    time = outage_text(figures.outage_s, digits=1)
-    if figures.downtime is None:  # too short to tell what was down
-        yield phrases.some_sends_fail.format(time=time)
-        return
+    if _was_noticed(figures.outage_s):
+        yield _what_was_down(figures.downtime, outage_text(figures.outage_s, digits=1), phrases)
+    elif not bypassed:
+        yield phrases.no_outage
+
+
+def _was_noticed(outage_s: Interval) -> bool:
+    """Return whether producers noticed an outage: the lower bound of its length is above zero, or it never ended."""
+    at_least_s, at_most_s = outage_s
+    return bool(at_least_s) or at_most_s is None
+
+
+def _what_was_down(downtime: Downtime | None, time: str, phrases: Phrases) -> str:
+    """Return the phrase that says whether the topic, some groups or only some sends failed for this `time`."""
+    if downtime is None:  # too short to tell
+        return phrases.some_sends_fail.format(time=time)
     templates = {
         Affected.TOPIC: phrases.topic_down,
         Affected.GROUPS: phrases.groups_down,
         Affected.SOME_SENDS: phrases.some_sends_fail,
     }
-    yield templates[figures.downtime.affected].format(groups=", ".join(figures.downtime.groups), time=time)
+    return templates[downtime.affected].format(groups=", ".join(downtime.groups), time=time)
 
 
 def _send_parts(figures: Figures, phrases: Phrases) -> Iterator[str]:

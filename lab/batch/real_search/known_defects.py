@@ -31,21 +31,30 @@ def acceptance_remarks(accepted: Collection[str], plan: Plan) -> list[str]:
 
 
 def dropped_faults(runs: Sequence[SearchRun]) -> dict[str, str]:
-    """Return the kinds of faults and the operations that keep showing a known defect, each with the defect's id.
-
-    Crashes at file operations do not count, since the search tries each kind of those only once anyway.
-    """
+    """Return the kinds of faults and the operations that keep showing a known defect, each with the defect's id."""
     dropped: dict[str, str] = {}
-    evidence_runs: list[SearchRun] = []
-    for run in runs:
-        if run.is_repetition or run.outcome.file_operations or any(kind in dropped for kind in _faults_of(run)):
-            continue
-        evidence_runs.append(run)
-        for defect in run.outcome.known_losses:
-            if fault := _likely_trigger(defect, evidence_runs):
-                dropped[fault] = defect
-                evidence_runs = [other for other in evidence_runs if fault not in _faults_of(other)]
+    runs_so_far: list[SearchRun] = []
+    for run in filter(_counts_as_evidence, runs):
+        if _faults_of(run).isdisjoint(dropped):  # otherwise a dropped fault already explains the run
+            runs_so_far.append(run)
+            dropped |= _new_triggers(defects=run.outcome.known_losses, runs=runs_so_far, known_triggers=dropped)
     return dropped
+
+
+def _counts_as_evidence(run: SearchRun) -> bool:
+    """Return False for a repetition, and for crashes at file operations, each kind of which is tried only once."""
+    return not (run.is_repetition or run.outcome.file_operations)
+
+
+def _new_triggers(defects: Sequence[str], runs: Sequence[SearchRun], known_triggers: Collection[str]) -> dict[str, str]:
+    """Return the faults that likely trigger these defects, each with its defect. Only runs without any other trigger
+    count."""
+    triggers: dict[str, str] = {}
+    for defect in defects:
+        unexplained_runs = [run for run in runs if _faults_of(run).isdisjoint({*known_triggers, *triggers})]
+        if fault := _likely_trigger(defect, unexplained_runs):
+            triggers[fault] = defect
+    return triggers
 
 
 def without_faults(envelope: Envelope, dropped: Collection[str]) -> Envelope:
@@ -65,18 +74,29 @@ def _faults_of(run: SearchRun) -> set[str]:
 
 
 def _likely_trigger(defect: str, runs: Sequence[SearchRun]) -> str:
-    """Return the kind of fault that most likely triggers a known defect; empty if the runs point to none.
-
-    It must occur in all runs with the defect, and at least `LEAST_SHARE` of its runs must have the defect. The rarest
-    such fault wins. Ties go to operator actions and then to damaging faults, since plain faults accompany those.
-    """
+    """Return the kind of fault that most likely triggers a known defect (loss); empty if the runs point to none."""
     defect_runs = [run for run in runs if defect in run.outcome.known_losses]
     if len(defect_runs) < LEAST_RUNS:
         return ""
+    run_count_by_suspect = _suspects(defect_runs, runs)
+    return _rarest(run_count_by_suspect, operator_actions=defect_runs[0].operations)  # each run has all suspects
+
+
+def _suspects(defect_runs: Sequence[SearchRun], all_runs: Sequence[SearchRun]) -> dict[str, int]:
+    """Return the faults that occur in every run with a defect, each with its total number of runs.
+
+    The runs with the defect must make up at least `LEAST_SHARE` of that total.
+    """
     common = set.intersection(*map(_faults_of, defect_runs))
-    run_counts = {fault: sum(fault in _faults_of(run) for run in runs) for fault in sorted(common)}
-    suspects = [fault for fault, count in run_counts.items() if len(defect_runs) >= LEAST_SHARE * count]
-    operations = defect_runs[0].operations
-    return min(
-        suspects, key=lambda fault: (run_counts[fault], fault not in operations, fault not in DAMAGING), default=""
-    )
+    totals = {fault: sum(fault in _faults_of(run) for run in all_runs) for fault in sorted(common)}
+    return {fault: total for fault, total in totals.items() if len(defect_runs) >= LEAST_SHARE * total}
+
+
+def _rarest(run_counts: dict[str, int], operator_actions: Collection[str]) -> str:
+    """Return the fault with the fewest runs; empty if there is none.
+
+    Ties go to operator actions and then to damaging faults, since plain faults accompany those.
+    """
+    fewest = min(run_counts.values(), default=0)
+    tied = [fault for fault, count in run_counts.items() if count == fewest]
+    return max(tied, key=lambda fault: (fault in operator_actions, fault in DAMAGING), default="")

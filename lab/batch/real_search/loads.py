@@ -37,6 +37,13 @@ REJECTING: Final = {"reconsume_share": 0.3}
 PUSHED: Final = {"consume": "push"}
 SLOW_HANDLING: Final = {"handling": "1s"}
 """Push consumers work on many messages at once, and so hold them like those of `HOLDING`."""
+_WAYS_TO_REJECT: Final[tuple[Tables, ...]] = (
+    REJECTING,
+    {**REJECTING, **PUSHED, **SLOW_HANDLING},
+    {**REJECTING, **PUSHED},
+)
+"""Keys of [load], the preferred ones first. In some client libraries only push consumers can reject a message."""
+_LAGGING_CONSUMERS: Final = {**HANDLING, **HOLDING}
 BACKLOG_DRAIN: Final = {"consume_within": "120s", "skip_handling": True}
 """The backlog grows with the length of the run, so no fixed limit is enough for consumers that stay slow."""
 
@@ -84,10 +91,14 @@ class _Draft:
     checked: CheckedPlan
 
     @property
+    def plan(self) -> Plan:
+        return self.checked.plan
+
+    @property
     def claims(self) -> Claims:
         return tested_product(self.checked.plan).claims(self.checked.plan)
 
-    def is_free(self, settings: Mapping[str, str]) -> bool:
+    def user_has_set_none_of(self, settings: Mapping[str, str]) -> bool:
         """Return whether the user has set none of these settings."""
         values = map(self.checked.settings.in_force, settings)
         return not any(value is not None and value.is_given for value in values)
@@ -100,7 +111,7 @@ class LoadMaker:
     def __init__(self, check: Callable[[Tables], CheckedPlan], envelope_of: Callable[[Plan], Envelope]) -> None:
         self._check = check
         self._envelope_of = envelope_of
-        self._added: dict[str, str] = {}
+        self._added_settings: dict[str, str] = {}
 
     def loads(self, tables: Tables, checked: CheckedPlan) -> Loads:
         """Return the variants of the user's load that a search runs: plain, with consumers, with retries, with
@@ -108,92 +119,92 @@ class LoadMaker:
         plan."""
         plain = _Draft(tables, checked)
         consuming, why_no_consumers = self._with_consumers(plain)
-        retrying = consuming
-        if checked.plan.load.sends_messages:
-            retrying = self._with_settings(consuming, consuming.claims.to_retry_safely.settings)
-        rejecting = self._with_rejections(plain) or consuming
+        retrying = self._with_safe_retries(consuming)
+        rejecting = self._with_rejections(plain) or consuming  # ordinary consumers, if none can reject
         others, left_out = self._other_workloads(plain)
-        added = ", ".join(f"{key}={value}" for key, value in self._added.items())
         return Loads(
-            plain=self._load(plain),
-            with_consumers=self._load(consuming),
-            with_retries=self._load(retrying),
-            with_rejections=self._load(rejecting),
+            plain=self._search_load(plain),
+            with_consumers=self._search_load(consuming),
+            with_retries=self._search_load(retrying),
+            with_rejections=self._search_load(rejecting),
             others=tuple(others),
             left_out=left_out,
             why_no_consumers=why_no_consumers,
-            assumed=(f"The search adds these settings to runs with consumers or retries: {added}.",) if added else (),
+            assumed=self._remarks_on_added_settings(),
         )
+
+    def _with_safe_retries(self, draft: _Draft) -> _Draft:
+        """Return the load with the settings under which the system drops the duplicates of retried sends."""
+        if not draft.plan.load.sends_messages:
+            return draft
+        return self._with_settings(draft, draft.claims.to_retry_safely.settings)
+
+    def _remarks_on_added_settings(self) -> tuple[str, ...]:
+        """Return a sentence with all settings that `_with_settings` has added so far; none if there are none."""
+        added = _assignments_text(self._added_settings)
+        return (f"The search adds these settings to runs with consumers or retries: {added}.",) if added else ()
 
     def _other_workloads(self, plain: _Draft) -> tuple[list[SearchLoad], dict[str, str]]:
         """Return a load for each further workload that can run, and by name the reasons why the others cannot."""
-        plan = plain.checked.plan
+        plan = plain.plan
         loads = []
         left_out = {}
         names = dict.fromkeys((*WORKLOADS, *tested_product(plan).own_workloads(plan)))
         names.pop(plan.load.workload, None)
         for name in names:
             try:
-                loads.append(self._load(self._with_workload(plain, name)))
+                loads.append(self._search_load(self._with_workload(plain, name)))
             except (PlanError, SetupError) as refusal:
                 last_line = str(refusal).splitlines()[-1].strip()
                 left_out[name] = last_line.removeprefix(f"{OPTIONS}: ").removesuffix(".")
         return loads, left_out
 
-    def _load(self, draft: _Draft) -> SearchLoad:
+    def _search_load(self, draft: _Draft) -> SearchLoad:
         """Return a checked plan as a load of the search, with the faults that it tolerates and whether its retries are
         safe."""
-        plan = draft.checked.plan
-        retry_settings = draft.claims.to_retry_safely.settings if plan.load.sends_messages else {}
-        has_safe_consumers = (
-            plan.load.consumes and plan.load.handling is not None and not _lacking_consumer_settings(draft)
-        )
+        plan = draft.plan
+        tolerated_faults = self._envelope_of(plan)
+        signs_of_aged_store = tested_product(plan).aging_signs(plan) if plan.load.sends_messages else {}
         return SearchLoad(
-            base=replace(plan, versions={}),
-            envelope=self._envelope_of(plan),
-            signs=tested_product(plan).aging_signs(plan) if plan.load.sends_messages else {},
-            has_retries=bool(retry_settings) and not draft.checked.settings.lacking(retry_settings),
-            tolerates_consumer_faults=has_safe_consumers and not plan.load.traits.in_transactions,
+            base=replace(plan, versions={}),  # each run records its own software versions
+            envelope=tolerated_faults,
+            signs=signs_of_aged_store,
+            has_retries=_has_safe_retries(draft),
+            tolerates_consumer_faults=_tolerates_consumer_faults(draft),
         )
 
     def _with_workload(self, plain: _Draft, name: str) -> _Draft:
         """Return the load with another workload. Raises PlanError with the reason why the search does not draw it."""
-        plan = plain.checked.plan
-        product = tested_product(plan)
-        if "workload" in plain.tables.get("load", {}):
-            raise PlanError("another workload was asked for")
-        unmet = product.unmet_needs(plan)
-        if name in WORKLOADS and any(need in unmet for need in WORKLOADS[name].needs):
-            raise PlanError("this client cannot run that")
-        draft = self._with_keys(plain, "load", {"workload": name})
-        if disclaimer := _disclaimer(draft):
-            raise PlanError(disclaimer)
-        if plan.aging.until and not draft.checked.plan.load.sends_messages:
-            raise PlanError("the stores cannot be aged without messages")
-        draft, why_no_consumers = self._with_consumers(draft)
-        if why_no_consumers and draft.checked.plan.load.declared.has_routes:
+        _refuse_unavailable_workload(plain, name)
+        draft = self._with_defaults(plain, table="load", keys={"workload": name})
+        if reason := _why_not_promised(draft) or _why_no_aging(plain.plan, draft):
+            raise PlanError(reason)
+        consuming, why_no_consumers = self._with_consumers(draft)
+        needs_consumers = consuming.plan.load.declared.has_routes
+        if needs_consumers and why_no_consumers:
             raise PlanError(why_no_consumers)
-        return draft
+        return consuming
 
     def _with_consumers(self, plain: _Draft) -> tuple[_Draft, str]:
-        """Add slow consumers to a load, with the settings under which they miss no message.
-
-        Return the new load and "", or else the unchanged load and the reason why it can have no consumers.
-        """
-        user_keys = plain.tables.get("load", {})
-        if user_keys.get("consumers") == 0:
-            return plain, "the plan has load.consumers = 0"
-        if not plain.checked.plan.load.declared.has_consumers:
-            return plain, "the workload has none"
+        """Return a load with consumers and "", or else the unchanged load and the reason why it can have none."""
+        if reason := _why_consumers_unwanted(plain):
+            return plain, reason
         try:
-            draft = self._with_keys(plain, "load", HANDLING)
+            consuming = self._with_defaults(plain, table="load", keys=HANDLING)  # a handling time turns consumers on
         except PlanError:
-            return plain, "" if plain.checked.plan.load.consumes else "this client has none"
-        draft = self._with_settings(draft, _lacking_consumer_settings(draft))
-        if lacking := _lacking_consumer_settings(draft):
-            needed = ", ".join(f"{key}={value}" for key, value in lacking.items())
-            return plain, f"they may miss messages without {needed}"
-        if "handling" in user_keys:  # shorter timers might end while such consumers are at work
+            already_has_consumers = plain.plan.load.consumes
+            return plain, "" if already_has_consumers else "this client has none"
+        return self._with_reliable_consumers(consuming, original=plain)
+
+    def _with_reliable_consumers(self, consuming: _Draft, original: _Draft) -> tuple[_Draft, str]:
+        """Add the settings under which consumers miss no message, and return that load and "".
+
+        If they cannot be added, return the user's `original` load and the reason.
+        """
+        draft = self._with_settings(consuming, _lacking_consumer_settings(consuming))
+        if still_lacking := _lacking_consumer_settings(draft):
+            return original, f"they may miss messages without {_assignments_text(still_lacking)}"
+        if "handling" in original.tables.get("load", {}):  # shorter timers might end within the user's handling time
             return draft, ""
         return self._tuned_for_redelivery(draft), ""
 
@@ -201,60 +212,108 @@ class LoadMaker:
         """Return the load with shorter redelivery timers and, if possible, with consumers that lag behind."""
         draft = self._with_settings(draft, draft.claims.to_redeliver_sooner.settings)
         with contextlib.suppress(PlanError):  # only consumers that pull can lag
-            draft = self._with_held_messages(draft)
+            draft = self._with_slow_consumers(draft)
         return draft
 
     def _with_rejections(self, plain: _Draft) -> _Draft | None:
-        """Return the load with consumers that reject some messages; None if they cannot. In some client libraries only
-        push consumers can."""
-        for keys in (REJECTING, {**REJECTING, **PUSHED, **SLOW_HANDLING}, {**REJECTING, **PUSHED}):
-            with contextlib.suppress(PlanError):
-                draft, why_no_consumers = self._with_consumers(self._with_keys(plain, "load", keys))
+        """Return the user's (`plain`) load with consumers that reject some messages; None if no way to do so works."""
+        for keys in _WAYS_TO_REJECT:
+            with contextlib.suppress(PlanError):  # the client does not support these keys, so try the next
+                rejecting = self._with_defaults(plain, table="load", keys=keys)
+                draft, why_no_consumers = self._with_consumers(rejecting)
                 if draft.claims.consumers_can_reject and not why_no_consumers:
                     return draft
         return None
 
-    def _with_held_messages(self, draft: _Draft) -> _Draft:
+    def _with_slow_consumers(self, draft: _Draft) -> _Draft:
         """Return the load with slower consumers. If consuming deletes messages, they are slow enough to leave a
         backlog, since a fault could otherwise lose none."""
         if not draft.claims.consuming_removes:
-            return self._with_keys(draft, "load", HOLDING)
-        plan = draft.checked.plan
-        load = draft.tables["load"]
-        claims = tested_product(plan).stated_claims(plan, draft.checked.settings)
-        slower = backlog_load(claims, plan.load.consumers, load.get("rate", RATE), plan.load.message_bytes)
-        slowed = _Draft({**draft.tables, "load": {**load, **slower}}, draft.checked)
-        return self._with_keys(slowed, "drain", BACKLOG_DRAIN)
+            return self._with_defaults(draft, table="load", keys=HOLDING)  # a small, fixed lag
+        load_table = {**draft.tables["load"], **_backlog_keys(draft)}
+        slowed = _Draft({**draft.tables, "load": load_table}, draft.checked)
+        return self._with_defaults(slowed, table="drain", keys=BACKLOG_DRAIN)  # time to consume the backlog at the end
 
-    def _with_keys(self, draft: _Draft, table: str, keys: Mapping[str, Any]) -> _Draft:
+    def _with_defaults(self, draft: _Draft, table: str, keys: Mapping[str, Any]) -> _Draft:
         """Return the load with `keys` as defaults in one table of its plan; existing keys win. Raises PlanError."""
         tables = {**draft.tables, table: {**keys, **draft.tables.get(table, {})}}
         return _Draft(tables, self._check(tables))
 
     def _with_settings(self, draft: _Draft, settings: Mapping[str, str]) -> _Draft:
-        """Return the load with all of these settings; the same load if the user has set one, or rules one out."""
-        settings = draft.checked.settings.lacking(settings)
-        if not settings or not draft.is_free(settings):
-            return draft
-        try:
-            tables = with_changes(draft.tables, settings)
-            changed = _Draft(tables, self._check(tables))
-        except PlanError:
-            return draft
-        self._added |= settings
-        return changed
+        """Return the draft with the settings that it lacks, and remember them for the report.
+
+        It stays unchanged if the user has set one of them differently, or the plan's checks refuse them.
+        """
+        missing = draft.checked.settings.lacking(settings)
+        if missing and draft.user_has_set_none_of(missing):
+            with contextlib.suppress(PlanError):
+                tables = with_changes(draft.tables, missing)
+                changed = _Draft(tables, self._check(tables))
+                self._added_settings |= missing
+                return changed
+        return draft
 
 
 def with_named_consumers(tables: Tables) -> Tables:
-    """Return the user's tables with consumers in every run, if one of their faults is aimed at a consumer."""
+    """Return the user's TOML tables with consumers added, if they have none but name a fault that needs them."""
     plan, mistakes = plan_from_tables(tables)
-    faults = () if mistakes else narrowed(plan).nemesis.faults
-    if plan.load.consumes:
+    if mistakes or not _names_consumer_fault(plan) or plan.load.consumes:
         return tables
-    if any(CONSUMER in fault or kind_of(fault) == DEPLOY for fault in faults):
-        consumer_defaults = {**HANDLING, **HOLDING}
-        return {**tables, "load": {**consumer_defaults, **tables.get("load", {})}}
-    return tables
+    return {**tables, "load": {**_LAGGING_CONSUMERS, **tables.get("load", {})}}
+
+
+def _names_consumer_fault(plan: Plan) -> bool:
+    """Return whether a fault that the user asks a search for hits a consumer, or deploys new consumers."""
+    requested_faults = narrowed(plan).nemesis.faults
+    return any(CONSUMER in fault or kind_of(fault) == DEPLOY for fault in requested_faults)
+
+
+def _assignments_text(settings: Mapping[str, str]) -> str:
+    return ", ".join(f"{key}={value}" for key, value in settings.items())
+
+
+def _has_safe_retries(draft: _Draft) -> bool:
+    """Return whether the system has settings that drop the duplicates of retries, and the load has them all."""
+    needed = draft.claims.to_retry_safely.settings if draft.plan.load.sends_messages else {}
+    return bool(needed) and not draft.checked.settings.lacking(needed)
+
+
+def _tolerates_consumer_faults(draft: _Draft) -> bool:
+    """Return whether the load's consumers handle messages, and must get every one even if they crash."""
+    load = draft.plan.load
+    handles_messages = load.consumes and load.handling is not None
+    return handles_messages and not _lacking_consumer_settings(draft) and not load.traits.in_transactions
+
+
+def _backlog_keys(draft: _Draft) -> Mapping[str, Any]:
+    """Return the keys of [load] that make the consumers slower than the producers."""
+    plan = draft.plan
+    claims = tested_product(plan).stated_claims(plan, draft.checked.settings)
+    rate = draft.tables["load"].get("rate", RATE)  # the user's, or else the default of a search
+    return backlog_load(claims, plan.load.consumers, rate, plan.load.message_bytes)
+
+
+def _refuse_unavailable_workload(draft: _Draft, name: str) -> None:
+    """Raise PlanError if the user has fixed the workload, or the client lacks a feature that this one needs."""
+    if "workload" in draft.tables.get("load", {}):
+        raise PlanError("another workload was asked for")
+    unmet = tested_product(draft.plan).unmet_needs(draft.plan)
+    if name in WORKLOADS and any(need in unmet for need in WORKLOADS[name].needs):
+        raise PlanError("this client cannot run that")
+
+
+def _why_no_aging(user_plan: Plan, draft: _Draft) -> str:
+    """Return why a load cannot fill (age) the stores before the faults, if the user asks for that; else empty."""
+    if user_plan.aging.until and not draft.plan.load.sends_messages:
+        return "the stores cannot be aged without messages"
+    return ""
+
+
+def _why_consumers_unwanted(draft: _Draft) -> str:
+    """Return how the user or the workload rules consumers out; empty if neither does."""
+    if draft.tables.get("load", {}).get("consumers") == 0:
+        return "the plan has load.consumers = 0"
+    return "" if draft.plan.load.declared.has_consumers else "the workload has none"
 
 
 def _lacking_consumer_settings(draft: _Draft) -> dict[str, str]:
@@ -263,14 +322,18 @@ def _lacking_consumer_settings(draft: _Draft) -> dict[str, str]:
     return {**claims.to_acknowledge_late, **claims.to_keep_progress}
 
 
-def _disclaimer(draft: _Draft) -> str:
+def _why_not_promised(draft: _Draft) -> str:
     """Return why the system does not promise what the load's workload checks; empty if it does."""
-    plan = draft.checked.plan
-    if plan.load.traits.in_transactions and draft.claims.transactions == "not-atomic":
+    if draft.plan.load.traits.in_transactions and draft.claims.transactions == "not-atomic":
         return "this cluster does not promise atomic transactions"
+    return _disclaimer_of_custom_workload(draft.plan)
+
+
+def _disclaimer_of_custom_workload(plan: Plan) -> str:
+    """Return why a workload from a Python file expects no guarantee under the plan's settings; else empty."""
     product = tested_product(plan)
     workload = product.workload(plan)
-    file = product.system_file(plan)
-    if workload is None or file is None:
+    adapter = product.system_file(plan)
+    if workload is None or adapter is None:  # a built-in workload has no disclaimer
         return ""
-    return workload.traits(file.workload_settings(plan)).disclaimer
+    return workload.traits(adapter.workload_settings(plan)).disclaimer

@@ -6,7 +6,7 @@ file operations, a quarter repeat the rarest situations, and a quarter have the 
 
 import dataclasses
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import count
 from typing import Final
 
@@ -42,116 +42,145 @@ class _Progress:
 
     @property
     def choices(self) -> list[Choice]:
-        """The choices of all finished and running runs, except those that are repeated with smaller messages."""
-        return [*(run.choice for run in self.finished if not run.needs_smaller_messages), *self.running]
+        """What each finished or running run was chosen to test."""
+        # A run whose messages the cluster refused as too large has tested nothing, and is repeated.
+        finished_choices = [run.choice for run in self.finished if not run.needs_smaller_messages]
+        return [*finished_choices, *self.running]
 
 
 class RunChooser:
     """Draws the plans of one search, whose seeds begin with ``first``."""
 
     def __init__(self, loads: Loads, crash_seeds: CrashSeeds, first: int) -> None:
+        """`crash_seeds` says which runs crash nodes at file operations, and `first` is the seed of the first run."""
         self._loads = loads
         self._crash_seeds = crash_seeds
-        self._first = first
-        self._drops_faults = not loads.plain.base.nemesis.faults  # those that the user has named stay
-        self._refusals = {situation.id: self._refusal(situation) for situation in SITUATIONS}
+        self._first_seed = first
+        self._requested = loads.plain.base.nemesis  # the faults and situations that the user's plan names
+        self._wants_only_crashes = crash_seeds is CrashSeeds.ALL
+        self._may_drop_faults = not self._requested.faults  # those that keep showing a known defect
+        self._refusal_by_situation = {situation.id: self._refusal(situation) for situation in SITUATIONS}
 
     @property
     def scope(self) -> Scope:
-        """What the search may draw, and why it draws nothing else."""
+        """All situations and workloads, each with the reason why the search leaves it out, or "" if it is drawn."""
         loads = self._loads
         drawn = {load.workload: "" for load in (loads.plain, *loads.others)}
-        return Scope(self._refusals, {**drawn, **loads.left_out}, loads.why_no_consumers, self._drops_faults)
+        return Scope(
+            situations=self._refusal_by_situation,
+            workloads={**drawn, **loads.left_out},
+            why_no_consumers=loads.why_no_consumers,
+            drops_faults=self._may_drop_faults,
+        )
 
     def next_run(self, seed: int, runs: Sequence[SearchRun], running: Sequence[Choice]) -> DrawnRun:
-        """Return the plan of a search's next run and why it was chosen, given the finished `runs` and the `running`
-        ones.
-
-        If the cluster has refused messages of the drawn size before, the plan gets a smaller size.
-        """
-        progress = _Progress([run for run in runs if not run.is_repetition], running)
+        """Return the next run's plan and why it was chosen, given the finished `runs` and the `running` ones."""
+        progress = _Progress(finished=[run for run in runs if not run.is_repetition], running=running)
         load, choice = self._choose(seed, progress)
-        plan = self._plan(load, choice, seed, progress.finished)
-        is_size_drawn = load.base.load.sends_messages and load.base.load.message_bytes == Load().message_bytes
-        refused_bytes = _refused_bytes(progress.finished, load.workload)
-        if is_size_drawn and refused_bytes and plan.load.message_bytes >= refused_bytes:
-            plan = self._plan(_with_messages_below(load, refused_bytes), choice, seed, progress.finished)
-        choice = replace(
-            choice,
-            workload=load.workload,
-            has_consumers=plan.load.consumes,
-            has_retries=load.has_retries,
-            drawn_bytes=plan.load.message_bytes if is_size_drawn else 0,
-        )
-        return DrawnRun(_with_search_options(plan, load, seed), choice)
+        plan = self._plan_with_accepted_size(load, choice, seed, progress.finished)
+        return DrawnRun(_with_search_options(plan, load, seed), _with_load_details(choice, load, plan))
+
+    def _plan_with_accepted_size(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
+        """Draw a plan. If the cluster refused its message size in earlier `runs`, draw again with smaller messages."""
+        plan = self._plan(load, choice, seed, runs)
+        refused_bytes = _refused_bytes(runs, load.workload)
+        if _is_size_drawn(load.base) and refused_bytes and plan.load.message_bytes >= refused_bytes:
+            return self._plan(_with_messages_below(load, refused_bytes), choice, seed, runs)
+        return plan
 
     def _refusal(self, situation: Situation) -> str:
         """Return why the search does not aim at a situation; empty if it does."""
-        loads = self._loads
-        requested = loads.plain.base.nemesis
-        if not any(_fits(situation, load) for load in (loads.with_retries, loads.with_rejections, *loads.others)):
-            return situation.refusal(loads.with_retries.envelope) or _lack(situation, loads.with_retries)
-        if requested.situations:
-            return "" if situation.id in requested.situations else "the plan names other situations"
-        return "other faults were asked for" if requested.faults or self._crash_seeds is CrashSeeds.ALL else ""
+        return self._why_no_load_fits(situation) or self._why_not_requested(situation)
+
+    def _why_no_load_fits(self, situation: Situation) -> str:
+        """Return "" if some load can test a situation, and otherwise why the default load cannot."""
+        default = self._loads.with_retries
+        if any(_fits(situation, load) for load in (default, self._loads.with_rejections, *self._loads.others)):
+            return ""
+        return situation.refusal(default.envelope) or _lack(situation, default)
+
+    def _why_not_requested(self, situation: Situation) -> str:
+        """Return how the user's options rule a situation out; empty if they do not."""
+        if situation.id in self._requested.situations:
+            return ""
+        if self._requested.situations:
+            return "the plan names other situations"
+        if self._requested.faults or self._wants_only_crashes:
+            return "other faults were asked for"
+        return ""
 
     def _choose(self, seed: int, progress: _Progress) -> tuple[SearchLoad, Choice]:
         """Return the load and the purpose of the next run. Fault situations that still need a try come first. After
         them, runs follow `CYCLE` through random faults, rare situations and other workloads."""
-        rarest = self._rarest_situations(progress)
-        if missing := _missing(rarest, progress):
-            return self._choose_situations(missing, Purpose.MISSING_SITUATIONS, seed, progress)
-        runs_in_cycle = sum(choice.purpose in CYCLE for choice in progress.choices)
-        purpose = CYCLE[runs_in_cycle % len(CYCLE)]
-        may_vary_workload = bool(self._loads.others) and self._crash_seeds is not CrashSeeds.ALL
-        if purpose is Purpose.OTHER_WORKLOAD and may_vary_workload:
-            return self._choose_workload(rarest, progress)
-        requested_situations = self._loads.plain.base.nemesis.situations
-        if rarest and (purpose is not Purpose.RANDOM_FAULTS or requested_situations):
-            return self._choose_situations(rarest, Purpose.RARE_SITUATIONS, seed, progress)
+        situations = self._rarest_situations(progress)
+        if urgent := _urgent_situations(situations, progress):
+            return self._choose_situations(urgent, Purpose.MISSING_SITUATIONS, seed, progress)
+        purpose = self._possible_purpose(_next_in_cycle(progress), has_situations=bool(situations))
+        if purpose is Purpose.OTHER_WORKLOAD:
+            return self._choose_workload(situations, progress)
+        if purpose is Purpose.RARE_SITUATIONS:
+            return self._choose_situations(situations, purpose, seed, progress)
         return self._choose_random_faults(progress)
+
+    def _possible_purpose(self, wanted: Purpose, *, has_situations: bool) -> Purpose:
+        """Return the wanted purpose if the search allows it; else rare situations, or at last random faults."""
+        if wanted is Purpose.OTHER_WORKLOAD and self._loads.others and not self._wants_only_crashes:
+            return wanted
+        if wanted is Purpose.RANDOM_FAULTS and not self._requested.situations:
+            return wanted
+        return Purpose.RARE_SITUATIONS if has_situations else Purpose.RANDOM_FAULTS
 
     def _choose_random_faults(self, progress: _Progress) -> tuple[SearchLoad, Choice]:
         """Return the load and the choice of a run with random faults. It gets the first free serial number (turn)."""
         used_turns = {choice.turn for choice in progress.choices}
-        turn = next(turn for turn in count(self._first) if turn not in used_turns)
+        turn = next(turn for turn in count(self._first_seed) if turn not in used_turns)
         return self._load_of_turn(turn), Choice(purpose=Purpose.RANDOM_FAULTS, turn=turn)
 
     def _rarest_situations(self, progress: _Progress) -> list[Situation]:
         """Return the situations at which the search aims, the least tried first, and among those the rarest."""
-        dropped = dropped_faults(progress.finished) if self._drops_faults else {}
+        dropped = dropped_faults(progress.finished) if self._may_drop_faults else {}
         occurred = situation_counts(progress.finished)
         tries = _tries(progress.choices)
-        wanted = [one for one in SITUATIONS if not self._refusals[one.id] and not self._uses(one, dropped)]
+        wanted = [one for one in SITUATIONS if not self._refusal_by_situation[one.id] and not self._uses(one, dropped)]
         return sorted(wanted, key=lambda situation: (tries[situation.id], occurred[situation.id]))
 
     def _uses(self, situation: Situation, faults: Collection[str]) -> bool:
         """Return whether a situation needs one of these kinds of faults or operations."""
         if not faults:
             return False
-        load = self._loads.with_retries
-        kinds = set(map(kind_of, situation.kinds(load.envelope)))
-        trial_plan = situation_plan(load.base, load.envelope, self._first, [situation])
-        operations = {operation.name for operation in operations_among(kinds, trial_plan.cluster.returns)}
-        return not (kinds | operations).isdisjoint(faults)
+        fault_texts = situation.kinds(self._loads.with_retries.envelope)
+        kinds = {kind_of(text) for text in fault_texts}
+        needed = kinds | self._operation_names(situation, kinds)
+        return any(fault in needed for fault in faults)
+
+    def _operation_names(self, situation: Situation, kinds: set[str]) -> set[str]:
+        """Return the operator actions among these kinds of steps of a situation.
+
+        They depend on how a former leader returns, which only the situation's plan tells.
+        """
+        default_load = self._loads.with_retries
+        plan = situation_plan(default_load.base, default_load.envelope, self._first_seed, [situation])
+        return {operation.name for operation in operations_among(kinds, plan.cluster.returns)}
 
     def _choose_situations(
         self, wanted: Sequence[Situation], purpose: Purpose, seed: int, progress: _Progress
     ) -> tuple[SearchLoad, Choice]:
-        """Return a load that fits the first `wanted` fault situation, and the situations that share its run.
-
-        The load has retries by default. A simpler one replaces it for some seeds, and for the first runs with large
-        messages.
-        """
-        loads = self._loads
-        load = self._load_for(wanted[0], progress)
-        chosen = next_situations([situation for situation in wanted if _fits(situation, load)])
-        if seed % WITHOUT_RETRIES_EVERY == 0 and all(_fits(situation, loads.with_consumers) for situation in chosen):
-            load = loads.with_consumers
-        is_large = all(LoadNeed.LARGE_MESSAGES in one.needs and _fits(one, loads.plain) for one in chosen)
-        if is_large and purpose is Purpose.MISSING_SITUATIONS:  # many runs start together then, and CPU time is short
-            load = loads.plain
+        """Return a load that fits the first `wanted` fault situation, and the situations that share its run."""
+        fitting_load = self._load_for(wanted[0], progress)
+        chosen = next_situations([situation for situation in wanted if _fits(situation, fitting_load)])
+        load = self._simpler_load(chosen, purpose, seed) or fitting_load
         return load, Choice(purpose=purpose, situations=tuple(situation.id for situation in chosen))
+
+    def _simpler_load(self, situations: Sequence[Situation], purpose: Purpose, seed: int) -> SearchLoad | None:
+        """Return a simpler load for these situations, to save CPU time or for variety; None to keep the usual one."""
+        is_early_run = purpose is Purpose.MISSING_SITUATIONS  # many of these start together
+        has_large_messages = all(LoadNeed.LARGE_MESSAGES in situation.needs for situation in situations)
+        if is_early_run and has_large_messages and _all_fit(situations, self._loads.plain):
+            return self._loads.plain
+        without_retries = self._loads.with_consumers
+        if seed % WITHOUT_RETRIES_EVERY == 0 and _all_fit(situations, without_retries):
+            return without_retries
+        return None
 
     def _load_for(self, situation: Situation, progress: _Progress) -> SearchLoad:
         """Return a load that can test a fault situation: with rejecting consumers if it needs them, else with retries,
@@ -171,38 +200,73 @@ class RunChooser:
         return load, Choice(purpose=Purpose.OTHER_WORKLOAD, situations=tuple(situation.id for situation in chosen))
 
     def _load_of_turn(self, turn: int) -> SearchLoad:
-        """Return the load for the run with random faults that has the serial number `turn`. The loads rotate.
-
-        Runs that crash nodes at file operations, or are reserved for an operator action, get consumers only in every
-        second round. So the first crashes reach the files of topics and messages sooner.
-        """
+        """Return the load for a run with random faults. Their turns count up from the first seed; the loads rotate."""
         loads = self._loads
-        number = turn - self._first
-        operations = drawn_operations(loads.plain.envelope.operations, turn, loads.plain.base.nemesis.faults)
-        if self._crash_seeds.includes(turn) or any(operation.has_own_runs for operation in operations):
-            is_odd_round = number // ROUND % 2 == 1
-            return loads.with_consumers if is_odd_round else loads.plain
+        index = turn - self._first_seed
+        if self._is_for_crashes_or_operation(turn):
+            # The first `ROUND` runs have no consumers, so that crashes reach the files of messages sooner.
+            round_number = index // ROUND
+            return loads.plain if round_number % 2 == 0 else loads.with_consumers
         rotation = (loads.with_retries, loads.with_consumers, loads.with_retries, loads.plain)
-        return rotation[number % len(rotation)]
+        return rotation[index % len(rotation)]
+
+    def _is_for_crashes_or_operation(self, turn: int) -> bool:
+        """Return whether the run with this number is reserved for crashes at file operations or an operator action."""
+        possible = self._loads.plain.envelope.operations
+        drawn = drawn_operations(possible, turn, self._requested.faults)
+        return self._crash_seeds.includes(turn) or any(operation.has_own_runs for operation in drawn)
 
     def _plan(self, load: SearchLoad, choice: Choice, seed: int, runs: Sequence[SearchRun]) -> Plan:
         """Return the plan of a run: the chosen situations, or else random faults, if possible also of consumers. Random
         faults leave out those that kept showing a known defect in the earlier `runs`."""
         if choice.situations:
             return situation_plan(load.base, load.envelope, seed, [BY_ID[name] for name in choice.situations])
-        base = load.base
-        dropped = dropped_faults(runs) if self._drops_faults else {}
-        envelope = without_faults(load.envelope, dropped)
-        if choice.turn is None:
-            plan = search_plan(base, envelope, seed, load.signs)
-        else:
-            plan = next_plan(base, envelope, load.signs, self._crash_seeds, choice.turn, runs)
-        if base.nemesis.faults or not load.tolerates_consumer_faults:
+        dropped = dropped_faults(runs) if self._may_drop_faults else {}
+        plan = self._random_plan(load, choice.turn, seed, runs, dropped)
+        user_names_faults = bool(load.base.nemesis.faults)
+        if user_names_faults or not load.tolerates_consumer_faults:
             return plan
-        consumer_faults = [
-            fault for fault in CONSUMER_FAULTS if kind_of(fault) not in dropped and not why_impossible(fault, plan)
-        ]
-        return with_consumer_faults(plan, seed, consumer_faults)
+        return with_consumer_faults(plan, seed, _possible_consumer_faults(plan, dropped))
+
+    def _random_plan(
+        self, load: SearchLoad, turn: int | None, seed: int, runs: Sequence[SearchRun], dropped: Collection[str]
+    ) -> Plan:
+        """Return a plan with random faults other than the `dropped` ones.
+
+        A run of the user's own workload has a serial number (`turn`). It may instead crash nodes at file operations
+        that the earlier `runs` have not covered.
+        """
+        allowed_faults = without_faults(load.envelope, dropped)
+        if turn is None:
+            return search_plan(load.base, allowed_faults, seed, load.signs)
+        return next_plan(load.base, allowed_faults, load.signs, self._crash_seeds, turn, runs)
+
+
+def _next_in_cycle(progress: _Progress) -> Purpose:
+    """Return the purpose whose turn it is in the repeating `CYCLE`."""
+    runs_in_cycle = sum(choice.purpose in CYCLE for choice in progress.choices)
+    return CYCLE[runs_in_cycle % len(CYCLE)]
+
+
+def _possible_consumer_faults(plan: Plan, dropped: Collection[str]) -> list[str]:
+    """Return the faults of consumers that can work in this plan, except for the `dropped` kinds."""
+    return [fault for fault in CONSUMER_FAULTS if kind_of(fault) not in dropped and not why_impossible(fault, plan)]
+
+
+def _is_size_drawn(user_plan: Plan) -> bool:
+    """Return whether the search chooses the message size, which it does if the user has left it at the default."""
+    return user_plan.load.sends_messages and user_plan.load.message_bytes == Load().message_bytes
+
+
+def _with_load_details(choice: Choice, load: SearchLoad, plan: Plan) -> Choice:
+    """Return the description of a run (`choice`), completed with its workload, consumers, retries and message size."""
+    return replace(
+        choice,
+        workload=load.workload,
+        has_consumers=plan.load.consumes,
+        has_retries=load.has_retries,
+        drawn_bytes=plan.load.message_bytes if _is_size_drawn(load.base) else 0,
+    )
 
 
 def _with_messages_below(load: SearchLoad, refused_bytes: int) -> SearchLoad:
@@ -227,6 +291,10 @@ def _with_search_options(plan: Plan, load: SearchLoad, seed: int) -> Plan:
 def _fits(situation: Situation, load: SearchLoad) -> bool:
     """Return whether a fault situation can be tested with this load, within what the system promises."""
     return not situation.refusal(load.envelope) and not _lack(situation, load)
+
+
+def _all_fit(situations: Sequence[Situation], load: SearchLoad) -> bool:
+    return all(_fits(situation, load) for situation in situations)
 
 
 def _lack(situation: Situation, load: SearchLoad) -> str:
@@ -256,20 +324,24 @@ def _tries(choices: Sequence[Choice]) -> Counter[str]:
     return tries
 
 
-def _missing(situations: Sequence[Situation], progress: _Progress) -> list[Situation]:
-    """Return the situations that no run has aimed at, or that have not occurred and deserve another try now.
+def _urgent_situations(situations: Sequence[Situation], progress: _Progress) -> list[Situation]:
+    """Return the situations that need another try and that no run is trying now.
 
-    Rejections come last, since their run tests only one situation.
+    Those in which consumers reject messages come last, since each takes a whole run.
     """
-    occurred = situation_counts(progress.finished)
-    running = _tries(progress.running)
+    being_tried = _tries(progress.running)
+    urgent = [situation for situation in _tried_too_rarely(situations, progress) if situation.id not in being_tried]
+    return sorted(urgent, key=lambda situation: LoadNeed.REJECTIONS in situation.needs)
+
+
+def _tried_too_rarely(situations: Sequence[Situation], progress: _Progress) -> Iterator[Situation]:
+    """Yield the situations that were never tried, or have not occurred and had fewer than `URGENT_TRIES` tries."""
+    occurrences = situation_counts(progress.finished)
     tries = _tries(progress.choices)
-    missing = []
-    for candidate in situations:
-        wanted_tries = 1 if occurred[candidate.id] else URGENT_TRIES
-        if not running[candidate.id] and tries[candidate.id] < wanted_tries:
-            missing.append(candidate)
-    return sorted(missing, key=lambda situation: LoadNeed.REJECTIONS in situation.needs)
+    for situation in situations:
+        wanted_tries = 1 if occurrences[situation.id] else URGENT_TRIES
+        if tries[situation.id] < wanted_tries:
+            yield situation
 
 
 def _uses_of(load: SearchLoad, progress: _Progress) -> int:

@@ -49,8 +49,10 @@ def _why_no_transfer(envelope: Envelope) -> str:
 
 
 def _why_no_promotion(envelope: Envelope) -> str:
-    claims = envelope.claims
-    return "" if claims.successor == "by-hand" and claims.replicas > 1 else "no operator chooses another leader"
+    """Return why an operator cannot promote a follower on this system; empty if one can."""
+    has_manual_failover = envelope.claims.successor == "by-hand"
+    has_follower = envelope.claims.replicas > 1
+    return "" if has_manual_failover and has_follower else "no operator chooses another leader"
 
 
 def _why_no_failover(envelope: Envelope) -> str:

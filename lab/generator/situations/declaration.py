@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
+from checkers.claims import Claims
 from lab.generator.admin_operations import is_operation
 from lab.generator.situations.timeline import Timeline
 from lab.generator.tolerated_faults import Envelope, Reach
@@ -40,6 +41,26 @@ class InitialGroup:
     spare: str  # the node that `add` would start
     group: str = ""  # its name, if other groups have other nodes
 
+    @property
+    def claims(self) -> Claims:
+        """What the system promises."""
+        return self.envelope.claims
+
+    @property
+    def election_s(self) -> float:
+        """How long the election of a new leader may take."""
+        return self.envelope.election_s
+
+    @property
+    def can_transfer_leadership(self) -> bool:
+        """Whether a transfer is among the faults that the system tolerates."""
+        return "transfer" in self.envelope.reach
+
+    @property
+    def tolerates_any_power_cut(self) -> bool:
+        """Whether the system promises to survive a power cut of any set of nodes."""
+        return self.envelope.reach.get("power") is Reach.ANY
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Situation:
@@ -68,14 +89,18 @@ class Situation:
         return ""
 
     def kinds(self, envelope: Envelope) -> tuple[str, ...]:
-        """Return the distinct kinds of faults in this situation's steps, as entries of ``nemesis.faults``. The steps
-        are generated for placeholder nodes."""
-        followers = tuple(f"follower-{number}" for number in range(1, envelope.claims.replicas))
-        steps = self.steps(InitialGroup(envelope, Load(), "leader", followers, "spare"))
-        return tuple(dict.fromkeys(_nemesis_entry(step.kind) for step in steps))
+        """Return the distinct kinds of faults, such as ``kill``, that this situation uses on a system (`envelope`)."""
+        steps = self.steps(_placeholder_group(envelope))
+        return tuple(dict.fromkeys(_without_targets(step.kind) for step in steps))
 
 
-def _nemesis_entry(fault: str) -> str:
+def _placeholder_group(envelope: Envelope) -> InitialGroup:
+    """Return a group with made-up node names, and with as many replicas as the system has."""
+    followers = tuple(f"follower-{number}" for number in range(1, envelope.claims.replicas))
+    return InitialGroup(envelope, load=Load(), leader="leader", followers=followers, spare="spare")
+
+
+def _without_targets(fault: str) -> str:
     """Return a fault as an entry of ``nemesis.faults``: ``kill`` for ``kill:broker-a-0``. Faults of clients or ports
     stay whole."""
     kind = kind_of(fault)
@@ -85,16 +110,27 @@ def _nemesis_entry(fault: str) -> str:
 
 
 def _why_not_tolerated(kind: str, envelope: Envelope) -> str:
-    """Return why the system does not tolerate this kind of fault on arbitrary nodes; empty if it does.
+    """Return why this kind of fault is outside what the system tolerates (`envelope`); empty if it is within."""
+    if is_operation(kind):  # an operator's action, such as a promotion
+        return _why_operation_refused(kind, envelope)
+    tolerated_targets = envelope.reach.get(kind)
+    if tolerated_targets is None:
+        why_excluded = envelope.left_out[kind]
+        return f"it needs the fault {kind}, but {why_excluded}"
+    return _why_too_few_targets(kind, tolerated_targets)
+
+
+def _why_operation_refused(kind: str, envelope: Envelope) -> str:
+    """Return why the system refuses an operator's action with this kind of step; empty if it refuses none."""
+    refused = envelope.refused_operations
+    return next((reason for operation, reason in refused.items() if kind in operation.kinds), "")
+
+
+def _why_too_few_targets(kind: str, tolerated_targets: Reach) -> str:
+    """Return the restriction on a fault's targets; empty if it may hit any nodes.
 
     For ``destroy`` one node is enough, since no situation destroys more or has another fault meanwhile.
     """
-    if is_operation(kind):
-        refused = envelope.refused_operations
-        return next((reason for operation, reason in refused.items() if kind in operation.kinds), "")
-    tolerated_targets = envelope.reach.get(kind)
-    if tolerated_targets is None:
-        return f"it needs the fault {kind}, but {envelope.left_out[kind]}"
     if tolerated_targets is Reach.ANY or (kind == "destroy" and tolerated_targets is Reach.ONE):
         return ""
     return f"the fault {kind} may hit {tolerated_targets.value}"

@@ -14,7 +14,7 @@ from lab.plans.duration import NS_PER_S
 
 MAX_IMMEDIATE_GAP_NS: Final = 2 * NS_PER_S
 """Two events that are at most this far apart follow each other at once."""
-_ABSENCES: Final = (*SILENCES, Effect.CUTS_NETWORK)
+_UNREACHABLE_EFFECTS: Final = (*SILENCES, Effect.CUTS_NETWORK)
 
 
 def leader_cut_off(timeline: Timeline) -> bool:
@@ -34,27 +34,33 @@ def leader_loses_disk(timeline: Timeline) -> bool:
 
 
 def smallest_quorum(timeline: Timeline) -> bool:
-    """Return whether the leader acknowledged sends while cut off from a follower, then crashed, and a new leader
-    acknowledged sends before it returned."""
-    for crash, leader in _failovers(timeline, Effect.ENDS_PROCESS):
-        for fault in timeline.faults_with(Effect.CUTS_NETWORK):
-            if _separates(timeline, fault, leader) and _has_missed_sends(timeline, fault, crash):
-                return True
-    return False
+    """Return whether a leader crashed and was replaced while only some of its followers had the newest messages."""
+    failovers = _failovers(timeline, Effect.ENDS_PROCESS)
+    return any(_had_stale_follower(timeline, leader, crash) for crash, leader in failovers)
+
+
+def _had_stale_follower(timeline: Timeline, leader: str, crash: ProvenFault) -> bool:
+    """Return whether the leader was cut off from a follower until its crash, and acknowledged sends meanwhile."""
+    partitions = [fault for fault in timeline.faults_with(Effect.CUTS_NETWORK) if _separates(timeline, fault, leader)]
+    return any(_has_missed_sends(timeline, partition, crash) for partition in partitions)
 
 
 def stale_returns_first(timeline: Timeline) -> bool:
     """Return whether a follower missed acknowledged sends until the leader crashed, and came back while all up-to-date
     replicas were down."""
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
-        for absence in timeline.faults_with(*_ABSENCES):
-            stale = timeline.taken_away(absence) - {leader}
-            just_after_return = absence.end + MAX_IMMEDIATE_GAP_NS // 2
-            running = timeline.replicas - timeline.down_at(just_after_return)
-            only_stale_run = bool(running) and running <= stale
-            if only_stale_run and _has_missed_sends(timeline, absence, crash):
+        for absence in timeline.faults_with(*_UNREACHABLE_EFFECTS):
+            if _followers_return_alone(timeline, absence, leader) and _has_missed_sends(timeline, absence, crash):
                 return True
     return False
+
+
+def _followers_return_alone(timeline: Timeline, absence: ProvenFault, leader: str) -> bool:
+    """Return whether the followers that a fault kept away were the only running replicas just after its end."""
+    returned_followers = timeline.taken_away(absence) - {leader}
+    a_moment_later = absence.end + MAX_IMMEDIATE_GAP_NS // 2
+    running = timeline.replicas - timeline.down_at(a_moment_later)
+    return bool(running) and running.issubset(returned_followers)
 
 
 def followers_lose_power(timeline: Timeline) -> bool:
@@ -70,15 +76,23 @@ def followers_lose_power(timeline: Timeline) -> bool:
 
 def voters_restart(timeline: Timeline) -> bool:
     """Return whether all other replicas crashed right after they had replaced a leader that was cut off."""
-    for cut, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
-        for crash in timeline.faults_with(Effect.ENDS_PROCESS):
-            hits_all_others = timeline.taken_away(crash) == timeline.replicas - {leader}
-            if not (hits_all_others and cut.is_active_at(crash.begin)):
-                continue
-            elections = timeline.takeovers_in(crash.begin - MAX_IMMEDIATE_GAP_NS, crash.active)
-            if crash.awaited_election or any(takeover.node != leader for takeover in elections):
+    for partition, old_leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
+        for crash in _crashes_of(timeline, nodes=timeline.replicas - {old_leader}):
+            if partition.is_active_at(crash.begin) and _follows_election(timeline, crash, old_leader):
                 return True
     return False
+
+
+def _crashes_of(timeline: Timeline, nodes: frozenset[str]) -> list[ProvenFault]:
+    """Return the faults that ended the processes of exactly these replicas."""
+    return [crash for crash in timeline.faults_with(Effect.ENDS_PROCESS) if timeline.taken_away(crash) == nodes]
+
+
+def _follows_election(timeline: Timeline, crash: ProvenFault, old_leader: str) -> bool:
+    """Return whether an election triggered the crash, or another node was seen to take over just before it."""
+    crashed_at = crash.active
+    takeovers = timeline.takeovers_in(crash.begin - MAX_IMMEDIATE_GAP_NS, crashed_at)
+    return crash.awaited_election or any(takeover.node != old_leader for takeover in takeovers)
 
 
 def all_lose_power(timeline: Timeline) -> bool:
@@ -88,13 +102,19 @@ def all_lose_power(timeline: Timeline) -> bool:
 
 def all_killed(timeline: Timeline) -> bool:
     """Return whether one fault ended all replicas right after an acknowledgement."""
-    crashes = [fault for fault in timeline.faults_with(Effect.ENDS_PROCESS) if timeline.replicas <= fault.targets]
-    return any(timeline.acknowledged_in(crash.begin - MAX_IMMEDIATE_GAP_NS, crash.active) for crash in crashes)
+    crashes = timeline.faults_with(Effect.ENDS_PROCESS)
+    crashes_of_all = [crash for crash in crashes if crash.targets.issuperset(timeline.replicas)]
+    return any(_follows_acknowledgement(timeline, crash) for crash in crashes_of_all)
+
+
+def _follows_acknowledgement(timeline: Timeline, fault: ProvenFault) -> bool:
+    """Return whether a send was acknowledged just before a fault took effect."""
+    return timeline.acknowledged_in(begin=fault.begin - MAX_IMMEDIATE_GAP_NS, end=fault.active) > 0
 
 
 def caught_up_replica_leads(timeline: Timeline) -> bool:
     """Return whether a replica missed `COMPACTED_BYTES` of acknowledged messages, and became the leader later."""
-    for absence in timeline.faults_with(*_ABSENCES):
+    for absence in timeline.faults_with(*_UNREACHABLE_EFFECTS):
         missed = sum(absence.active <= send.end <= absence.end for send in timeline.acknowledged)
         later_leaders = {takeover.node for takeover in timeline.takeovers if takeover.time > absence.end}
         if missed * timeline.message_bytes >= COMPACTED_BYTES and later_leaders & timeline.taken_away(absence):
@@ -104,10 +124,10 @@ def caught_up_replica_leads(timeline: Timeline) -> bool:
 
 def partition_after_member_change(timeline: Timeline) -> bool:
     """Return whether a partition separated the leader from another replica after a change of members."""
-    changes = timeline.faults_with(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)
+    change_times = [change.active for change in timeline.faults_with(Effect.ADDS_MEMBER, Effect.REMOVES_MEMBER)]
     for fault in timeline.faults_with(Effect.CUTS_NETWORK):
         leader = timeline.leader_at(fault.begin)
-        if _separates(timeline, fault, leader) and any(change.active <= fault.begin for change in changes):
+        if _separates(timeline, fault, leader) and any(time <= fault.begin for time in change_times):
             return True
     return False
 
@@ -115,26 +135,35 @@ def partition_after_member_change(timeline: Timeline) -> bool:
 def consumers_hold_messages(timeline: Timeline) -> bool:
     """Return whether a message was delivered before the leader failed, and was still not handled when a node took
     over."""
-    for fault, _ in timeline.faults_of_leader(*_ABSENCES):
-        takeover = next((one for one in timeline.takeovers if one.time > fault.active), None)
-        if takeover and any(held.begin < fault.begin and takeover.time < held.end for held in timeline.held):
+    leader_faults = timeline.faults_of_leader(*_UNREACHABLE_EFFECTS)
+    return any(_is_message_held_across(timeline, fault) for fault, _leader in leader_faults)
+
+
+def _is_message_held_across(timeline: Timeline, fault: ProvenFault) -> bool:
+    """Return whether a consumer held an unhandled message from before a fault until after the next takeover."""
+    in_effect_at = fault.active
+    takeover = next((one for one in timeline.takeovers if one.time > in_effect_at), None)
+    if takeover is None:
+        return False
+    return any(span.begin < fault.begin and takeover.time < span.end for span in timeline.held)
+
+
+def retry_across_leaders(timeline: Timeline) -> bool:
+    """Return whether a send began while the leader's answers were dropped, and was acknowledged only after a change or
+    restart of the leader. The client library must have retried such a send."""
+    partitions = [fault for fault in timeline.faults_with(Effect.CUTS_NETWORK) if _drops_only_answers(timeline, fault)]
+    leader_changes = timeline.faults_with(Effect.TRANSFERS_LEADERSHIP, Effect.ENDS_PROCESS)
+    for partition, change in product(partitions, leader_changes):
+        unanswered = Span(begin=partition.active, end=change.begin)
+        if change.begin < partition.end and _has_send_across_takeover(timeline, unanswered):
             return True
     return False
 
 
-def retry_across_leaders(timeline: Timeline) -> bool:
-    """Return whether a send began while the leader's answers to all clients were dropped, and was acknowledged only
-    after a change or restart of the leader."""
-    for partition in timeline.faults_with(Effect.CUTS_NETWORK):
-        if not _drops_only_answers(timeline, partition):
-            continue
-        for change in timeline.faults_with(Effect.TRANSFERS_LEADERSHIP, Effect.ENDS_PROCESS):
-            if change.begin >= partition.end:
-                continue
-            sends_before = [send for send in timeline.acknowledged if partition.active < send.begin < change.begin]
-            if any(timeline.takeovers_in(change.begin, send.end) for send in sends_before):
-                return True
-    return False
+def _has_send_across_takeover(timeline: Timeline, period: Span) -> bool:
+    """Return whether a send began in this period, and was acknowledged only after a later takeover."""
+    sends = [send for send in timeline.acknowledged if period.begin < send.begin < period.end]
+    return any(timeline.takeovers_in(period.end, send.end) for send in sends)
 
 
 def promotion_during_lag(timeline: Timeline) -> bool:
@@ -144,19 +173,29 @@ def promotion_during_lag(timeline: Timeline) -> bool:
 
 
 def pending_at_failover(timeline: Timeline) -> bool:
-    """Return whether delayed or transactional messages were sent just before a replication lag that ended in a
-    failover. The lag must last at least one period of the broker's copying of progress."""
-    lags = [lag for lag in _lags_before_failover(timeline) if lag.end - lag.begin >= timeline.periodic_copy_ns]
-    return any(timeline.acknowledged_in(lag.begin - timeline.waiting_ns, lag.begin) for lag in lags)
+    """Return whether delayed or transactional messages were pending at a replication lag that ended in a failover."""
+    shortest_lag_ns = timeline.periodic_copy_ns  # followers copy the broker's metadata once in this time
+    pending_ns = timeline.waiting_ns  # how long the broker holds each message back; 0 for ordinary ones
+    lags = [lag for lag in _lags_before_failover(timeline) if lag.end - lag.begin >= shortest_lag_ns]
+    return any(timeline.acknowledged_in(lag.begin - pending_ns, lag.begin) for lag in lags)
 
 
 def rejected_at_failover(timeline: Timeline) -> bool:
     """Return whether a message that a consumer had rejected still awaited its redelivery when the leader crashed or was
     replaced during a replication lag."""
-    failover_times = [lag.end for lag in _lags_before_failover(timeline)]
-    for cut, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
-        failover_times += [one.time for one in timeline.takeovers_in(cut.active, cut.end) if one.node != leader]
-    return any(wait.begin < time < wait.end for wait, time in product(timeline.rejected, failover_times))
+    crash_times = [lag.end for lag in _lags_before_failover(timeline)]  # each lag ends with the leader's crash
+    failover_times = crash_times + _takeover_times_during_isolation(timeline)
+    redelivery_waits = timeline.rejected
+    return any(wait.begin < time < wait.end for wait, time in product(redelivery_waits, failover_times))
+
+
+def _takeover_times_during_isolation(timeline: Timeline) -> list[int]:
+    """Return when other nodes took over from a leader that a partition had cut off."""
+    times = []
+    for partition, leader in timeline.faults_of_leader(Effect.CUTS_NETWORK):
+        takeovers = timeline.takeovers_in(begin=partition.active, end=partition.end)
+        times += [takeover.time for takeover in takeovers if takeover.node != leader]
+    return times
 
 
 def _failovers(timeline: Timeline, effect: Effect) -> list[tuple[ProvenFault, str]]:
@@ -178,15 +217,21 @@ def _drops_only_answers(timeline: Timeline, partition: ProvenFault) -> bool:
     return bool(timeline.clients) and answer_links <= partition.cut and request_links.isdisjoint(partition.cut)
 
 
-def _has_missed_sends(timeline: Timeline, lag: ProvenFault, crash: ProvenFault) -> bool:
-    """Return whether a fault lasted until a crash, and sends were acknowledged meanwhile."""
-    return lag.is_active_at(crash.begin) and timeline.acknowledged_in(lag.active, crash.active) > 0
+def _has_missed_sends(timeline: Timeline, fault: ProvenFault, crash: ProvenFault) -> bool:
+    """Return whether a fault lasted until a crash, and sends were acknowledged between the two."""
+    fault_in_effect_at = fault.active
+    crash_in_effect_at = crash.active
+    return fault.is_active_at(crash.begin) and timeline.acknowledged_in(fault_in_effect_at, crash_in_effect_at) > 0
 
 
 def _power_cuts_in_fsync(timeline: Timeline) -> list[ProvenFault]:
     """Return the power cuts before which fsyncs were blocked while a send was under way."""
-    power_cuts = timeline.faults_with(Effect.LOSES_UNSYNCED)
-    return [fault for fault in power_cuts if fault.held_fsyncs and _has_sends_in(timeline, fault.held_fsyncs)]
+    power_cuts = []
+    for fault in timeline.faults_with(Effect.LOSES_UNSYNCED):
+        blocked_period = fault.held_fsyncs
+        if blocked_period is not None and _has_sends_in(timeline, blocked_period):
+            power_cuts.append(fault)
+    return power_cuts
 
 
 def _has_sends_in(timeline: Timeline, span: Span) -> bool:
@@ -198,11 +243,16 @@ def _has_sends_in(timeline: Timeline, span: Span) -> bool:
 def _lags_before_failover(timeline: Timeline) -> list[Span]:
     """Return the periods of replication lag that ended in a failover. Each begins with a network fault of the leader,
     and ends when the leader crashes during that fault."""
-    network_faults = timeline.faults_with(Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK)
     lags = []
     for crash, leader in timeline.faults_of_leader(Effect.ENDS_PROCESS):
-        if timeline.leader_at(crash.end + MAX_IMMEDIATE_GAP_NS) == leader:
-            continue
-        active = [fault for fault in network_faults if fault.is_active_at(crash.begin)]
-        lags += [Span(fault.active, crash.begin) for fault in active if leader in timeline.taken_away(fault)]
+        was_replaced = timeline.leader_at(crash.end + MAX_IMMEDIATE_GAP_NS) != leader
+        if was_replaced:
+            faults = _network_faults_of(timeline, leader, time=crash.begin)
+            lags += [Span(begin=fault.active, end=crash.begin) for fault in faults]
     return lags
+
+
+def _network_faults_of(timeline: Timeline, node: str, time: int) -> list[ProvenFault]:
+    """Return the faults that cut a node off or slowed its network at this time."""
+    faults = timeline.faults_with(Effect.CUTS_NETWORK, Effect.DEGRADES_NETWORK)
+    return [fault for fault in faults if fault.is_active_at(time) and node in timeline.taken_away(fault)]

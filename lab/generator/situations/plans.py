@@ -12,7 +12,7 @@ from lab.generator.situations.declaration import LoadNeed, Situation
 from lab.generator.situations.steps import sends_until_compaction
 from lab.generator.tolerated_faults import Envelope
 from lab.plans.duration import Duration
-from lab.plans.plan import MIN_TIME_LIMIT, Load, Nemesis, Plan
+from lab.plans.plan import MIN_TIME_LIMIT, ClusterTable, Load, Nemesis, Plan
 
 MOST_PER_RUN: Final = 4
 CLIENTS: Final = 36
@@ -24,15 +24,17 @@ _SEPARATE_LOADS: Final = frozenset({LoadNeed.LARGE_MESSAGES, LoadNeed.WAITING_ME
 
 
 def next_situations(wanted: Sequence[Situation]) -> tuple[Situation, ...]:
-    """Spread the `wanted` fault situations evenly over as few runs as possible, and return the run with the first one.
+    """Return the fault situations of the next run: the first `wanted` one, and others that can share its load."""
+    first = wanted[0]
+    compatible = [other for other in SITUATIONS if other in wanted and _can_share_load(first, other)]
+    runs = _spread_over_runs(compatible)  # all of them, so that later runs get equal shares
+    run_with_first = next(run for run in runs if first in run)
+    return tuple(sorted(run_with_first, key=SITUATIONS.index))
 
-    Only situations that need the same kind of load share a run, and at most one that must come last (`ends_run`).
-    """
-    load_needs = wanted[0].needs & _SEPARATE_LOADS
-    with_same_load = [one for one in SITUATIONS if one in wanted and one.needs & _SEPARATE_LOADS == load_needs]
-    runs = _spread_over_runs(with_same_load)
-    chosen = next(run for run in runs if wanted[0] in run)
-    return tuple(sorted(chosen, key=SITUATIONS.index))
+
+def _can_share_load(one: Situation, other: Situation) -> bool:
+    """Return whether two situations agree in the needs that call for a separate load, such as large messages."""
+    return one.needs.intersection(_SEPARATE_LOADS) == other.needs.intersection(_SEPARATE_LOADS)
 
 
 def _spread_over_runs(situations: Sequence[Situation]) -> list[list[Situation]]:
@@ -53,18 +55,22 @@ def situation_plan(base: Plan, envelope: Envelope, seed: int, chosen: Sequence[S
     ``base`` must have the workload, the consumers and the retries that the situations need.
     """
     faults = fault_words(chosen, envelope)
-    loaded = _with_fitting_load(base, envelope, chosen)
     plan = replace(
-        search_plan(loaded, envelope, seed),
-        cluster=base.cluster,
+        search_plan(_with_fitting_load(base, envelope, chosen), envelope, seed),
+        cluster=_cluster_for_promotion(base.cluster, envelope) if PROMOTE in faults else base.cluster,
         time_limit=MIN_TIME_LIMIT,
         nemesis=Nemesis(faults=faults, situations=tuple(one.id for one in chosen), adaptive=True, skip_missed=True),
     )
-    if PROMOTE in faults:
-        procedure = envelope.claims.return_procedure
-        returns = procedure.returns if procedure and base.cluster.returns == WITH_STORE else ""
-        plan = replace(plan, cluster=promoting_cluster(base.cluster, returns))
+    # A power cut exposes more mistakes once the log has been compacted.
     return _with_filled_stores(plan) if "power" in faults else plan
+
+
+def _cluster_for_promotion(cluster: ClusterTable, envelope: Envelope) -> ClusterTable:
+    """Return the cluster, set up for a promotion. The former leader returns by the system's own procedure, if there is
+    one and the user has chosen no other."""
+    procedure = envelope.claims.return_procedure
+    has_default_return = cluster.returns == WITH_STORE
+    return promoting_cluster(cluster, procedure.returns if procedure and has_default_return else "")
 
 
 def _with_fitting_load(plan: Plan, envelope: Envelope, situations: Sequence[Situation]) -> Plan:
@@ -73,9 +79,10 @@ def _with_fitting_load(plan: Plan, envelope: Envelope, situations: Sequence[Situ
         return plan
     needs = frozenset(need for situation in situations for need in situation.needs)
     load = _load_for(plan.load, needs)
+    # Without a promotion, sends may have to wait until the leader has restarted.
     restarts_leader = any(PROMOTE not in situation.kinds(envelope) for situation in situations)
     timeout = send_timeout(envelope, restarts_leader=restarts_leader)
-    return replace(plan, load=with_unset(load, Load(), operation_timeout=timeout))
+    return replace(plan, load=_replace_defaults(load, operation_timeout=timeout))
 
 
 def _with_filled_stores(plan: Plan) -> Plan:
@@ -99,13 +106,27 @@ def _load_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
     """Return the load with the message size, rate, clients and times that `needs` call for. Only keys that still have
     their defaults are changed."""
     size = largest_bytes(load) if LoadNeed.LARGE_MESSAGES in needs else min(MESSAGE_BYTES)
-    load = with_unset(load, Load(), message_bytes=size)
-    load = with_unset(load, Load(), rate=rate_for(load.message_bytes))
-    if LoadNeed.SMALL_MESSAGES in needs:
-        load = with_unset(load, Load(), clients=CLIENTS, operation_timeout=RETRYING_TIMEOUT)
+    load = _replace_defaults(load, message_bytes=size)
+    load = _replace_defaults(load, rate=rate_for(load.message_bytes))
+    load = _with_producers_for(load, needs)
+    return _with_busy_consumers(load) if LoadNeed.CONSUMERS in needs and load.consumes else load
+
+
+def _with_producers_for(load: Load, needs: frozenset[LoadNeed]) -> Load:
+    """Return the load with the number of producers and the send timeout that `needs` call for."""
+    if LoadNeed.SMALL_MESSAGES in needs:  # these cross a slowed link, so it takes more producers to keep up the rate
+        return _replace_defaults(load, clients=CLIENTS, operation_timeout=RETRYING_TIMEOUT)
     if LoadNeed.RETRIES in needs:
-        load = with_unset(load, Load(), operation_timeout=RETRYING_TIMEOUT)
-    if LoadNeed.CONSUMERS in needs and load.consumes:
-        handling_s = round(BUSY_SHARE * load.consumers / load.rate, 3)
-        load = with_unset(load, Load(), handling=Duration.seconds(handling_s))
+        return _replace_defaults(load, operation_timeout=RETRYING_TIMEOUT)
     return load
+
+
+def _with_busy_consumers(load: Load) -> Load:
+    """Return the load with consumers that handle a message for `BUSY_SHARE` of the time until their next one."""
+    handling_s = round(BUSY_SHARE * load.consumers / load.rate, 3)
+    return _replace_defaults(load, handling=Duration.seconds(handling_s))
+
+
+def _replace_defaults(load: Load, **values: object) -> Load:
+    """Return the load with these values, but only for the keys that still have their defaults."""
+    return with_unset(load, defaults=Load(), **values)

@@ -6,19 +6,21 @@ good copy would be back in time to repair the harm. An episode's first step wait
 """
 
 import math
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
 from lab.generator.recorded_schedule import rounded_duration
 from lab.generator.situations.declaration import COMPACTED_BYTES, InitialGroup
-from lab.generator.tolerated_faults import Reach
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import ELECTION, SENDS, FaultStep
 from lab.plans.plan import Load
 
 LAST_STEP_ID: Final = "last"
-DOWN_S: Final = 1.0
+DOWNTIME_S: Final = 1.0
+RIGHT_AFTER_S: Final = 0.3
+UNANSWERED_SENDS_S: Final = 0.5  # until some sends are stored whose answers were dropped
+DROP_ANSWERS_TO_CLIENTS: Final = "partition:one-way-in:clients"
 LAG_S: Final = 2.0  # long enough for every producer to send
 LONGEST_DELAY_S: Final = 1.2
 DELAY_SHARE: Final = 0.08
@@ -28,194 +30,299 @@ HEAD_START_SHARE: Final = 0.4
 """Stale replicas run alone for this share of a failover's time, so that they are the first candidates."""
 LONGEST_FILLING_S: Final = 60
 REJOINING_S: Final = 6.0  # until a follower that has caught up counts as in sync again
-FILLING_S: Final = 4.0  # until enough messages wait in the broker or in its consumers
+BACKLOG_BUILD_UP_S: Final = 4.0  # until enough messages wait in the broker or in its consumers
 RELEASE_S: Final = 12.0  # until a broker has released the messages that waited when a lag began
 
 
-def leader_cut_off(outset: InitialGroup) -> list[FaultStep]:
+class _QuorumTimes(NamedTuple):
+    """The schedule of `_smallest_voting_quorum`. Instants count from the slowing of the leader's link."""
+
+    link_delay_s: float
+    cut_at_s: float
+    cut_lasting_s: float
+    kill_holders_at_s: float
+    holders_down_s: float
+    kill_leader_at_s: float
+
+
+def leader_cut_off(group: InitialGroup) -> list[FaultStep]:
     """Return steps that cut the leader off from all but the clients, and later make it the leader again, so that
     clients read what it has kept."""
-    return _then_transfer_to(outset, outset.leader, _until_rerouted(outset, "away", _isolation(outset.leader)))
+    isolate_leader = _until_rerouted(group, name="away", fault=_isolation(group.leader))
+    return _then_transfer_to(group, node=group.leader, fault=isolate_leader)
 
 
-def leader_paused(outset: InitialGroup) -> list[FaultStep]:
+def leader_paused(group: InitialGroup) -> list[FaultStep]:
     """Freeze the leader, with sends that it has not replicated, until its successor acknowledges."""
-    return [_until_rerouted(outset, LAST_STEP_ID, f"pause:{outset.leader},window=replication")]
+    return [_until_rerouted(group, LAST_STEP_ID, f"pause:{group.leader},window=replication")]
 
 
-def smallest_quorum(outset: InitialGroup) -> list[FaultStep]:
-    """Return steps that let only a minimal quorum get the newest messages, and then kill the leader.
+def smallest_quorum(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that let only a minimal quorum get the newest messages, and then kill the leader."""
+    if group.claims.successor == "in-sync":  # the next leader comes from the in-sync replicas
+        return _smallest_in_sync_set(group)
+    return _smallest_voting_quorum(group)
 
-    Where the next leader comes from an in-sync set, it is enough to isolate the other (`stale`) followers until the
-    kill. `LAST_STEP_ID` is the id of the step that ends last.
+
+def _smallest_in_sync_set(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that isolate some followers, and kill the leader once sends succeed without them.
+
+    The isolation ends with the kill. The leader returns last.
     """
-    if outset.envelope.claims.successor != "in-sync":
-        return _smallest_voting_quorum(outset)
-    stale, _ = _stale_and_holders(outset)
-    timeout = _failover_timeout(outset)
-    return [
-        _step("stale", _isolation(*stale), until=LAST_STEP_ID),
-        _step_until_sends(
-            outset, LAST_STEP_ID, _kill(outset.leader), during="stale", outlasts=("stale",), await_service=timeout
-        ),
-    ]
+    stale, _ = _stale_and_holders(group)
+    kill_leader = _step_until_sends_succeed(
+        group,
+        LAST_STEP_ID,
+        _kill(group.leader),
+        after_start_of="stale",
+        healed_after=("stale",),
+        await_service=_failover_timeout(group),
+    )
+    return [_step("stale", _isolation(*stale), until=kill_leader.id), kill_leader]
 
 
-def _smallest_voting_quorum(outset: InitialGroup) -> list[FaultStep]:
+def _smallest_voting_quorum(group: InitialGroup) -> list[FaultStep]:
     """Return steps that delay the followers' confirmations, cut the `stale` followers off, kill the other followers
     (the `holders` of the newest messages), and then kill the leader.
 
     The holders die before they hear of the commit, so only the rules of the election protect those messages. The stale
     followers keep running, since a node that starts alone may not stand for election.
     """
-    stale, holders = _stale_and_holders(outset)
-    kill_leader = _kill(outset.leader)
-    delay_s = min(LONGEST_DELAY_S, DELAY_SHARE * outset.envelope.election_s)
-    late_answers = f"line:{outset.leader},way=in,to={_joined(*outset.followers)},delay={1000 * delay_s:.0f}ms"
-    cut = _cut_between(outset.leader, stale)
-    cut_s = SETTLING_DELAYS * delay_s
-    kill_holders_s = cut_s + 0.7 * delay_s  # before their confirmations arrive
-    kill_leader_s = cut_s + 2.2 * delay_s  # after these have arrived
-    down_s = 2 * delay_s + _head_start_s(outset)
-    return [
-        _step("slow", late_answers, until=LAST_STEP_ID),
-        _step("holders", _kill(*holders), down_s, during="slow", at_s=kill_holders_s),
-        _step("cut", cut, outset.envelope.election_s / 2, during="slow", at_s=cut_s, outlasts=("holders",)),
-        _step_until_sends(
-            outset, LAST_STEP_ID, kill_leader, during="slow", at_s=kill_leader_s, outlasts=("slow", "cut")
-        ),
-    ]
+    stale, holders = _stale_and_holders(group)
+    times = _quorum_times(group)
+    slow = _step("slow", _delayed_confirmations(group, times.link_delay_s), until=LAST_STEP_ID)
+    kill_holders = _step("holders", _kill(*holders), at_s=times.kill_holders_at_s, lasting_s=times.holders_down_s)
+    cut = _step(
+        "cut",
+        _cut_between(group.leader, stale),
+        at_s=times.cut_at_s,
+        lasting_s=times.cut_lasting_s,
+        healed_after=(kill_holders.id,),
+    )
+    kill_leader = _step_until_sends_succeed(
+        group, LAST_STEP_ID, _kill(group.leader), at_s=times.kill_leader_at_s, healed_after=(slow.id, cut.id)
+    )
+    return [slow, *(replace(step, during=slow.id) for step in (kill_holders, cut, kill_leader))]
 
 
-def stale_returns_first(outset: InitialGroup) -> list[FaultStep]:
-    """Return steps that keep some followers away (`stale`) while sends are acknowledged, then kill the leader and the
-    up-to-date followers (`holders`), and give the stale ones time to take over."""
-    stale, holders = _stale_and_holders(outset)
-    claims = outset.envelope.claims
-    when_stale: dict[str, Any] = {"during": "stale", "await_service": _failover_timeout(outset)}
-    has_separate_electors = claims.successor == "in-sync" and claims.replication_port is None
-    if has_separate_electors or not holders:
-        others = _kill(outset.leader, *holders)
-        return [
-            _step("stale", _isolation(*stale), until=LAST_STEP_ID),
-            _step(LAST_STEP_ID, others, claims.election_s, until=ELECTION, outlasts=("stale",), **when_stale),
-        ]
-    return [
-        _step("stale", _kill(*stale), until=LAST_STEP_ID),
-        _step_until_sends(outset, LAST_STEP_ID, _kill(outset.leader), outlasts=("holders",), **when_stale),
-        _step("holders", _kill(*holders), _head_start_s(outset), during=LAST_STEP_ID, outlasts=("stale",)),
-    ]
-
-
-def followers_lose_power(outset: InitialGroup) -> list[FaultStep]:
-    """Cut the followers' power while their fsyncs wait, and let them go on without the leader."""
-    return [
-        _step("power", f"power:{_joined(*outset.followers)},window=fsync", 2 * DOWN_S),
-        _step_until_sends(outset, LAST_STEP_ID, _kill(outset.leader), during="power", outlasts=("power",)),
-    ]
-
-
-def voters_restart(outset: InitialGroup) -> list[FaultStep]:
-    """Cut the leader off, and crash the others as soon as they have elected. They then meet the former leader."""
-    voters = _joined(*outset.followers)
-    kind = "power" if outset.envelope.reach.get("power") is Reach.ANY else "kill"
-    crash = f"{kind}:{voters},when=elected,of={voters},within={math.ceil(_failover_timeout(outset).s)}s"
-    return [
-        _step(LAST_STEP_ID, _isolation(outset.leader), outlasts=("crash",)),
-        _step("crash", crash, DOWN_S, during=LAST_STEP_ID),
-    ]
-
-
-def all_lose_power(outset: InitialGroup) -> list[FaultStep]:
-    """Cut the power of all replicas while their fsyncs wait."""
-    return [_step(LAST_STEP_ID, f"power:{_joined(outset.leader, *outset.followers)},window=fsync", DOWN_S)]
-
-
-def all_killed(outset: InitialGroup) -> list[FaultStep]:
-    """Kill all replicas at once."""
-    return [_step(LAST_STEP_ID, _kill(outset.leader, *outset.followers), DOWN_S)]
-
-
-def caught_up_replica_leads(outset: InitialGroup) -> list[FaultStep]:
-    """Keep a follower away until the log that it lacks is compacted, and make it the leader once it has caught up."""
-    follower = outset.followers[0]
-    sends = sends_until_compaction(outset.load)
-    limit_s = _failover_timeout(outset).s + 2 * sends / outset.load.rate
-    return _then_transfer_to(outset, follower, _step("away", _kill(follower), limit_s, until=SENDS, sends=sends))
-
-
-def leader_loses_disk(outset: InitialGroup) -> list[FaultStep]:
-    """Return steps that destroy the leader's store, and later make that node the leader again.
-
-    It returns only after the election, since it might vote for a stale replica. A system with an in-sync set first gets
-    time to take its followers back into that set.
-    """
-    destruction = f"destroy:{outset.leader},rejoin=yes,window=replication"
-    step = _step("away", destruction, 2 * _failover_timeout(outset).s, until=SENDS)
-    if outset.envelope.claims.successor == "in-sync":
-        step = replace(step, at=rounded_duration(REJOINING_S), await_service=_failover_timeout(outset))
-    return _then_transfer_to(outset, outset.leader, step)
-
-
-def partition_after_member_change(outset: InitialGroup) -> list[FaultStep]:
-    """Add a member, and cut the leader off with just enough followers for a majority of the former members."""
-    claims = outset.envelope.claims
-    companions = outset.followers[: claims.replicas // 2] if claims.successor == "majority" else ()
-    cut = _isolation(outset.leader, *companions)
-    partition = _step("away", cut, claims.election_s, until=SENDS, after="add", await_recovery=True)
-    return [
-        _step("add", f"add:{outset.group}" if outset.group else "add"),
-        *_then_transfer_to(outset, outset.spare, partition),
-    ]
-
-
-def consumers_hold_messages(outset: InitialGroup) -> list[FaultStep]:
-    """Kill a busy consumer, and all brokers before they redeliver: any of them may keep the group's state."""
-    return [
-        _step(LAST_STEP_ID, "kill:busy-consumer", at_s=FILLING_S, outlasts=("brokers",)),
-        _step("brokers", "kill:all", DOWN_S, during=LAST_STEP_ID, at_s=0.3),
-    ]
-
-
-def retry_across_leaders(outset: InitialGroup) -> list[FaultStep]:
-    """Drop the answers to the clients, and replace the leader, so that the retries of stored sends reach another."""
-    drop_answers = _step(LAST_STEP_ID, "partition:one-way-in:clients", outlasts=("leader",))
-    can_transfer = bool(outset.followers) and "transfer" in outset.envelope.reach
-    if not can_transfer:
-        return [drop_answers, _step("leader", _kill(outset.leader), DOWN_S, during=LAST_STEP_ID, at_s=0.5)]
-    return [
-        _step("answers", drop_answers.kind, outlasts=("transfer",)),
-        _step("transfer", f"transfer:{outset.followers[0]}", during="answers", at_s=0.5),
-        # Some clients retry only when their connection breaks.
-        _step(LAST_STEP_ID, _kill(outset.leader), DOWN_S, during="transfer", at_s=0.3, outlasts=("answers",)),
-    ]
-
-
-def promotion_during_lag(outset: InitialGroup) -> list[FaultStep]:
-    """Stop the replication for longer than a client waits, kill the leader, and promote a follower."""
-    return _failover_after(
-        outset, _cut_between(outset.leader, outset.followers), LAG_S + outset.load.operation_timeout.s
+def _quorum_times(group: InitialGroup) -> _QuorumTimes:
+    """Return when to cut and kill nodes, so that followers die while their delayed confirmations are under way."""
+    delay_s = min(LONGEST_DELAY_S, DELAY_SHARE * group.election_s)  # too short to cause an election
+    cut_at_s = SETTLING_DELAYS * delay_s  # TCP has adapted to the delay by then
+    return _QuorumTimes(
+        link_delay_s=delay_s,
+        cut_at_s=cut_at_s,
+        cut_lasting_s=group.election_s / 2,
+        kill_holders_at_s=cut_at_s + 0.7 * delay_s,  # before their confirmations arrive
+        holders_down_s=2 * delay_s + _head_start_s(group),
+        kill_leader_at_s=cut_at_s + 2.2 * delay_s,  # after these have arrived
     )
 
 
-def pending_at_failover(outset: InitialGroup) -> list[FaultStep]:
+def _delayed_confirmations(group: InitialGroup, delay_s: float) -> str:
+    """Return the fault that delays the packets from the followers to the leader."""
+    return f"line:{group.leader},way=in,to={_joined(*group.followers)},delay={1000 * delay_s:.0f}ms"
+
+
+def stale_returns_first(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that keep some followers away (`stale`) while sends are acknowledged, then kill the leader and the
+    up-to-date followers (`holders`), and give the stale ones time to take over."""
+    stale, holders = _stale_and_holders(group)
+    if _has_separate_electors(group) or not holders:
+        return _stale_by_isolation(group, stale, holders)
+    return _stale_by_kill(group, stale, holders)
+
+
+def _has_separate_electors(group: InitialGroup) -> bool:
+    """Return whether other nodes than the replicas choose the leader. That is assumed for a system that has an in-sync
+    set and declares no replication port."""
+    return group.claims.successor == "in-sync" and group.claims.replication_port is None
+
+
+def _stale_by_isolation(group: InitialGroup, stale: tuple[str, ...], holders: tuple[str, ...]) -> list[FaultStep]:
+    """Return steps that isolate the `stale` followers until all other replicas are killed, for one election."""
+    kill_others = _step(
+        LAST_STEP_ID,
+        _kill(group.leader, *holders),
+        after_start_of="stale",
+        await_service=_failover_timeout(group),  # sends must first succeed without the stale followers
+        until=ELECTION,
+        lasting_s=group.claims.election_s,  # at most
+        healed_after=("stale",),
+    )
+    return [_step("stale", _isolation(*stale), until=kill_others.id), kill_others]
+
+
+def _stale_by_kill(group: InitialGroup, stale: tuple[str, ...], holders: tuple[str, ...]) -> list[FaultStep]:
+    """Return steps that kill the `stale` followers, and later the leader and the other followers (`holders`).
+
+    The nodes return in the order stale, holders, leader.
+    """
+    kill_leader = _step_until_sends_succeed(
+        group,
+        LAST_STEP_ID,
+        _kill(group.leader),
+        after_start_of="stale",
+        await_service=_failover_timeout(group),  # sends must first succeed without the stale followers
+        healed_after=("holders",),
+    )
+    kill_stale = _step("stale", _kill(*stale), until=kill_leader.id)
+    kill_holders = _step(
+        "holders",
+        _kill(*holders),
+        after_start_of=kill_leader.id,
+        lasting_s=_head_start_s(group),
+        healed_after=("stale",),
+    )
+    return [kill_stale, kill_leader, kill_holders]
+
+
+def followers_lose_power(group: InitialGroup) -> list[FaultStep]:
+    """Cut the followers' power while their fsyncs wait, and let them go on without the leader."""
+    power_cut = _step("power", _power_cut_in_fsync(*group.followers), lasting_s=2 * DOWNTIME_S)
+    kill_leader = _step_until_sends_succeed(
+        group, LAST_STEP_ID, _kill(group.leader), after_start_of=power_cut.id, healed_after=(power_cut.id,)
+    )
+    return [power_cut, kill_leader]
+
+
+def voters_restart(group: InitialGroup) -> list[FaultStep]:
+    """Cut the leader off, and crash the others as soon as they have elected. They then meet the former leader."""
+    isolate_leader = _step(LAST_STEP_ID, _isolation(group.leader))
+    crash_voters = _step("crash", _crash_after_election(group), lasting_s=DOWNTIME_S)
+    return _nested(outer=isolate_leader, inner=crash_voters)
+
+
+def _crash_after_election(group: InitialGroup) -> str:
+    """Return the fault that crashes all followers as soon as one of them is elected, by a power cut if tolerated."""
+    voters = _joined(*group.followers)
+    kind = "power" if group.tolerates_any_power_cut else "kill"
+    timeout_s = math.ceil(_failover_timeout(group).s)
+    return f"{kind}:{voters},when=elected,of={voters},within={timeout_s}s"
+
+
+def all_lose_power(group: InitialGroup) -> list[FaultStep]:
+    """Cut the power of all replicas while their fsyncs wait."""
+    return [_step(LAST_STEP_ID, _power_cut_in_fsync(group.leader, *group.followers), lasting_s=DOWNTIME_S)]
+
+
+def all_killed(group: InitialGroup) -> list[FaultStep]:
+    """Kill all replicas at once."""
+    return [_step(LAST_STEP_ID, _kill(group.leader, *group.followers), lasting_s=DOWNTIME_S)]
+
+
+def caught_up_replica_leads(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that keep a follower down until the log that it lacks is compacted, and then make it the leader."""
+    follower = group.followers[0]
+    sends = sends_until_compaction(group.load)
+    timeout_s = _failover_timeout(group).s + 2 * sends / group.load.rate  # allows for an outage and half the rate
+    kill_follower = _step("away", _kill(follower), until=SENDS, sends=sends, lasting_s=timeout_s)
+    return _then_transfer_to(group, node=follower, fault=kill_follower)
+
+
+def leader_loses_disk(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that destroy the leader's store, and later make that node the leader again."""
+    destruction = _destruction_of_leader(group)
+    has_in_sync_set = group.claims.successor == "in-sync"
+    if has_in_sync_set:  # first wait until the followers are back in that set, and sends succeed
+        timeout = _failover_timeout(group)
+        destruction = replace(destruction, at=rounded_duration(REJOINING_S), await_service=timeout)
+    return _then_transfer_to(group, node=group.leader, fault=destruction)
+
+
+def _destruction_of_leader(group: InitialGroup) -> FaultStep:
+    """Return a step that stops the leader's replication and then destroys its store.
+
+    The empty node returns only when sends succeed again, since it might otherwise vote for a stale replica.
+    """
+    timeout_s = 2 * _failover_timeout(group).s
+    return _step("away", f"destroy:{group.leader},rejoin=yes,window=replication", until=SENDS, lasting_s=timeout_s)
+
+
+def partition_after_member_change(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that add a spare node, cut the former majority off, and then make the new member the leader."""
+    add_member = _step("add", f"add:{group.group}" if group.group else "add")
+    partition = _step(
+        "away",
+        _isolation(*_leader_with_majority(group)),
+        after=add_member.id,
+        await_recovery=True,
+        until=SENDS,  # until sends succeed again
+        lasting_s=group.claims.election_s,  # at most
+    )
+    return [add_member, *_then_transfer_to(group, node=group.spare, fault=partition)]
+
+
+def _leader_with_majority(group: InitialGroup) -> tuple[str, ...]:
+    """Return the leader and just enough followers for a majority; only the leader if the replicas do not vote."""
+    replicas_vote = group.claims.successor == "majority"
+    follower_count = group.claims.replicas // 2 if replicas_vote else 0
+    return (group.leader, *group.followers[:follower_count])
+
+
+def consumers_hold_messages(group: InitialGroup) -> list[FaultStep]:
+    """Kill a busy consumer, and all brokers before they redeliver: any of them may keep the group's state."""
+    kill_consumer = _step(LAST_STEP_ID, "kill:busy-consumer", at_s=BACKLOG_BUILD_UP_S)
+    kill_brokers = _step("brokers", "kill:all", at_s=RIGHT_AFTER_S, lasting_s=DOWNTIME_S)
+    return _nested(outer=kill_consumer, inner=kill_brokers)
+
+
+def retry_across_leaders(group: InitialGroup) -> list[FaultStep]:
+    """Drop the answers to the clients, and replace the leader, so that the retries of stored sends reach another."""
+    if group.followers and group.can_transfer_leadership:
+        return _retry_across_transfer(group)
+    kill_leader = _step("leader", _kill(group.leader), at_s=UNANSWERED_SENDS_S, lasting_s=DOWNTIME_S)
+    return _nested(outer=_step(LAST_STEP_ID, DROP_ANSWERS_TO_CLIENTS), inner=kill_leader)
+
+
+def _retry_across_transfer(group: InitialGroup) -> list[FaultStep]:
+    """Return steps that transfer the leadership while the answers to clients are dropped.
+
+    The old leader is then killed, since some clients retry only when their connection breaks.
+    """
+    drop_answers = _step("answers", DROP_ANSWERS_TO_CLIENTS)
+    transfer = _step("transfer", f"transfer:{group.followers[0]}", at_s=UNANSWERED_SENDS_S)
+    kill_old_leader = _step(
+        LAST_STEP_ID,
+        _kill(group.leader),
+        after_start_of=transfer.id,
+        at_s=RIGHT_AFTER_S,
+        lasting_s=DOWNTIME_S,
+        healed_after=(drop_answers.id,),
+    )
+    return [*_nested(outer=drop_answers, inner=transfer), kill_old_leader]
+
+
+def promotion_during_lag(group: InitialGroup) -> list[FaultStep]:
+    """Stop the replication for longer than a client waits, kill the leader, and promote a follower."""
+    stop_replication = _cut_between(group.leader, group.followers)
+    return _failover_after(group, stop_replication, kill_after_s=LAG_S + group.load.operation_timeout.s)
+
+
+def pending_at_failover(group: InitialGroup) -> list[FaultStep]:
     """Return steps that stop the replication of the log, and then fail over.
 
-    If followers also copy the broker's progress periodically, only the log's port is blocked, so that their copy of the
-    progress gets ahead of their log.
+    Some followers periodically copy which delayed messages are released. Then only the log's port is blocked, so that
+    this copy gets ahead of their log.
     """
-    claims = outset.envelope.claims
-    if claims.periodic_copy is None:
-        return _failover_after(outset, _cut_between(outset.leader, outset.followers), DOWN_S)
-    lag_s = claims.periodic_copy.period_s + RELEASE_S
-    if claims.fails_over and claims.lag_s:  # a follower that is out of sync would not be elected
-        lag_s = min(lag_s, claims.lag_s / 2)
-    return _failover_after(outset, f"block:brokers,port={claims.periodic_copy.log_port}", lag_s)
+    periodic_copy = group.claims.periodic_copy
+    if periodic_copy is None:
+        return _failover_after(group, _cut_between(group.leader, group.followers), kill_after_s=DOWNTIME_S)
+    lag_s = _lag_within_sync(group, wanted_s=periodic_copy.period_s + RELEASE_S)
+    return _failover_after(group, f"block:brokers,port={periodic_copy.log_port}", kill_after_s=lag_s)
 
 
-def rejected_at_failover(outset: InitialGroup) -> list[FaultStep]:
+def _lag_within_sync(group: InitialGroup, wanted_s: float) -> float:
+    """Return the wanted replication lag, shortened so that the followers stay in sync and can be elected."""
+    out_of_sync_after_s = group.claims.lag_s
+    if group.claims.fails_over and out_of_sync_after_s:
+        return min(wanted_s, out_of_sync_after_s / 2)
+    return wanted_s
+
+
+def rejected_at_failover(group: InitialGroup) -> list[FaultStep]:
     """Stop the replication while consumers reject messages, and fail over before the leader has redelivered those."""
-    return _failover_after(outset, _cut_between(outset.leader, outset.followers), LAG_S)
+    return _failover_after(group, _cut_between(group.leader, group.followers), kill_after_s=LAG_S)
 
 
 def sends_until_compaction(load: Load) -> int:
@@ -223,65 +330,105 @@ def sends_until_compaction(load: Load) -> int:
     return min(math.ceil(COMPACTED_BYTES / load.message_bytes), LONGEST_FILLING_S * load.rate)
 
 
-def _failover_after(outset: InitialGroup, lag: str, lag_s: float) -> list[FaultStep]:
-    """Return steps that stop replication with the fault `lag`, kill the leader `lag_s` later, and promote a follower if
-    the system elects none.
+def _failover_after(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
+    """Return steps that inject the fault `stop_replication`, kill the leader, and let a follower take over.
 
-    The lag outlasts the failover, since the leader's kernel still delivers what the process had sent.
+    That fault outlasts the failover, since the leader's kernel still delivers what the process had sent.
     """
-    kill = _kill(outset.leader)
-    if outset.envelope.fails_over:
-        return [
-            _step(LAST_STEP_ID, lag, at_s=FILLING_S, outlasts=("leader",)),
-            _step("leader", kill, _failover_timeout(outset).s, until=ELECTION, during=LAST_STEP_ID, at_s=lag_s),
-        ]
-    return [
-        _step("lag", lag, at_s=FILLING_S, outlasts=("promotion",)),
-        _step(LAST_STEP_ID, kill, during="lag", at_s=lag_s, outlasts=("lag", "promotion")),
-        _step("promotion", f"promote:{outset.followers[0]}", during=LAST_STEP_ID, at_s=DOWN_S),
-    ]
+    elects_leader = group.envelope.fails_over
+    if not elects_leader:
+        return _promotion_after(group, stop_replication, kill_after_s)
+    lag = _step(LAST_STEP_ID, stop_replication, at_s=BACKLOG_BUILD_UP_S)
+    timeout_s = _failover_timeout(group).s
+    kill_leader = _step("leader", _kill(group.leader), at_s=kill_after_s, until=ELECTION, lasting_s=timeout_s)
+    return _nested(outer=lag, inner=kill_leader)
 
 
-def _then_transfer_to(outset: InitialGroup, node: str, fault: FaultStep) -> list[FaultStep]:
+def _promotion_after(group: InitialGroup, stop_replication: str, kill_after_s: float) -> list[FaultStep]:
+    """Return steps that stop the replication, kill the leader, and promote a follower. The old leader returns last."""
+    lag = _step("lag", stop_replication, at_s=BACKLOG_BUILD_UP_S, healed_after=("promotion",))
+    kill_leader = _step(
+        LAST_STEP_ID, _kill(group.leader), after_start_of=lag.id, at_s=kill_after_s, healed_after=(lag.id, "promotion")
+    )
+    promotion = _step("promotion", f"promote:{group.followers[0]}", after_start_of=kill_leader.id, at_s=DOWNTIME_S)
+    return [lag, kill_leader, promotion]
+
+
+def _then_transfer_to(group: InitialGroup, node: str, fault: FaultStep) -> list[FaultStep]:
     """Return an episode's last steps: the `fault`, and after the recovery a transfer of the leadership to `node`, if
     the system can do that."""
-    if "transfer" not in outset.envelope.reach:
-        return [replace(fault, id=LAST_STEP_ID)]
+    if not group.can_transfer_leadership:
+        return [replace(fault, id=LAST_STEP_ID)]  # in every episode, the step that ends last has this id
     return [fault, _step(LAST_STEP_ID, f"transfer:{node}", after=fault.id, await_recovery=True)]
 
 
-def _stale_and_holders(outset: InitialGroup) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def _stale_and_holders(group: InitialGroup) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Split the followers into those that will miss messages and those that will hold them. The first are half of them
     (at least one), but no more than may fail while sends are still acknowledged."""
-    claims = outset.envelope.claims
-    stale_count = min(claims.replicas - claims.needed_replicas, max(1, len(outset.followers) // 2))
-    return outset.followers[:stale_count], outset.followers[stale_count:]
+    claims = group.claims
+    stale_count = min(claims.replicas - claims.needed_replicas, max(1, len(group.followers) // 2))
+    return group.followers[:stale_count], group.followers[stale_count:]
 
 
-def _failover_timeout(outset: InitialGroup) -> Duration:
+def _failover_timeout(group: InitialGroup) -> Duration:
     """Return the longest wait for a failover and its first acknowledgements; an election may fail once."""
-    return rounded_duration(2 * outset.envelope.election_s + outset.load.operation_timeout.s)
+    return rounded_duration(2 * group.election_s + group.load.operation_timeout.s)
 
 
-def _head_start_s(outset: InitialGroup) -> float:
+def _head_start_s(group: InitialGroup) -> float:
     """Return how long stale replicas run alone, so that they are the first candidates of an election."""
-    return HEAD_START_SHARE * outset.envelope.election_s
+    return HEAD_START_SHARE * group.election_s
 
 
-def _step_until_sends(outset: InitialGroup, name: str, fault: str, **keys: Any) -> FaultStep:
+def _step_until_sends_succeed(group: InitialGroup, name: str, fault: str, **keys: Any) -> FaultStep:
     """Return a step whose fault lasts until sends are acknowledged again, at most for the time of a failover."""
-    return _step(name, fault, _failover_timeout(outset).s, until=SENDS, **keys)
+    return _step(name, fault, lasting_s=_failover_timeout(group).s, until=SENDS, **keys)
 
 
-def _until_rerouted(outset: InitialGroup, name: str, fault: str) -> FaultStep:
-    """Return a fault that leaves the leader's connections open, and lasts until sends reach its successor."""
-    return _step(name, fault, _failover_timeout(outset).s + outset.envelope.claims.rerouting_s, until=SENDS)
+def _until_rerouted(group: InitialGroup, name: str, fault: str) -> FaultStep:
+    """Return a step whose fault lasts until sends succeed again, at most for a failover and the clients' rerouting.
+
+    It is for faults that leave the leader's connections open, so that clients notice them late.
+    """
+    timeout_s = _failover_timeout(group).s + group.claims.rerouting_s
+    return _step(name, fault, until=SENDS, lasting_s=timeout_s)
 
 
-def _step(name: str, fault: str, lasting_s: float | None = None, *, at_s: float = 0.0, **keys: Any) -> FaultStep:
-    """Return a plan's step with the id `name`, which injects `fault` after `at_s`. `keys` are further fields of it."""
+def _step(
+    name: str,
+    fault: str,
+    *,
+    lasting_s: float | None = None,
+    at_s: float = 0.0,
+    after_start_of: str = "",
+    healed_after: tuple[str, ...] = (),
+    **keys: Any,
+) -> FaultStep:
+    """Return a plan's step with the id `name`. `keys` are further fields of it.
+
+    It injects `fault` `at_s` seconds after the start of another step or of the episode. The fault is not healed before
+    the steps in `healed_after` are over.
+    """
     lasting = None if lasting_s is None else rounded_duration(lasting_s)
-    return FaultStep(id=name, kind=fault, at=rounded_duration(at_s), lasting=lasting, **keys)
+    return FaultStep(
+        id=name,
+        kind=fault,
+        at=rounded_duration(at_s),
+        lasting=lasting,
+        during=after_start_of,
+        outlasts=healed_after,
+        **keys,
+    )
+
+
+def _nested(outer: FaultStep, inner: FaultStep) -> list[FaultStep]:
+    """Return both steps, linked so that `outer` begins before `inner` and is healed after it."""
+    return [replace(outer, outlasts=(inner.id,)), replace(inner, during=outer.id)]
+
+
+def _power_cut_in_fsync(*nodes: str) -> str:
+    """Return the fault that first blocks these nodes' fsyncs and then cuts their power."""
+    return f"power:{_joined(*nodes)},window=fsync"
 
 
 def _cut_between(leader: str, followers: tuple[str, ...]) -> str:
