@@ -24,15 +24,24 @@ class BackgroundProcess:
         """Start the cluster in a new folder below ``out``, and return when it has these topics. Raises SetupError."""
         self._out = out
         self.is_stopped = False
-        with start_cluster(checked, out, Owner.this_process()) as self.folder:
-            self.location = self.ask(LocateHost("client-1"))
-            planned = (checked.plan.load.topic, *checked.plan.cluster.topics)
-            if more_topics := [topic for topic in topics if topic not in planned]:
-                self.ask(CreateTopics(more_topics))
-            with contextlib.suppress(PlanError):  # the next test then gets new nodes
-                self.ask(RememberStart())
-        self._differences = LoggedDifferences(self.folder.nodes)
+        with start_cluster(checked, out, Owner.this_process()) as folder:  # stops the cluster only if this block fails
+            self.folder = folder
+            self.location = self.ask(LocateHost("client-1"))  # the host on which the test's clients run
+            self._create_missing_topics(checked, topics)
+            self._remember_initial_state()
+        self._differences = LoggedDifferences(self.folder.nodes)  # calls that Apache RocketMQ would treat differently
         self._reported_differences = 0
+
+    def _create_missing_topics(self, checked: CheckedPlan, topics: Sequence[str]) -> None:
+        """Create those of the topics that the cluster's plan has not already created."""
+        planned = (checked.plan.load.topic, *checked.plan.cluster.topics)
+        if missing := [topic for topic in topics if topic not in planned]:
+            self.ask(CreateTopics(missing))
+
+    def _remember_initial_state(self) -> None:
+        """Have the cluster note its state, to which it is reset between tests."""
+        with contextlib.suppress(PlanError):  # if it cannot, the next test gets new nodes
+            self.ask(RememberStart())
 
     def ask(self, request: Request[AnswerT]) -> AnswerT:
         """Send a request, and return its answer. Raises PlanError if it is refused, or the cluster was stopped."""

@@ -16,38 +16,50 @@ class ClientsOfTest:
     ``acknowledge`` is called for each acknowledged message."""
 
     def __init__(self, process: BackgroundProcess, ask: Ask, acknowledge: Acknowledge) -> None:
+        """`ask` sends a request to the background process. `acknowledge` is called for each acknowledged message."""
         location = process.location
-        self._ask = ask
-        self._acknowledge = acknowledge
-        self._are_in_background = location.sends
-        self._thread = ClientThread(process.folder, location.clients[0], location.name_servers)
+        self._send_request = ask
+        self._on_acknowledged = acknowledge
+        self._uses_system_clients = location.sends  # the background process sends for systems other than RocketMQ
+        first_client_host = location.clients[0]
+        self._thread = ClientThread(process.folder, first_client_host, location.name_servers)
         self._consumers: dict[str, BlockingConsumer | SystemConsumer] = {}  # by group
-        self.are_in_use = False  # whether the present test has asked for one
+        self.are_in_use = False  # whether the present test has a producer or a consumer
 
     def producer(self, group: str) -> BlockingProducer | SystemProducer:
-        """Return a new producer."""
+        """Return a new producer, and note that the test uses clients.
+
+        Only RocketMQ has producer groups. The clients of other systems send through the background process.
+        """
         self.are_in_use = True
-        if self._are_in_background:
-            return SystemProducer(self._ask, self._acknowledge)
-        return BlockingProducer(self._thread, group, self._acknowledge)
+        if self._uses_system_clients:
+            return SystemProducer(self._send_request, self._on_acknowledged)
+        return BlockingProducer(self._thread, group, self._on_acknowledged)
 
     def consumer(self, topic: str, group: str, expression: str) -> BlockingConsumer | SystemConsumer:
         """Return the open consumer of a group, or a new one. Raises PlanError if it consumes something else."""
-        if self._are_in_background and expression != SystemConsumer.expression:
+        has_filter = expression != SystemConsumer.expression  # which matches all messages
+        if has_filter and self._uses_system_clients:
             raise PlanError("consumer() takes no expression on this system: spawn() a program with its library")
-        self.are_in_use = True
-        consumer = self._consumers.get(group)
-        if consumer is None or consumer.closed:
-            if self._are_in_background:
-                consumer = SystemConsumer(self._ask, topic)
-            else:
-                consumer = BlockingConsumer(self._thread, topic, group, expression)
-            self._consumers[group] = consumer
+        consumer = self._open_consumer(topic, group, expression)
         if (consumer.topic, consumer.expression) != (topic, expression):
             raise PlanError(
                 f"{group} consumes {consumer.topic} ({consumer.expression}): close that consumer, or use another group"
             )
         return consumer
+
+    def _open_consumer(self, topic: str, group: str, expression: str) -> BlockingConsumer | SystemConsumer:
+        """Return the group's consumer, which is created if none is open. Note that the test uses clients."""
+        self.are_in_use = True
+        if group not in self._consumers or self._consumers[group].closed:
+            self._consumers[group] = self._new_consumer(topic, group, expression)
+        return self._consumers[group]
+
+    def _new_consumer(self, topic: str, group: str, expression: str) -> BlockingConsumer | SystemConsumer:
+        """Return a RocketMQ consumer in this process, or for another system one in the background process."""
+        if self._uses_system_clients:
+            return SystemConsumer(self._send_request, topic)
+        return BlockingConsumer(self._thread, topic, group, expression)
 
     def close_consumers(self) -> None:
         """Close all consumers, which would otherwise take messages of the next test."""

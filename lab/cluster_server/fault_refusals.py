@@ -16,6 +16,7 @@ from lab.plan_checks.faults import fault_mistakes
 from lab.plan_checks.simulation import not_simulated
 from lab.plans.duration import Duration
 from lab.plans.fault_tables import FaultStep, Nemesis
+from lab.plans.mistakes import Mistake
 from lab.plans.topology import groups_of_faults, has_effect
 from lab.run.testcluster import TestCluster
 from nemesis.catalogue import FaultSpec
@@ -51,16 +52,25 @@ class FaultRefusals:
     async def refuse_impossible(self, spec: FaultSpec, earlier: Sequence[FaultStep], world: World) -> None:
         """Raise PlanError, with the remedy, if a fault cannot follow the `earlier` ones: a plan could not have it, the
         cluster or the machine lacks something for it, or its targets are in the wrong state."""
-        if spec.effects.has(Need.SECOND_LINK) and self._cluster.plan.cluster.lines < 2:
-            raise self._lack_error(spec, ONE_LINK)  # a plan's check would advise only a key of the plan
+        self._require_second_link(spec)  # first, since its advice is more useful than that of a plan's check
         self._refuse_like_a_plan(spec, earlier, has_load=world.producers is not None)
-        if lack := self._missing_prerequisite(spec, world):
-            raise self._lack_error(spec, lack)
-        if ability := _missing_ability(spec, world):
-            raise PlanError(f"{spec.text}: this machine cannot {ability} of these nodes; see `lab doctor`")
+        self._require_resources(spec, world)
+        await self._check_targets(spec, world)
+
+    def _require_second_link(self, spec: FaultSpec) -> None:
+        """Raise PlanError if the fault needs two network links for each host, and the cluster has only one."""
+        links_per_host = self._cluster.plan.cluster.lines
+        if spec.effects.has(Need.SECOND_LINK) and links_per_host < 2:
+            raise self._lack_error(spec, ONE_LINK)
+
+    def _require_resources(self, spec: FaultSpec, world: World) -> None:
+        """Raise PlanError if the fault needs a cluster option, a feature of this machine or a load that is missing."""
+        if cluster_option := self._missing_prerequisite(spec, world):
+            raise self._lack_error(spec, cluster_option)
+        if feature := _missing_ability(spec, world):
+            raise PlanError(f"{spec.text}: this machine cannot {feature} of these nodes; see `lab doctor`")
         if spec.effects.has(Effect.STOPS_LOAD, Effect.CHANGES_CONSUMERS) and world.producers is None:
             raise PlanError(f"{spec.text}: the cluster has no load; {self._load_advice()}")
-        await self._check_targets(spec, world)
 
     async def _check_targets(self, spec: FaultSpec, world: World) -> None:
         """Raise PlanError, with advice, if the present state of a fault's targets does not allow it."""
@@ -75,13 +85,18 @@ class FaultRefusals:
 
     def _refuse_like_a_plan(self, spec: FaultSpec, earlier: Sequence[FaultStep], *, has_load: bool) -> None:
         """Raise PlanError with the first mistake that the fault would have as the last step of a plan."""
-        if not has_load and spec.effects.has(Effect.LOSES_STORE) and not spec.effects.has(Need.WATCHED_FILES):
-            return  # only the drain of a load needs a destroyed node to be replaced
-        step = FaultStep(kind=spec.text, at=Duration(0))
-        plan = replace(self._cluster.plan, fault=(step,), nemesis=Nemesis())
-        mistakes = [*fault_mistakes(spec.text, replace(plan, fault=(*earlier, step))), *not_simulated(plan)]
-        if mistakes:
+        has_file_trigger = spec.effects.has(Need.WATCHED_FILES)  # such a trigger is always checked
+        if not has_load and spec.effects.has(Effect.LOSES_STORE) and not has_file_trigger:
+            return  # a plan must replace a destroyed node, but only to read its load's messages back
+        if mistakes := self._mistakes_as_step(spec, earlier):
             raise PlanError(mistakes[0].words)
+
+    def _mistakes_as_step(self, spec: FaultSpec, earlier: Sequence[FaultStep]) -> list[Mistake]:
+        """Return why a fault cannot follow the `earlier` ones in a plan, and why a simulated cluster cannot run it."""
+        step = FaultStep(kind=spec.text, at=Duration(0))
+        alone = replace(self._cluster.plan, fault=(step,), nemesis=Nemesis())
+        after_earlier = replace(alone, fault=(*earlier, step))
+        return [*fault_mistakes(spec.text, after_earlier), *not_simulated(alone)]
 
     def _missing_prerequisite(self, spec: FaultSpec, world: World) -> Lack | None:
         """Return what the fault needs and the cluster was started without, such as disks or a spare node; None if
@@ -93,7 +108,7 @@ class FaultRefusals:
         plan = self._cluster.plan
         effects = spec.effects
         if effects.has(Need.DISK_WITHOUT_FUSE) and not has_effect(plan, Need.DISK_WITHOUT_FUSE):
-            return _unprepared(spec, "the nodes have no disks that they use without FUSE")
+            return _lack_of_preparation(spec, "the nodes have no disks that they use without FUSE")
         if effects.has(Need.OWN_DISK) and world.disks is None:
             return NO_DISKS
         watches_writes = plan.cluster.file_moments or has_effect(plan, Need.WATCHED_WRITES)
@@ -105,17 +120,18 @@ class FaultRefusals:
 
     def _missing_spare(self, spec: FaultSpec, world: World) -> Lack | None:
         """Return what the cluster lacks if a fault adds a broker group, a node or a consumer; None if nothing."""
-        plan = self._cluster.plan
-        effects = spec.effects
-        spare_groups = {*groups_of_faults(plan, Effect.ADDS_GROUP), *self._cluster.roles.unused_groups}
-        if effects.has(Effect.ADDS_GROUP) and spare_groups.isdisjoint(spec.names):
-            return _unprepared(spec, f"{spec.names[0]} has had the topic since the start")
-        if effects.has(Effect.ADDS_MEMBER) and not self._has_unused_spare(spec.names):
+        target_groups = spec.names
+        if spec.effects.has(Effect.ADDS_GROUP) and self._groups_without_topic().isdisjoint(target_groups):
+            return _lack_of_preparation(spec, f"{target_groups[0]} has had the topic since the start")
+        if spec.effects.has(Effect.ADDS_MEMBER) and not self._has_unused_spare(target_groups):
             return NO_SPARES
-        consumers = () if world.consumers is None else world.consumers.members()
-        if effects.has(Need.SPARE_CONSUMER) and all(consumer.duty is not Duty.SPARE for consumer in consumers):
-            return _unprepared(spec, "the load has no spare consumer")
+        if spec.effects.has(Need.SPARE_CONSUMER) and not _has_spare_consumer(world):
+            return _lack_of_preparation(spec, "the load has no spare consumer")
         return None
+
+    def _groups_without_topic(self) -> set[str]:
+        """Return the broker groups that were started without the topic, for a fault to add them, or are unused now."""
+        return {*groups_of_faults(self._cluster.plan, Effect.ADDS_GROUP), *self._cluster.roles.unused_groups}
 
     def _has_unused_spare(self, group_names: Sequence[str]) -> bool:
         """Return whether one of these groups, or of all, has a spare node that was never started."""
@@ -135,14 +151,15 @@ class FaultRefusals:
 
     def _healing_advice(self, node: str, world: World) -> str:
         """Return the advice for a fault whose target is down: choose another one, or heal the node's last fault."""
-        fault_ids = world.ledger.later_faults("", node)
+        fault_ids = world.ledger.later_faults(fault_id="", node=node)  # without an id: all its active faults
         if not fault_ids or world.processes.state(node) is NodeState.DESTROYED:
             return "name another target"
-        healing = f"`lab heal {fault_ids[-1]}`" if self._up_command else "heal()"
+        uses_command_line = bool(self._up_command)
+        healing = f"`lab heal {fault_ids[-1]}`" if uses_command_line else "heal()"
         return f"name another target, or first bring it back with {healing}"
 
 
-def _unprepared(spec: FaultSpec, reason: str) -> Lack:
+def _lack_of_preparation(spec: FaultSpec, reason: str) -> Lack:
     """Return a missing prerequisite whose remedy is to start the cluster with --prepare-for and this fault."""
     return Lack(reason, f"--prepare-for {shlex.quote(spec.text)}", f'prepare_for=["{spec.text}"]')
 
@@ -158,3 +175,8 @@ def _missing_ability(spec: FaultSpec, world: World) -> str:
         if mechanism is None and spec.effects.has(need):
             return ability
     return ""
+
+
+def _has_spare_consumer(world: World) -> bool:
+    consumers = () if world.consumers is None else world.consumers.members()
+    return any(consumer.duty is Duty.SPARE for consumer in consumers)

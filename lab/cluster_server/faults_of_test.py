@@ -2,6 +2,7 @@
 
 import time
 from collections.abc import Sequence
+from functools import partial
 
 from checkers.programs.faults import FaultTimes
 from checkers.risk import Hit
@@ -23,7 +24,7 @@ class FaultsOfTest:
         self._process = process
         self._recording = recording
         self._experiment = experiment
-        self._healed_ns = 0  # when all faults were last healed
+        self._all_healed_at_ns = 0  # when all faults were last healed
 
     def inject(self, spec: str, programs: Sequence[Program]) -> Fault:
         """Inject a fault into the user's `programs`, or without any into the cluster, and return it.
@@ -31,44 +32,63 @@ class FaultsOfTest:
         A fault of client hosts hits the programs on them, unless only the lab's own load is running.
         """
         self._experiment.refuse_after_verdict()
-        spawned = self._recording.programs
-        only_load_runs = self._experiment.has_load and all(program.ended for program in spawned)
-        if not programs and not only_load_runs and (client_fault := split_client_fault(spec)):
-            spec, hosts = client_fault
-            programs = self._programs_on(hosts, spec)
-        if any(program not in spawned for program in programs):
+        if programs:
+            return self._hit_programs(spec, programs)
+        client_fault = None if self._only_load_runs() else split_client_fault(spec)
+        if client_fault is None:
+            return self._hit_cluster(spec)
+        action, hosts = client_fault
+        hosted = self._programs_on(hosts, action)
+        return self._hit_programs(action, hosted) if hosted else self._hit_cluster(action)
+
+    def _only_load_runs(self) -> bool:
+        """Return whether the lab's own load is running, and none of the user's programs."""
+        return self._experiment.has_load and all(program.ended for program in self._recording.programs)
+
+    def _hit_programs(self, action: str, programs: Sequence[Program]) -> Fault:
+        """Kill, pause or isolate programs, and record that. Raises PlanError unless this cluster has spawned them."""
+        if any(program not in self._recording.programs for program in programs):
             raise PlanError("after the fault, name programs that spawn() of this cluster has returned")
         asked_ns = time.monotonic_ns()
-        if programs:
-            injection = self._inject_into_programs(checked_action(spec), programs)
-        else:
-            injection = self._process.ask(Inject(spec))
-            self._experiment.note_fault(spec)
+        injection = self._inject_into_programs(checked_action(action), programs)
         return self._recorded_fault(injection, programs, asked_ns)
+
+    def _hit_cluster(self, spec: str) -> Fault:
+        """Inject a fault into the cluster, and record it, also for the plan that replays the test."""
+        asked_ns = time.monotonic_ns()
+        injection = self._process.ask(Inject(spec))
+        self._experiment.note_fault(spec)
+        return self._recorded_fault(injection, programs=(), asked_ns=asked_ns)
 
     def arm(self, spec: str) -> ArmedFault:
         """Start a fault that waits for its trigger (`when=…`), and return at once with a handle to await it."""
-        self._experiment.refuse_after_verdict()
+        self._experiment.refuse_after_verdict()  # raises if the test has already been judged
         asked_ns = time.monotonic_ns()
         fault_id = self._process.ask(Arm(spec)).id
         self._experiment.note_fault(spec)
-        armed = ArmedFault(lambda: self._recorded_fault(self._process.ask(AwaitArmed(fault_id)), (), asked_ns))
+        armed = ArmedFault(partial(self._await_armed, fault_id, asked_ns))
         self._experiment.armed.append(armed)
         return armed
 
+    def _await_armed(self, fault_id: str, asked_ns: int) -> Fault:
+        """Wait until the background process has injected an armed fault; record and return it."""
+        injection = self._process.ask(AwaitArmed(fault_id))
+        return self._recorded_fault(injection, programs=(), asked_ns=asked_ns)
+
     def heal_all(self) -> None:
-        """Heal all open faults, the newest first."""
+        """Heal all open faults, the newest first. Raises UnprovenError if the cluster's state does not confirm that."""
         healing = self._process.ask(Heal())
-        self.note_all_healed()
-        self._follow_restarted_programs()
+        self.note_all_healed()  # even without a proof, the faults are no longer open
+        self._refresh_program_processes()  # the healing restarts killed programs
         if not healing.proven:
-            raise UnprovenError(healing.no_effect or f"not all faults are proven to be healed: {healing.said}")
+            message = healing.no_effect or f"not all faults are proven to be healed: {healing.said}"
+            raise UnprovenError(message)
 
     def note_all_healed(self) -> None:
         """Record the present time as the end of all open faults."""
-        self._healed_ns = time.monotonic_ns()
+        self._all_healed_at_ns = time.monotonic_ns()
         for fault in self._recording.faults:
-            fault.healed_ns = fault.healed_ns or self._healed_ns
+            fault.healed_ns = fault.healed_ns or self._all_healed_at_ns
 
     def _inject_into_programs(self, action: str, programs: Sequence[Program]) -> Injection:
         """Kill or pause the programs, or for a partition isolate their hosts; return the result."""
@@ -86,22 +106,37 @@ class FaultsOfTest:
 
         Raises UnprovenError, after recording it, if its effect is not proven.
         """
-        folder = self._process.folder
-        description = injection.done.replace(f"{folder.path}/", "")
-        times = FaultTimes(
-            injection.id, injection.spec, description, injection.lasts, injection.t_ns, asked_ns=asked_ns
-        )
-        times.programs = tuple(program.name for program in programs)
-        times.hit = Hit.CLIENTS if programs else Hit[injection.hit]
-        times.misses_replicas = injection.misses_replicas
-        is_permanent = injection.lasts
-        is_already_healed = not is_permanent and not injection.is_open
-        if is_already_healed:
-            times.healed_ns = self._healed_ns or time.monotonic_ns()
-        self._recording.faults.append(times)
+        entry = self._entry_for(injection, programs, asked_ns)
+        self._recording.faults.append(entry)
         if not injection.proven:
             raise UnprovenError(f"the fault is not proven to have taken effect: {injection.said}")
-        return Fault(folder, times, self._follow_restarted_programs, injection.targets)
+        return Fault(self._process.folder, entry, self._refresh_program_processes, injection.targets)
+
+    def _entry_for(self, injection: Injection, programs: Sequence[Program], asked_ns: int) -> FaultTimes:
+        """Convert the background process's answer about a fault into an entry of the test's recording."""
+        description_with_relative_paths = injection.done.replace(f"{self._process.folder.path}/", "")
+        return FaultTimes(
+            id=injection.id,
+            spec=injection.spec,
+            done=description_with_relative_paths,
+            lasts=injection.lasts,
+            at_ns=injection.t_ns,
+            asked_ns=asked_ns,
+            healed_ns=self._healing_time_ns(injection),
+            programs=tuple(program.name for program in programs),
+            hit=Hit.CLIENTS if programs else Hit[injection.hit],
+            misses_replicas=injection.misses_replicas,
+        )
+
+    def _healing_time_ns(self, injection: Injection) -> int | None:
+        """Return when a fault ended that is already over: at the last healing of all faults, or without one now.
+
+        Return None for a fault that is permanent or still active.
+        """
+        is_permanent = injection.lasts
+        if is_permanent or injection.is_open:
+            return None
+        return self._all_healed_at_ns or time.monotonic_ns()
 
     def _programs_on(self, hosts: Sequence[str], action: str) -> list[Program]:
         """Return the programs that run on these hosts. Raises PlanError if one of them has none."""
@@ -113,7 +148,7 @@ class FaultsOfTest:
                 )
         return programs
 
-    def _follow_restarted_programs(self) -> None:
+    def _refresh_program_processes(self) -> None:
         """Tell each of the test's programs about a healing, which may have given it a new process."""
         for program in self._recording.programs:
             program.note_healing()

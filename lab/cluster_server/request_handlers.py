@@ -2,7 +2,8 @@
 
 import asyncio
 import os
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -77,7 +78,7 @@ class RequestHandlers:
     background process, and ``typed`` is as for `FaultRefusals`."""
 
     def __init__(self, cluster: TestCluster, pool: WorkerPool, stop: Callable[[], None], typed: str) -> None:
-        """Build the tables of handlers by request type: faults, all changes of the cluster, and all known requests."""
+        """Set up the handlers. `stop` ends the process; `typed` is the `lab up` command line, for error messages."""
         self._cluster = cluster
         self._stop = stop
         self._topics = KnownTopics(cluster, cluster.plan.cluster.topics)
@@ -86,17 +87,27 @@ class RequestHandlers:
         self._commands = DrivenCommands(cluster, lambda: run.faults, self._programs)
         self._masters = Masters(cluster)
         self._reset = ClusterReset(cluster, self._masters)
-        self._played: PlayedFaults | None = None
+        self._fault_schedule: PlayedFaults | None = None
         self._change_lock = asyncio.Lock()
-        self._faults: Final[Handlers] = {
+        self._fault_requests: Final = self._handlers_of_faults()
+        self._exclusive_requests: Final[Handlers] = {**self._fault_requests, **self._handlers_of_changes()}
+        self.known: Final[Handlers] = {**self._exclusive_requests, **self._concurrent_handlers()}
+
+    def _handlers_of_faults(self) -> Handlers:
+        """Return the handler for each type of request that injects a fault."""
+        run = self.run
+        return {
             Inject: lambda request: run.faults.inject(request.fault),
             Arm: lambda request: run.faults.arm(request.fault),
             InjectIntoPrograms: self._inject_into_programs,
             PlayFaults: self._play,
             BeginExec: self._commands.begin_exec,
         }
-        self._changes: Final[Handlers] = {
-            **self._faults,
+
+    def _handlers_of_changes(self) -> Handlers:
+        """Return the handler for each type of request that changes the cluster, other than by a fault."""
+        run = self.run
+        return {
             Heal: self._heal,
             StartLoad: run.begin_load,
             AwaitRecovery: lambda _: run.await_recovery(),
@@ -110,8 +121,12 @@ class RequestHandlers:
             ExamineStores: self._examine_stores,
             BeginRecording: self._begin_recording,
         }
-        self.known: Final[Handlers] = {
-            **self._changes,
+
+    def _concurrent_handlers(self) -> Handlers:
+        """Return the handler for each type of request that need not wait for other requests, such as a query."""
+        run = self.run
+        cluster = self._cluster
+        return {
             GetStatus: self._status,
             LocateHost: lambda request: describe_host(cluster, request.host),
             FindNode: lambda request: find_node(cluster, request.word),
@@ -135,9 +150,9 @@ class RequestHandlers:
         """Carry out a request with its handler, and return the answer. Faults are refused after the drain. Requests
         that change the cluster run one at a time, except long ones, which would block the rest."""
         handler = self.known[type(request)]
-        if type(request) in self._faults:
+        if type(request) in self._fault_requests:
             self.run.refuse_after_drain()
-        if type(request) in self._changes and not request.takes_long:
+        if type(request) in self._exclusive_requests and not request.takes_long:
             async with self._change_lock:
                 answer = await handler(request)
         else:
@@ -146,9 +161,9 @@ class RequestHandlers:
 
     async def close(self) -> None:
         """End all that requests have begun, before the nodes are stopped."""
-        if self._played is not None:
-            self._played.task.cancel()
-            await asyncio.wait({self._played.task})
+        if self._fault_schedule is not None:
+            self._fault_schedule.task.cancel()
+            await asyncio.wait({self._fault_schedule.task})
         self._programs.close()
         await self.run.close()
 
@@ -164,13 +179,16 @@ class RequestHandlers:
         return status
 
     async def _begin_recording(self, request: BeginRecording) -> RecordingStart:
-        """Begin a new history for a test. Return its start time, its metadata, and the system's guide for users'
-        programs."""
+        """Begin a new history for a test. Return its start time, its metadata, and hints for the user's programs."""
         meta = self.run.begin_recording()
-        self._programs.connections.close()
+        self._programs.connections.close()  # those that were watched for the previous test
+        return RecordingStart(self.run.recording.journal.start_ns, meta, self._program_guide())
+
+    def _program_guide(self) -> ProgramGuide:
+        """Return the system's hints for users' programs, without the parts that only starting a program needs."""
         make_guide = self._cluster.system.abilities.guide
         guide = make_guide() if make_guide else ProgramGuide()
-        return RecordingStart(self.run.recording.journal.start_ns, meta, replace(guide, environment={}, tools={}))
+        return replace(guide, environment={}, tools={})
 
     async def _start_program(self, request: StartProgram) -> StartedProgram:
         """Start a user's program, or an operator's command if the request is a step of the run."""
@@ -191,9 +209,10 @@ class RequestHandlers:
 
     async def _empty(self, request: EmptyTopics) -> None:
         """Reset the cluster's topics for the next test, which gets the requested ones without messages."""
-        self._topics.follow_first()
-        await self._reset.empty({*self._topics.created, *request.names}, request.names)
-        self._topics.reset(request.names)
+        self._topics.follow_first()  # faults aim at the leaders of the plan's topic again
+        topics_to_delete = {*self._topics.created, *request.names}
+        await self._reset.empty(topics_to_delete, topics=request.names)  # on the brokers
+        self._topics.reset(request.names)  # in this process's bookkeeping
 
     async def _follow(self, request: FollowTopic) -> FollowedTopic:
         """Make faults choose their targets by the leaders of the requested topic; answer whether it exists yet."""
@@ -220,14 +239,21 @@ class RequestHandlers:
         return await send_message(self._cluster, request)
 
     async def _examine_stores(self, request: ExamineStores) -> StoreDoubts:
-        """Return a sentence for each fault of a store, such as a power cut, that is not shown to have reached
-        messages."""
-        await self._cluster.infrastructure.write_file_operations()  # without a load, this request precedes the verdict
+        """Return a sentence for each disk fault, such as a power cut, that may have missed the files with messages."""
+        # This may be the last request before the verdict, which reads the recorded file operations.
+        await self._cluster.infrastructure.write_file_operations()
+        record_evidence = partial(self.run.recording.record.note, "stores")
+        disk_faults = self.run.faults.reach.store_faults
+        with self._node_exits_ignored():  # the examination may stop all nodes
+            return StoreDoubts(await store_doubts(self._cluster, disk_faults, record_evidence))
+
+    @contextmanager
+    def _node_exits_ignored(self) -> Iterator[None]:
+        """Keep the exits of nodes out of the history during a block."""
         recording = self.run.recording
-        record = partial(recording.record.note, "stores")
-        recording.ignore_exits()  # the proof may stop all nodes
+        recording.ignore_exits()
         try:
-            return StoreDoubts(await store_doubts(self._cluster, self.run.faults.reach.store_faults, record))
+            yield
         finally:
             recording.follow_nodes()
 
@@ -236,27 +262,35 @@ class RequestHandlers:
     @property
     def _scheduler(self) -> FaultScheduler:
         """The scheduler that has the open faults: that of a plan once one is played, or else that of single faults."""
-        return self.run.faults.scheduler if self._played is None else self._played.scheduler
+        return self.run.faults.scheduler if self._fault_schedule is None else self._fault_schedule.scheduler
 
     async def _play(self, request: PlayFaults) -> None:
         """Begin to inject the scheduled faults of a plan in the background."""
         journal = self.run.recording.journal
-        describe = partial(self.run.faults.reach.half_of, start_ns=journal.start_ns)
-        self._played = PlayedFaults(self._cluster, self._programs, journal, request, self._topics.look, describe)
+        describe_injection_or_healing = partial(self.run.faults.reach.half_of, start_ns=journal.start_ns)
+        self._fault_schedule = PlayedFaults(  # starts its own task
+            self._cluster,
+            self._programs,
+            journal,
+            request,
+            look=self._topics.look,  # notes the state of the topics before a fault can wipe it out
+            describe=describe_injection_or_healing,
+        )
 
     async def _report_to_play(self, request: ReportToPlay) -> PlayState:
         """Pass the caller's progress to the running fault schedule, and return its state. Raises PlanError without
         one."""
-        if self._played is None:
+        if self._fault_schedule is None:
             raise PlanError("no faults are being played")
-        return self._played.exchange(request)
+        return self._fault_schedule.exchange(request)
 
     async def _heal(self, request: Heal) -> Healing:
         """Heal the requested fault, or all faults if a plan's schedule is running; return the result."""
-        if self._played is None:
+        if self._fault_schedule is None:
             return await self.run.faults.heal(request.id)
-        await self._topics.look()
-        return self.run.faults.healing_answer(await self._played.scheduler.heal_all())
+        await self._topics.look()  # note the topics' counters first, since restarted nodes forget them
+        healed_faults = await self._fault_schedule.scheduler.heal_all()
+        return self.run.faults.healing_answer(healed_faults)
 
     async def _inject_into_programs(self, request: InjectIntoPrograms) -> Injection:
         """Kill or pause the named user programs; return the result with the names of those that were killed."""

@@ -60,19 +60,22 @@ class Spawner:
     def start_command(
         self, launch: Launch, target: str | Node | None, exit_code: int | None, may_remove: str
     ) -> Program:
-        """Start an admin command with the vendor's tools on its PATH, and record it as a step that a plan can replay.
+        """Start an admin command, and record it as a step that a plan can replay. Raises PlanError.
 
-        `target`, `exit_code` and `may_remove` are the keys of that step. Raises PlanError.
+        The step has the `target` node, the expected `exit_code`, and a word for the messages that it `may_remove`.
         """
-        environment = self._environment(launch)
-        environment["PATH"] = os.pathsep.join([self._process.ask(FindTools()).folder, environment.get("PATH", "")])
-        request = self._request(launch, environment)
-        is_path = os.sep in os.fspath(launch.program)
-        recorded_argv = [request.argv[0] if is_path else launch.program, *launch.arguments]
-        request.step = self._experiment.command_step(recorded_argv, target, exit_code, may_remove)
-        if launch.env or launch.cwd is not None:
+        request = self._request(launch, self._environment_with_tools(launch))
+        request.step = self._experiment.command_step(_replayable_argv(launch, request), target, exit_code, may_remove)
+        if launch.env or launch.cwd is not None:  # a plan cannot express these
             self._experiment.note_unplanned(f"it ran the program {request.name} with env or cwd")
-        return self._start(request, acknowledged=None, handled=None)
+        return self._start(request, acknowledged=None, handled=None)  # its output is not searched for messages
+
+    def _environment_with_tools(self, launch: Launch) -> dict[str, str]:
+        """Return a program's environment with the vendor's admin tools first on its PATH."""
+        environment = self._environment(launch)
+        tools = self._process.ask(FindTools())
+        environment["PATH"] = os.pathsep.join([tools.folder, environment.get("PATH", "")])
+        return environment
 
     def _environment(self, launch: Launch) -> dict[str, str]:
         environment = {"PYTHONUNBUFFERED": "1", **os.environ, **launch.cluster_env, **launch.env}
@@ -93,3 +96,10 @@ class Spawner:
         program = Program(self._process.folder, request.name, request, acknowledged, handled)
         self._recording.programs.append(program)
         return program
+
+
+def _replayable_argv(launch: Launch, request: StartProgram) -> list[object]:
+    """Return a command line for a replay. A path is resolved; a bare name stays, to be found on the replay's PATH."""
+    is_path = os.sep in os.fspath(launch.program)
+    resolved_program = request.argv[0]
+    return [resolved_program if is_path else launch.program, *launch.arguments]

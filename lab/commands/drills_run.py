@@ -53,46 +53,79 @@ def run_drills(
     `of_system` has the `RunOptions` system, version and simulated. Raises PlanError and SetupError.
     """
     options = RunOptions(**of_system)
-    execution = Execution(jobs, scheduler, fresh, carry_out if options.simulated else None)
+    execution = Execution(jobs, scheduler, fresh, simulate=carry_out if options.simulated else None)
     execution.refuse_shared_cores()
-    drills = {drill.name: drill for drill in drills_named(only)}
-    plans = _possible_plans(list(drills.values()), options)
-    version = next(iter(plans.values())).cluster.version
-    column = Column(version=version, simulated=options.simulated, figures={})
-    cells = [_cell(drills[name], plan, column_title(column), execution) for name, plan in plans.items()]
-    show = progress_display()
-    if left_out := [name for name in drills if name not in plans]:
-        show.line(f"left out, since they need a real cluster: {', '.join(left_out)}")
-
-    def plan_of_cell(cell: Cell, seed: int, rate: int) -> Plan:
-        return plan_of(drills[cell.scenario].plan, replace(options, seed=seed, rate=rate))
-
-    def command(cell: Cell, run: CellRun | None) -> Sequence[str]:
-        """Return the command line that repeats a cell's run with the same seed and rate."""
-        argv = drills[cell.scenario].command(simulated=options.simulated).split()
-        settings = run or cell
-        return (*argv, "--seed", str(settings.seed), "--rate", str(settings.rate), *option_words(options))
-
-    suite = Suite(cells=tuple(cell.key for cell in cells), repeat=repeat, options=option_words(options), nodes=digest())
-    with TableRuns(out / RUNS_FILE, suite, out, execution, show) as runs:
-        runs.carry_out(cells, plan_of_cell, repeat=repeat or 1, describe=_progress_line)
-        runs.finish()
+    drills = _DrillSuite(drills_named(only), options, execution)
+    runs = drills.run(out, repeat)
     if runs.interrupted:
         click.echo("lab: interrupted; the same command continues from here", err=True)
-    outcomes = {cell.scenario: worst_run(runs.of(cell)).outcome for cell in cells if runs.of(cell)}
-    column.figures.update((name, figures_of(outcome)) for name, outcome in outcomes.items() if outcome.ran)
-    table = build_table(cells, runs.of, command, simulated=options.simulated, render=_outcome_text)
-    markdown, page = _write_results(table, column, out)
-    code = table_exit_code(table, refused=not all(outcome.ran for outcome in outcomes.values()))
-    return code, markdown if as_markdown else f"{render_result(table, page)}\ntable: {page.with_suffix('.md')}"
+    return drills.report(runs, out, as_markdown=as_markdown)
 
 
-def _write_results(table: Table, column: Column, out: Path) -> tuple[str, Path]:
-    """Store one system's figures (`column`) in `out`, and write the results as HTML and Markdown. Return the Markdown
-    and the path of the HTML page. Raises SetupError."""
+class _DrillSuite:
+    """The drills on one system. The system is a column of the result table, and each drill a cell in it."""
+
+    def __init__(self, drills: Sequence[Drill], options: RunOptions, execution: Execution) -> None:
+        """Make each drill's plan, and an empty column of the result table with a cell for each. Raises PlanError."""
+        self._options = options
+        self._execution = execution
+        self._drills = {drill.name: drill for drill in drills}
+        self._plans = _possible_plans(list(self._drills.values()), options)
+        any_plan = next(iter(self._plans.values()))
+        self._column = Column(version=any_plan.cluster.version, simulated=options.simulated, figures={})
+        system = column_title(self._column)
+        self._cells = [_cell(self._drills[name], plan, system, execution) for name, plan in self._plans.items()]
+
+    def run(self, out: Path, repeat: int | None) -> TableRuns:
+        """Run each drill `repeat` times below `out`, continuing an interrupted call, and return all runs."""
+        display = progress_display()
+        if left_out := [name for name in self._drills if name not in self._plans]:
+            display.line(f"left out, since they need a real cluster: {', '.join(left_out)}")
+        with TableRuns(out / RUNS_FILE, self._identity(repeat), out, self._execution, display) as runs:
+            runs.carry_out(self._cells, self._plan_of_cell, repeat=repeat or 1, describe=_progress_line)
+            runs.finish()
+        return runs
+
+    def report(self, runs: TableRuns, out: Path, *, as_markdown: bool) -> tuple[ExitCode, str]:
+        """Write the results into `out`, and return the exit code and the text for stdout."""
+        outcomes = self._worst_outcome_by_drill(runs)
+        self._column.figures.update({name: figures_of(outcome) for name, outcome in outcomes.items() if outcome.ran})
+        table = build_table(
+            self._cells, runs.of, self._command, simulated=self._options.simulated, render=_outcome_text
+        )
+        markdown, page = _write_results(table, self._column, out)
+        code = table_exit_code(table, refused=not all(outcome.ran for outcome in outcomes.values()))
+        return code, markdown if as_markdown else f"{render_result(table, page)}\ntable: {page.with_suffix('.md')}"
+
+    def _worst_outcome_by_drill(self, runs: TableRuns) -> dict[str, Outcome]:
+        """Return the outcome of the worst run of each drill (a cell of the table) that has any runs."""
+        return {cell.scenario: worst_run(runs.of(cell)).outcome for cell in self._cells if runs.of(cell)}
+
+    def _identity(self, repeat: int | None) -> Suite:
+        """Return what identifies a call that can be continued: its drills, options and a digest of the nodes' code."""
+        keys = tuple(cell.key for cell in self._cells)
+        return Suite(cells=keys, repeat=repeat, options=option_words(self._options), nodes=digest())
+
+    def _plan_of_cell(self, cell: Cell, seed: int, rate: int) -> Plan:
+        """Return the plan of the drill in a cell of the result table, with this seed and rate."""
+        return plan_of(self._drills[cell.scenario].plan, replace(self._options, seed=seed, rate=rate))
+
+    def _command(self, cell: Cell, run: CellRun | None) -> Sequence[str]:
+        """Return the command line that repeats a drill with the seed and rate of its `run`, or else as planned."""
+        argv = self._drills[cell.scenario].command(simulated=self._options.simulated).split()
+        settings = run or cell
+        return (*argv, "--seed", str(settings.seed), "--rate", str(settings.rate), *option_words(self._options))
+
+
+def _write_results(run_table: Table, new_figures: Column, out: Path) -> tuple[str, Path]:
+    """Write this call's runs as an HTML page, and the figures of all systems measured so far as Markdown.
+
+    Return the Markdown and the path of the page. Raises SetupError.
+    """
     try:
-        markdown = render_table(store_column(out / FILE, column))
-        page = write_page(table, out, LABELS)
+        figures_of_all_systems = store_column(out / FILE, new_figures)
+        markdown = render_table(figures_of_all_systems)
+        page = write_page(run_table, out, LABELS)
         replace_file(page.with_suffix(".md"), f"{markdown}\n".encode())
     except OSError as error:
         raise SetupError(f"cannot write the table of the drills: {error.strerror}") from None
@@ -127,7 +160,11 @@ def _cell(drill: Drill, plan: Plan, system: str, execution: Execution) -> Cell:
         rate=plan.load.rate,
         fingerprint=hashlib.sha256(write_plan(plan).encode()).hexdigest(),
     )
-    return replace(cell, demand=plan_demand(check_plan(plan))) if execution.is_admitted else cell
+    schedules_by_resources = execution.is_admitted
+    if not schedules_by_resources:
+        return cell
+    plan_with_settings = check_plan(plan)
+    return replace(cell, demand=plan_demand(plan_with_settings))
 
 
 def _outcome_text(outcome: Outcome) -> str:

@@ -13,27 +13,38 @@ if TYPE_CHECKING:
 
 
 def meta_of_calls(history: Path) -> Meta | None:
-    """Return the meta event of a run without messages; None for any other file, also one that cannot be read."""
+    """Return the meta event of a history whose workload makes calls, such as get and put, and sends no messages.
+
+    Return None for any other file, also one that cannot be read.
+    """
+    meta = _read_meta(history) if _has_lab_format(history) else None
+    return None if meta is None or meta.traits.sends_messages else meta
+
+
+def _has_lab_format(history: Path) -> bool:
+    """Return whether this is a readable, regular file with a history in the lab's own format."""
     from checkers.linearizability.formats.history_files import open_history
     from checkers.linearizability.formats.read import LIMITS, FormatError, detect
 
     if not history.is_file():  # a pipe can be read only once
-        return None
+        return False
     try:
         with open_history(history, LIMITS) as source:
-            if detect(source) != "lab":
-                return None
+            return detect(source) == "lab"
     except (FormatError, OSError):
-        return None
-    from checkers.history.event import HistoryError  # imported late, since other histories do without them
+        return False
+
+
+def _read_meta(history: Path) -> Meta | None:
+    """Return the first event of a history, which describes its run; None if it cannot be read."""
+    from checkers.history.event import HistoryError  # imported late, since other formats do without them
     from checkers.history.files import read_events
     from checkers.history.meta import MetaError, parse_meta
 
     try:
-        meta = parse_meta(next(read_events(history)).value)
+        return parse_meta(next(read_events(history)).value)
     except (HistoryError, MetaError, OSError):
         return None
-    return None if meta.traits.sends_messages else meta
 
 
 def run_model(name: str | None, history: Path) -> Any:

@@ -14,10 +14,12 @@ TOLD: Final = "BROKERLAB_SYSTEM_TOLD"
 
 
 def explain_system_option(command: click.Command) -> None:
-    """Let a command that has the option --system explain its value first. A second call changes nothing."""
+    """Wrap a command so that it tells the user, before it runs, if another server stands in for that of --system."""
     has_option = any(parameter.name == "system" and "--system" in parameter.opts for parameter in command.params)
-    if has_option and command.callback is not None and not hasattr(command.callback, "explains_system"):
+    is_wrapped = hasattr(command.callback, "explains_system")
+    if has_option and command.callback is not None and not is_wrapped:
         command.callback = _with_explanation(command.callback)
+        vars(command.callback)["explains_system"] = True
 
 
 def _with_explanation(callback: Callable[..., Any]) -> Callable[..., Any]:
@@ -38,5 +40,4 @@ def _with_explanation(callback: Callable[..., Any]) -> Callable[..., Any]:
         finally:
             del os.environ[TOLD]
 
-    vars(carry_out)["explains_system"] = True
     return carry_out

@@ -20,39 +20,51 @@ BOUNDS: Final = ("rto_s", "detect_s", "repairs")
 
 
 def call_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield the mistakes of a plan whose workload sends no messages: each key that only applies to messages, or that
-    the system cannot run the workload."""
-    load = plan.load
-    if load.sends_messages:
+    """Yield the mistakes of a plan whose workload makes calls, such as get and put, and sends no messages."""
+    if plan.load.sends_messages:
         return
-    name = Path(load.workload).name
-    if tested_product(plan).takes_own_workloads:
-        for place in _places_about_messages(plan):
-            key = place_text(place)
-            yield Mistake(f"{key} is about messages, and workload {name} sends none; leave it out", place, (WORKLOAD,))
-    elif load.has_workload_file:
-        text = f"workload {name} needs a system with a system file, and RocketMQ has none; choose one with --system"
-        yield Mistake(text, WORKLOAD, (SYSTEM,))
-    else:
-        hint = nearest(load.workload, list(WORKLOADS))
-        yield Mistake(f"load.workload: unknown word {load.workload!r}{hint}", WORKLOAD, (SYSTEM,))
+    supports_calls = tested_product(plan).takes_own_workloads
+    if not supports_calls:
+        yield Mistake(_why_unsupported(plan.load), at=WORKLOAD, also=(SYSTEM,))
+        return
+    name = Path(plan.load.workload).name
+    for key_path in _places_about_messages(plan):
+        text = f"{place_text(key_path)} is about messages, and workload {name} sends none; leave it out"
+        yield Mistake(text, at=key_path, also=(WORKLOAD,))
+
+
+def _why_unsupported(load: Load) -> str:
+    """Return why RocketMQ cannot run a workload that is not built in: it is a user's file, or an unknown name."""
+    if load.has_workload_file:
+        name = Path(load.workload).name
+        return f"workload {name} needs a system with a system file, and RocketMQ has none; choose one with --system"
+    hint = nearest(load.workload, list(WORKLOADS))
+    return f"load.workload: unknown word {load.workload!r}{hint}"
 
 
 def _places_about_messages(plan: Plan) -> Iterator[Place]:
     """Yield the path, such as ``("load", "consumers")``, of each key that the plan sets and that only applies to
     messages."""
-    defaults = Load(**SYSTEM_FILE_DEFAULTS["load"])
+    yield from _load_keys_about_messages(plan.load)
+    yield from _judge_keys_about_messages(plan)
+    for index, step in enumerate(plan.fault):
+        if step.may_remove not in (None, Removal.NOTHING):
+            yield ("fault", index, "may_remove")
+    if plan.client_flaws:
+        yield ("client_flaws",)
+
+
+def _load_keys_about_messages(load: Load) -> Iterator[Place]:
+    """Yield the path of each key of [load] that is set, except the `LOAD_KEYS`, which apply to any workload."""
+    default_loads = (Load(**SYSTEM_FILE_DEFAULTS["load"]), Load())  # of other systems, and of RocketMQ
     for key in Load.__struct_fields__:
-        value = getattr(plan.load, key)
-        is_about_messages = key not in LOAD_KEYS
-        default_values = (getattr(defaults, key), getattr(Load(), key))
-        if is_about_messages and value not in default_values:
+        is_set = all(getattr(load, key) != getattr(default, key) for default in default_loads)
+        if is_set and key not in LOAD_KEYS:
             yield ("load", key)
+
+
+def _judge_keys_about_messages(plan: Plan) -> Iterator[Place]:
+    """Yield the path of each limit in [judge] that needs messages. Only the `BOUNDS` can be measured without them."""
     yield from (("judge", "bounds", bound) for bound in plan.judge.bounds if bound not in BOUNDS)
     if plan.judge.gates.get("deliveries"):
         yield ("judge", "gates", "deliveries")
-    for number, step in enumerate(plan.fault):
-        if step.may_remove not in (None, Removal.NOTHING):
-            yield ("fault", number, "may_remove")
-    if plan.client_flaws:
-        yield ("client_flaws",)

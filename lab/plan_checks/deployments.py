@@ -8,7 +8,7 @@ from lab.plans.client_behaviour import (
 )
 from lab.plans.fault_tables import spec_of
 from lab.plans.load_routes import routes_of
-from lab.plans.plan import Plan
+from lab.plans.plan import Load, Plan
 from lab.systems.registry import tested_product
 from lab.workload_catalogue.declaration import BOUND, DISJOINT, OVERLAPPING, UNSHARED
 from nemesis.catalogue import CatalogueError, parse
@@ -21,65 +21,122 @@ from nemesis.vocabulary import effects_of
 
 def why_impossible(text: str, plan: Plan) -> str:
     """Return why a step such as "deploy:roll" cannot work in a plan; empty if it can, or is of another kind."""
-    deployment = next(iter(_deployments([text])), None)
-    if deployment is None:
+    parsed = _deployments([text])
+    if not parsed:
         return ""
-    load = plan.load
+    deployment = parsed[0]
+    return (
+        _why_no_group(deployment, plan.load)
+        or _why_no_rebalancing(text, plan)
+        or _why_no_removal(deployment, plan)
+        or _why_no_filter(deployment, plan)
+    )
+
+
+def _why_no_group(deployment: Deployment, load: Load) -> str:
+    """Return a message if the load lacks the consumer group that a deployment changes; else empty."""
     groups = routes_of(load).groups
     if not groups:
         return 'the load has no consumer group; set load.consumers = 2 and load.handling = "5ms", or another workload'
-    if deployment.group not in ("", *groups):
+    if deployment.group and deployment.group not in groups:
         return f"the load has no consumer group {deployment.group}; it has {', '.join(groups)}"
-    if consumers_have_fixed_queues(plan) and effects_of(text).has(Need.REBALANCING):
+    return ""
+
+
+def _why_no_rebalancing(step: str, plan: Plan) -> str:
+    """Return a message if a step needs the consumers to rebalance, and they cannot; else empty."""
+    if consumers_have_fixed_queues(plan) and effects_of(step).has(Need.REBALANCING):
         return 'pull consumers have fixed queues; set load.consume = "push"'
-    planned = _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults, *plan.cluster.prepare_for])
-    may_grow = any(other.change is ConsumerChange.ADD for other in planned)
-    if deployment.change is ConsumerChange.REMOVE and load.consumers < 2 and not may_grow:
+    return ""
+
+
+def _why_no_removal(deployment: Deployment, plan: Plan) -> str:
+    """Return a message if a deployment would remove the only consumer of a group; else empty."""
+    may_grow = any(other.change is ConsumerChange.ADD for other in _planned_deployments(plan))
+    if deployment.change is ConsumerChange.REMOVE and plan.load.consumers < 2 and not may_grow:
         return "a group must keep one consumer; set load.consumers = 2, or write deploy:stop"
+    return ""
+
+
+def _planned_deployments(plan: Plan) -> list[Deployment]:
+    """Return the deployments that a plan lists, may draw at random, or prepares its cluster for."""
+    return _deployments([*map(spec_of, plan.fault), *plan.nemesis.faults, *plan.cluster.prepare_for])
+
+
+def _why_no_filter(deployment: Deployment, plan: Plan) -> str:
+    """Return why a deployment cannot change which message labels (tags) its consumers subscribe to; else empty."""
     if not deployment.labels:
         return ""
-    return _why_no_filter(deployment, planned, tested_product(plan).with_possible_load(plan))
+    fitted = tested_product(plan).with_possible_load(plan)  # reduced to the filters that this system supports
+    return (
+        _why_labels_unavailable(deployment.labels, fitted.load)
+        or _why_group_cannot_change(deployment, fitted.load)
+        or _why_filters_conflict(deployment, _planned_deployments(plan), fitted)
+    )
 
 
-def _why_no_filter(deployment: Deployment, planned: list[Deployment], plan: Plan) -> str:
-    """Return why a deployment cannot give its consumer group the new filter of labels; empty if it can. `planned` has
-    all deployments of the plan."""
-    routes = routes_of(plan.load)
-    sharing = plan.load.sharing
-    group = deployment.group or routes.groups[0]
-    filters = {one.group: set(one.labels) for one in routes.subscriptions if one.topic in routes.first_topics}
-    labels = sorted(set[str]().union(*filters.values()))
-    if not labels:
+def _initial_filters(load: Load) -> dict[str, set[str]]:
+    """Return for each consumer group of the load's main topic the message labels (tags) that it subscribes to."""
+    routes = routes_of(load)
+    return {one.group: set(one.labels) for one in routes.subscriptions if one.topic in routes.first_topics}
+
+
+def _all_labels(labels_by_group: Mapping[str, set[str]]) -> set[str]:
+    return {label for labels in labels_by_group.values() for label in labels}
+
+
+def _why_labels_unavailable(wanted: Iterable[str], load: Load) -> str:
+    """Return why no consumer group can subscribe to these message labels (tags); empty if one can."""
+    existing = sorted(_all_labels(_initial_filters(load)))
+    if not existing:
         return "the messages have no labels; a filter needs a workload such as routing, on a system with filters"
-    if sharing == UNSHARED:
+    if load.sharing == UNSHARED:
         return "each message goes to a single group here, so no group can take over or give up a label"
-    if unknown := [label for label in deployment.labels if label not in labels]:
-        return f"{plan.load.topic} has no label {unknown[0]}; it has {', '.join(labels)}"
-    if group not in filters:
-        return f"{group} does not read {plan.load.topic} here; choose {' or '.join(filters)}"
-    if sharing != OVERLAPPING and deployment.change is ConsumerChange.ADD:
-        return "all members of a group have the same filter here; write deploy:roll"
-    lasting = _lasting_labels(filters, (deployment, *planned), default_group=routes.groups[0])
-    if sharing == DISJOINT:
-        return _why_overlapping(group, deployment.labels, lasting)
-    return _why_labels_must_stay(group, filters, lasting, plan)
-
-
-def _why_labels_must_stay(
-    group: str, filters: Mapping[str, set[str]], lasting: Mapping[str, set[str]], plan: Plan
-) -> str:
-    """Return why deployments take too many labels out of the consumers' filters; empty if they do not.
-
-    By consumer group, `filters` has the initial labels, and `lasting` those that no deployment takes away.
-    """
-    has_queue_per_group = plan.load.sharing == BOUND
-    all_labels = set[str]().union(*filters.values())
-    dropped = sorted(all_labels.difference(*lasting.values()))
-    if dropped and (has_queue_per_group or tested_product(plan).claims(plan).consuming_removes):
-        return f"no group would keep the label {dropped[0]}, and this topic discards messages that no group wants"
-    if has_queue_per_group and not lasting[group]:
-        return f"{group} must keep {' or '.join(sorted(filters[group]))}, by which the lab measures its queue"
+    if unknown := [label for label in wanted if label not in existing]:
+        return f"{load.topic} has no label {unknown[0]}; it has {', '.join(existing)}"
     return ""
+
+
+def _why_group_cannot_change(deployment: Deployment, load: Load) -> str:
+    """Return why a deployment's consumer group, by default the first, cannot get a new filter; empty if it can."""
+    group = deployment.group or routes_of(load).groups[0]
+    reading_groups = list(_initial_filters(load))
+    if group not in reading_groups:
+        return f"{group} does not read {load.topic} here; choose {' or '.join(reading_groups)}"
+    if load.sharing != OVERLAPPING and deployment.change is ConsumerChange.ADD:
+        return "all members of a group have the same filter here; write deploy:roll"
+    return ""
+
+
+def _why_filters_conflict(deployment: Deployment, others: list[Deployment], plan: Plan) -> str:
+    """Return why the consumers' filters would overlap or miss messages after all these deployments; else empty."""
+    default_group = routes_of(plan.load).groups[0]
+    group = deployment.group or default_group
+    initial = _initial_filters(plan.load)
+    always_kept = _lasting_labels(initial, (deployment, *others), default_group)
+    if plan.load.sharing == DISJOINT:  # a work queue
+        return _why_overlapping(group, deployment.labels, always_kept)
+    return _why_labels_must_stay(group, initial, always_kept, plan)
+
+
+def _why_labels_must_stay(group: str, initial: Mapping[str, set[str]], kept: Mapping[str, set[str]], plan: Plan) -> str:
+    """Return why consumers must not narrow their filters from the `initial` to the `kept` message labels; else empty.
+
+    Both are by consumer group. A group with a queue of its own needs one label that always fills that queue.
+    """
+    dropped = _all_labels(initial) - _all_labels(kept)
+    if dropped and _discards_unwanted_messages(plan):
+        return f"no group would keep the label {min(dropped)}, and this topic discards messages that no group wants"
+    has_own_queue = plan.load.sharing == BOUND
+    if has_own_queue and not kept[group]:
+        return f"{group} must keep {' or '.join(sorted(initial[group]))}, by which the lab measures its queue"
+    return ""
+
+
+def _discards_unwanted_messages(plan: Plan) -> bool:
+    """Return whether the topic keeps messages only for subscribers: it is an exchange, or consuming deletes them."""
+    is_exchange = plan.load.sharing == BOUND
+    return is_exchange or tested_product(plan).claims(plan).consuming_removes
 
 
 def _lasting_labels(

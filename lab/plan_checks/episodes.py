@@ -48,22 +48,48 @@ def _why_load_unfit(situation: Situation, plan: Plan, envelope: Envelope) -> str
 
 
 def _step_mistakes(plan: Plan) -> Iterator[Mistake]:
-    """Yield the mistakes in the keys `sends`, `episode_leader` and `outlasts` of a plan's faults, including faults that
-    would wait for each other."""
-    ids = [step.id or f"f{number}" for number, step in enumerate(plan.fault, 1)]
+    """Yield the mistakes in the keys by which a plan's fault steps depend on sends, the leader and each other."""
+    ids = _step_ids(plan)
     unrepeated_ids = [name for name, step in zip(ids, plan.fault, strict=True) if not _is_repeated(step)]
-    for number, step in enumerate(plan.fault):
+    for index, step in enumerate(plan.fault):
         if step.sends is not None and step.until != SENDS:
-            yield Mistake(f'sends needs until = "{SENDS}"', ("fault", number, "sends"))
-        if step.episode_leader and step.episode_leader not in (brokers := topology_of(plan).brokers):
-            message = f"episode_leader = {step.episode_leader!r} is not a broker{nearest(step.episode_leader, brokers)}"
-            yield Mistake(message, ("fault", number, "episode_leader"), (("cluster",),))
-        for name in step.outlasts:
-            if name not in unrepeated_ids:
-                message = f"outlasts = {name!r}: no fault that happens once has that id{nearest(name, unrepeated_ids)}"
-                yield Mistake(message, ("fault", number, "outlasts"))
-    if any(step.outlasts for step in plan.fault) and (circle := _waiting_circle(plan, ids)):
-        yield Mistake(f"these faults would wait for each other: {', '.join(circle)}", ("fault", ids.index(circle[0])))
+            yield Mistake(f'sends needs until = "{SENDS}"', at=("fault", index, "sends"))
+        yield from _unknown_leader(step, index, plan)
+        yield from _unknown_outlasted_faults(step, index, unrepeated_ids)
+    yield from _deadlock(plan, ids)
+
+
+def _step_ids(plan: Plan) -> list[str]:
+    """Return the id of each fault step. The defaults are f1, f2 and so on."""
+    return [step.id or f"f{number}" for number, step in enumerate(plan.fault, 1)]
+
+
+def _unknown_leader(step: FaultStep, index: int, plan: Plan) -> Iterator[Mistake]:
+    """Yield a mistake if the step at this index expects a leader that is no broker of the plan's cluster."""
+    if not step.episode_leader:
+        return
+    brokers = topology_of(plan).brokers
+    if step.episode_leader not in brokers:
+        message = f"episode_leader = {step.episode_leader!r} is not a broker{nearest(step.episode_leader, brokers)}"
+        yield Mistake(message, at=("fault", index, "episode_leader"), also=(("cluster",),))
+
+
+def _unknown_outlasted_faults(step: FaultStep, index: int, valid_ids: list[str]) -> Iterator[Mistake]:
+    """Yield a mistake for each invalid id among the faults whose end the step at this index waits for."""
+    for name in step.outlasts:
+        if name not in valid_ids:
+            message = f"outlasts = {name!r}: no fault that happens once has that id{nearest(name, valid_ids)}"
+            yield Mistake(message, at=("fault", index, "outlasts"))
+
+
+def _deadlock(plan: Plan, ids: list[str]) -> Iterator[Mistake]:
+    """Yield a mistake if some faults must outlast others, and so would wait for each other in a circle."""
+    if not any(step.outlasts for step in plan.fault):
+        return
+    circle = _waiting_circle(plan, ids)
+    if circle:
+        message = f"these faults would wait for each other: {', '.join(circle)}"
+        yield Mistake(message, at=("fault", ids.index(circle[0])))
 
 
 def _is_repeated(step: FaultStep) -> bool:

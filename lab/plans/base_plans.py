@@ -42,14 +42,21 @@ def _complete_tables(tables: Mapping[str, Any]) -> dict[str, Any]:
     ones."""
     merged: dict[str, Any] = {}
     for name in dict.fromkeys(_base_names(tables)):
-        text = (SHIPPED / f"{name}{SUFFIX}").read_text("utf-8") if name in PARTIAL_PLANS else shipped_text(name)
-        base_tables = as_meant(tomllib.loads(text))
-        merged = _overlaid(merged, _complete_tables(base_tables))
+        merged = _overlaid(merged, _complete_tables(_read_base_plan(name)))
     for key in _NOT_INHERITED:
         merged.pop(key, None)
     merged = _overlaid(merged, tables)
     merged.pop(BASED_ON, None)
     return merged
+
+
+def _read_base_plan(name: str) -> dict[str, Any]:
+    """Return the TOML tables of a shipped plan, with the spellings of names and values normalized (`as_meant`)."""
+    if name in PARTIAL_PLANS:  # `shipped_text` knows only plans that can run by themselves
+        text = (SHIPPED / f"{name}{SUFFIX}").read_text("utf-8")
+    else:
+        text = shipped_text(name)
+    return as_meant(tomllib.loads(text))
 
 
 def _overlaid(base: Mapping[str, Any], own: Mapping[str, Any]) -> dict[str, Any]:

@@ -6,8 +6,12 @@ from lab.plans.plan import Plan
 
 
 def consumers_have_fixed_queues(plan: Plan) -> bool:
-    """Return whether the lab assigns the queues to the consumers, so that their group never rebalances."""
-    return plan.load.consume == "pull" and not plan.load.pops and not plan.cluster.has_system_file
+    """Return whether the lab assigns the queues to the consumers, so that their group never rebalances.
+
+    It does so only for RocketMQ's pull consumers. In POP mode, the broker hands out messages of any queue.
+    """
+    is_rocketmq = not plan.cluster.has_system_file
+    return is_rocketmq and plan.load.consume == "pull" and not plan.load.pops
 
 
 def consumers_need_handling(plan: Plan) -> bool:
@@ -21,9 +25,12 @@ def sends_half_messages(plan: Plan) -> bool:
 
 
 def subscriptions_of_members(plan: Plan) -> list[tuple[Subscription, ...]]:
-    """Return what each set of load.consumers consumers subscribes to. A consumer of a system file reads one topic,
-    while RocketMQ demands that each member of a group subscribes to all of the group's topics."""
-    routes = routes_of(plan.load)
-    if plan.cluster.has_system_file:
-        return [(subscription,) for subscription in routes.subscriptions]
-    return [routes.of_group(group) for group in routes.groups]
+    """Return the subscriptions of each kind of consumer that the load starts.
+
+    In RocketMQ, a consumer must subscribe to all topics of its group. In other systems, it reads one topic.
+    """
+    declared = routes_of(plan.load)
+    is_rocketmq = not plan.cluster.has_system_file
+    if is_rocketmq:
+        return [declared.of_group(group) for group in declared.groups]
+    return [(subscription,) for subscription in declared.subscriptions]

@@ -16,24 +16,39 @@ _PROPERTY_TABLES: Final = ("broker", *ROLE_TABLES)
 
 def place_in_plan(tables: Mapping[str, Any], name: str) -> tuple[str, ...] | None:
     """Return the path in a plan for a name of --set, such as ``("load", "rate")`` for ``load.rate``; None if the name
-    is a setting of the broker.
+    is a setting of the broker."""
+    system = system_named(str(value_at(tables, SYSTEM) or OWN_NODES))  # by default the lab's own brokers
+    path = tuple(name.split(".", 2))
+    is_plan_key = _is_top_level_key(name, system) if len(path) == 1 else _is_key_of_table(path, system)
+    return path if is_plan_key else None
 
-    Settings may have dots, too, such as NATS' ``cluster.pool_size``. RocketMQ's have none, so there a misspelt key goes
-    into its table, where the plan's checks suggest the right one.
+
+def _is_top_level_key(name: str, system: str) -> bool:
+    """Return whether a name such as ``seed`` means a plan's key. On a user's own system it may be a setting."""
+    is_built_in_system = system in ENTRIES
+    return name in _TOP_KEYS and is_built_in_system
+
+
+def _is_key_of_table(path: tuple[str, ...], system: str) -> bool:
+    """Return whether a path (table, key, and perhaps subkey) means a plan's key, and not a broker's setting."""
+    table, _, *subkey = path
+    if table == "fault":  # a list, whose entries have no names
+        return False
+    key = _key_at(path)
+    if key is None:
+        return _takes_undeclared_keys(table, system)
+    has_subkeys = isinstance(key.example, dict)
+    return has_subkeys or not subkey
+
+
+def _takes_undeclared_keys(table: str, system: str) -> bool:
+    """Return whether an unknown ``table.key`` goes into the plan, whose checks then suggest the right spelling.
+
+    That holds only for RocketMQ. Settings of other systems may have dots, such as NATS' ``cluster.pool_size``.
     """
-    system = system_named(str(value_at(tables, SYSTEM) or OWN_NODES))
-    place = tuple(name.split(".", 2))
-    if len(place) == 1:  # a user's own system may have a setting of any such name
-        return place if name in _TOP_KEYS and system in ENTRIES else None
-    if place[0] == "fault":  # a list, whose entries have no names
-        return None
-    if key := _key_at(place):
-        has_subkeys = isinstance(key.example, dict)
-        return place if len(place) == 2 or has_subkeys else None
-    if ClusterTable(system=system).has_system_file:
-        return None
+    is_rocketmq = not ClusterTable(system=system).has_system_file
     table_names = {key.table for key in plan_keys() if key.table}
-    return place if place[0] in (*table_names, *_PROPERTY_TABLES) else None
+    return is_rocketmq and table in (*table_names, *_PROPERTY_TABLES)
 
 
 def set_plan_key(tables: dict[str, Any], place: tuple[str, ...], value: object) -> None:

@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 from functools import lru_cache
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -9,42 +10,47 @@ from checkers.workload_routes import LoadTopic, Routes, Subscription
 from lab.plans.plan import Load
 from lab.workload_catalogue.declaration import BOUND, DISJOINT, OF_PLAN, OVERLAPPING
 
+_UNLABELLED: Final = ""
+"""Stands for all messages of a topic without labels."""
+
 
 @lru_cache(maxsize=16)
 def routes_of(load: Load) -> Routes:
     """Return the topics and subscriptions of a load, under the names that the brokers know."""
     has_filters = load.filters and load.consumes
-    routes = _possible_routes(load, has_filters=has_filters)
-    topics = [
-        replace(topic, name=_joined(load.topic, topic.name), labels=topic.labels if has_filters else ())
-        for topic in routes.topics
-    ]
+    routes = _with_full_names(_supported_routes(load, has_filters=has_filters), load)
+    return routes if has_filters else _without_labels(routes)
+
+
+def _with_full_names(routes: Routes, load: Load) -> Routes:
+    """Return the topics and subscriptions with the load's topic and consumer group as prefixes of their names."""
+    topics = [replace(topic, name=_joined(load.topic, topic.name)) for topic in routes.topics]
     subscriptions = [
-        Subscription(
-            group=_joined(load.group, one.group),
-            topic=_joined(load.topic, one.topic),
-            labels=one.labels if has_filters else (),
-        )
+        Subscription(group=_joined(load.group, one.group), topic=_joined(load.topic, one.topic), labels=one.labels)
         for one in routes.subscriptions
     ]
-    bound = tuple(_joined(load.topic, name) for name in routes.bound)
-    return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions), bound=bound)
+    queues_of_exchange = [_joined(load.topic, name) for name in routes.bound]
+    return Routes(topics=tuple(topics), subscriptions=tuple(subscriptions), bound=tuple(queues_of_exchange))
 
 
-def _possible_routes(load: Load, *, has_filters: bool) -> Routes:
+def _without_labels(routes: Routes) -> Routes:
+    """Return the topics and subscriptions without the message labels (tags) by which consumers filter."""
+    topics = tuple(replace(topic, labels=()) for topic in routes.topics)
+    subscriptions = tuple(replace(subscription, labels=()) for subscription in routes.subscriptions)
+    return replace(routes, topics=topics, subscriptions=subscriptions)
+
+
+def _supported_routes(load: Load, *, has_filters: bool) -> Routes:
     """Return the workload's topics and subscriptions, reduced to the way in which consumer groups can share a topic
     on this system (`load.sharing`)."""
-    routes = load.declared.routes
-    if not load.consumes:
-        routes = replace(routes, subscriptions=())
-    if load.sharing == BOUND and has_filters and routes.topics[0].labels:
+    routes = load.declared.routes if load.consumes else replace(load.declared.routes, subscriptions=())
+    if load.sharing == OVERLAPPING:  # several groups may get the same message
+        return routes
+    if load.sharing == BOUND and has_filters and routes.topics[0].labels:  # an exchange routes the main topic by label
         return _with_bound_queues(routes)
-    if load.sharing == OVERLAPPING:
-        return routes
-    routes = _without_overlaps(routes)
-    if load.sharing == DISJOINT and has_filters:
-        return routes
-    return _with_one_group_per_topic(routes)
+    if load.sharing == DISJOINT and has_filters:  # groups may share a topic, but no message
+        return _without_overlaps(routes)
+    return _with_one_group_per_topic(_without_overlaps(routes))
 
 
 def _joined(*names: str) -> str:
@@ -53,27 +59,29 @@ def _joined(*names: str) -> str:
 
 
 def _with_bound_queues(routes: Routes) -> Routes:
-    """Return the routes in which the first topic is an exchange, with a queue for each of its groups."""
+    """Turn the first topic into an AMQP exchange. Each consumer group gets its own topic: a queue bound to it."""
     exchange = routes.topics[0].name
-    queue_count = sum(subscription.topic == exchange for subscription in routes.subscriptions)
-    split_routes = _with_one_group_per_topic(routes)
-    queues = split_routes.topic_names[:queue_count]  # the parts of the first topic come first
-    return replace(split_routes, bound=tuple(queues))
+    group_count = sum(subscription.topic == exchange for subscription in routes.subscriptions)
+    per_group = _with_one_group_per_topic(routes)  # keeps the order, so the exchange's queues come first
+    return replace(per_group, bound=tuple(per_group.topic_names[:group_count]))
 
 
 def _without_overlaps(routes: Routes) -> Routes:
-    """Return the routes in which each message goes only to the first group that subscribes to it."""
-    # A topic without labels counts as having the single label "", which no filter keeps.
-    free_labels = {topic.name: list(topic.labels or [""]) for topic in routes.topics}
-    kept = []
+    """Narrow the subscriptions so that each message label (tag) goes only to the first one that accepts it."""
+    unclaimed_by_topic = {topic.name: list(topic.labels or [_UNLABELLED]) for topic in routes.topics}
+    narrowed = []
     for subscription in routes.subscriptions:
-        free = free_labels[subscription.topic]
-        taken = [label for label in free if subscription.accepts(label)]
-        if taken:
-            real_labels = tuple(label for label in taken if label)
-            kept.append(replace(subscription, labels=real_labels))
-            free_labels[subscription.topic] = [label for label in free if label not in taken]
-    return replace(routes, subscriptions=tuple(kept))
+        unclaimed = unclaimed_by_topic[subscription.topic]
+        claimed = [label for label in unclaimed if subscription.accepts(label)]
+        if claimed:
+            narrowed.append(_with_filter(subscription, claimed))
+            unclaimed_by_topic[subscription.topic] = [label for label in unclaimed if label not in claimed]
+    return replace(routes, subscriptions=tuple(narrowed))
+
+
+def _with_filter(subscription: Subscription, labels: Sequence[str]) -> Subscription:
+    """Return a subscription to these message labels. For unlabelled messages its filter is empty, and accepts all."""
+    return replace(subscription, labels=tuple(label for label in labels if label != _UNLABELLED))
 
 
 def _with_one_group_per_topic(routes: Routes) -> Routes:

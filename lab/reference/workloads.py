@@ -14,7 +14,7 @@ from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.lookup import WORKLOADS
 from lab.workloads import api
 
-_PLAN_OF_COLUMN: Final[Mapping[str, Plan]] = {
+_PLAN_BY_SYSTEM: Final[Mapping[str, Plan]] = {
     "RocketMQ, classic protocol": Plan(cluster=ClusterTable(system=ROCKETMQ)),
     "RocketMQ, gRPC": Plan(cluster=ClusterTable(system=ROCKETMQ), load=Load(client=GRPC)),
     "own nodes, POP": Plan(cluster=ClusterTable(system=OWN_NODES), load=Load(consume=POP)),
@@ -23,12 +23,20 @@ _PLAN_OF_COLUMN: Final[Mapping[str, Plan]] = {
 
 
 def tables() -> Iterator[Table]:
-    """Yield the table of the declarations, that of the workloads by system, and those of `brokerlab.workload`."""
-    own_by_system = [dict(tested_product(plan).own_workloads(plan)) for plan in _PLAN_OF_COLUMN.values()]
-    yield _description_table(ChainMap(*own_by_system))
-    yield _support_table(own_by_system)
-    protocols = {"Workload": api.Workload, "Process": api.Process, "Client": api.Client}
-    yield from class_tables(protocols, (api.Operation, api.Pause, api.Outcome), (api.Rejected, api.NotApplied))
+    """Yield the manual's tables about workloads: what each does, which systems support it, and the API to write one."""
+    specific_by_system = _system_specific_workloads()
+    yield _description_table(ChainMap(*specific_by_system))
+    yield _support_table(specific_by_system)
+    yield from class_tables(
+        protocols={"Workload": api.Workload, "Process": api.Process, "Client": api.Client},
+        values=(api.Operation, api.Pause, api.Outcome),
+        exceptions=(api.Rejected, api.NotApplied),
+    )
+
+
+def _system_specific_workloads() -> list[dict[str, str]]:
+    """Return for each system the workloads that its adapter defines, as descriptions by name."""
+    return [dict(tested_product(plan).own_workloads(plan)) for plan in _PLAN_BY_SYSTEM.values()]
 
 
 def _description_table(own_workloads: Mapping[str, str]) -> Table:
@@ -43,20 +51,28 @@ def _description_table(own_workloads: Mapping[str, str]) -> Table:
 
 def _support_table(own_by_system: Sequence[Mapping[str, str]]) -> Table:
     """Return the table of which workload runs on which system. `own_by_system` has each system's own workloads."""
-    rows = [_row(workload) for workload in WORKLOADS.values()]
-    own_names = {name for own in own_by_system for name in own}
-    for name in sorted(own_names):
-        cells = ["yes" if name in own else "no" for own in own_by_system]
-        rows.append([code(name), *cells])
-    takes_files = ["yes" if tested_product(plan).takes_own_workloads else "no" for plan in _PLAN_OF_COLUMN.values()]
-    rows.append([code(CALLS.name), *takes_files])
-    return Table("Workloads by system", ("workload", *_PLAN_OF_COLUMN), rows)
+    rows = [*map(_built_in_row, WORKLOADS.values()), *_system_specific_rows(own_by_system), _user_file_row()]
+    return Table("Workloads by system", ("workload", *_PLAN_BY_SYSTEM), rows)
 
 
-def _row(workload: Workload) -> list[str]:
+def _system_specific_rows(workloads_by_system: Sequence[Mapping[str, str]]) -> Iterator[list[str]]:
+    """Yield a row for each workload that some system defines: its name, and for each system whether it has it."""
+    names = {name for workloads in workloads_by_system for name in workloads}
+    for name in sorted(names):
+        cells = ["yes" if name in workloads else "no" for workloads in workloads_by_system]
+        yield [code(name), *cells]
+
+
+def _user_file_row() -> list[str]:
+    """Return the row that says for each system whether it runs a user's own workload file (`CALLS`)."""
+    cells = ["yes" if tested_product(plan).takes_own_workloads else "no" for plan in _PLAN_BY_SYSTEM.values()]
+    return [code(CALLS.name), *cells]
+
+
+def _built_in_row(workload: Workload) -> list[str]:
     """Return a workload's name, and for each column whether it runs there with the default settings."""
     cells = [code(workload.name)]
-    for plan in _PLAN_OF_COLUMN.values():
+    for plan in _PLAN_BY_SYSTEM.values():
         unmet = tested_product(plan).unmet_needs(plan)
         cells.append("yes" if unmet.keys().isdisjoint(workload.needs) else "no")
     return cells

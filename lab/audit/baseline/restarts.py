@@ -8,6 +8,7 @@ from lab.audit.baseline.rules import UNSAFE_RESTART
 from lab.audit.rule_input import match_at_places, match_at_setting
 from lab.events.user_topic import Subject
 from lab.findings.finding import Finding
+from lab.findings.rule import Match
 from lab.settings.declared import Setting
 from lab.settings.formats.text_files import Place
 from lab.settings.restart_hazards import hazards_between
@@ -20,21 +21,27 @@ def unsafe_restart_findings(new: Subject, old: Subject) -> Iterator[Finding]:
         hazard = setting.restart_hazard
         if hazard is None:
             continue
-        problem = f"{setting.name}={hazard.value} is new, and a restart must not deploy it"
-        if places := list(_places_changed_to(hazard.value, setting, new, old)):
-            match = match_at_places(problem, places, setting.name)
-        elif setting.name in hazards_between(old.values, new.values):
-            match = match_at_setting(new, problem, setting.name)
-        else:
-            continue
-        yield UNSAFE_RESTART.finding(replace(match, cost=hazard.harm, change=hazard.first_step))
+        located = _locate_change(setting, hazard.value, new, old)
+        if located is not None:
+            with_harm_and_advice = replace(located, cost=hazard.harm, change=hazard.first_step)
+            yield UNSAFE_RESTART.finding(with_harm_and_advice)
+
+
+def _locate_change(setting: Setting, unsafe_value: str, new: Subject, old: Subject) -> Match | None:
+    """Return where the `new` configuration changes a setting to its unsafe value; None if it does not."""
+    problem = f"{setting.name}={unsafe_value} is new, and a restart must not deploy it"
+    lines_of_single_nodes = list(_places_changed_to(unsafe_value, setting, new, old))
+    if lines_of_single_nodes:
+        return match_at_places(problem, lines_of_single_nodes, setting.name)
+    is_changed_for_cluster = setting.name in hazards_between(before=old.values, after=new.values)
+    return match_at_setting(new, problem, setting.name) if is_changed_for_cluster else None
 
 
 def _places_changed_to(value: str, setting: Setting, new: Subject, old: Subject) -> Iterator[Place]:
-    """Yield the lines with which the files of nodes have changed a setting to this value."""
-    former = old.values.in_force(setting.name)
-    if former is None:
+    """Yield each line of a node's file that has this value in the `new` configuration, but not in the `old` one."""
+    old_assignment = old.values.in_force(setting.name)
+    if old_assignment is None:
         return
-    for change in changed_values(new, old, [former]):
+    for change in changed_values(new, old, values=[old_assignment]):
         if setting.is_same(change.new.text, value) and not setting.is_same(change.old.text, value):
-            yield replace(change.place, key=change.key)
+            yield replace(change.place, key=change.key)  # so that the report names the changed key

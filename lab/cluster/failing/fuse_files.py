@@ -8,6 +8,7 @@ import itertools
 import os
 import time
 from collections.abc import Callable
+from typing import NamedTuple
 
 from lab.cluster.failing import fuse_protocol
 from lab.cluster.failing.fuse_protocol import Op
@@ -25,13 +26,42 @@ class _Node:
 
     def __init__(self, fd: int, identity: tuple[int, int]) -> None:
         self.fd = fd  # O_PATH: stays valid whatever the name becomes
-        self.identity = identity
-        self.lookup_count = 0  # how often the number was sent to the kernel
+        self.identity = identity  # (st_dev, st_ino)
+        self.lookup_count = 0  # how many references the kernel holds; each lookup adds one
         self.is_cache_wrong = False  # the kernel may have cached bytes whose writing was refused
 
     @property
     def path(self) -> str:
         return f"/proc/self/fd/{self.fd}"
+
+
+class _SetAttributes(NamedTuple):
+    """The kernel's `fuse_setattr_in`. The bit mask ``valid`` selects the fields that apply."""
+
+    valid: int
+    padding: int
+    handle: int
+    size: int
+    lock_owner: int
+    atime: int
+    mtime: int
+    ctime: int
+    atime_nsec: int
+    mtime_nsec: int
+    ctime_nsec: int
+    mode: int
+    unused4: int
+    uid: int
+    gid: int
+    unused5: int
+
+    @property
+    def atime_ns(self) -> int:
+        return self.atime * 10**9 + self.atime_nsec
+
+    @property
+    def mtime_ns(self) -> int:
+        return self.mtime * 10**9 + self.mtime_nsec
 
 
 class Files:
@@ -40,14 +70,18 @@ class Files:
     def __init__(self, root: int) -> None:
         """Serve the folder with the descriptor `root`. `answers` has the handler of each FUSE operation."""
         self._nodes = {fuse_protocol.ROOT: _Node(root, _identity(os.fstat(root)))}
-        self._number_by_identity = {self._nodes[fuse_protocol.ROOT].identity: fuse_protocol.ROOT}
-        self._last_number = fuse_protocol.ROOT
+        self._node_id_by_inode = {self._nodes[fuse_protocol.ROOT].identity: fuse_protocol.ROOT}
+        self._last_node_id = fuse_protocol.ROOT
         self._listings: dict[int, list[bytes]] = {}  # the records of each open folder, by its handle
         self._folder_handles = itertools.count(1)
         self.unsynced = UnsyncedChanges()
         self.caller = (0, 0)
         """The user and the group of the process whose request is carried out; they own what it creates."""
-        self.answers: dict[int, Callable[[int, Body], bytes | None]] = {
+        self.answers = self._handlers()
+
+    def _handlers(self) -> dict[int, Callable[[int, Body], bytes | None]]:
+        """Return the handler of each FUSE operation. It takes a node id and a request's body, and returns the reply."""
+        return {
             Op.LOOKUP: lambda node, body: self._entry(node, _name(body)),
             Op.GETATTR: lambda node, body: self._attributes(node),
             Op.SETATTR: self._set_attributes,
@@ -56,12 +90,12 @@ class Files:
             Op.MKDIR: self._mkdir,
             Op.MKNOD: self._mknod,
             Op.SETXATTR: self._set_extended,
-            Op.GETXATTR: lambda node, body: _sized(body, os.getxattr(self._nodes[node].path, extended_name(body))),
+            Op.GETXATTR: self._get_extended,
             Op.LISTXATTR: self._list_extended,
             Op.REMOVEXATTR: lambda node, body: os.removexattr(self._nodes[node].path, _name(body)),
             Op.UNLINK: lambda node, body: self._remove(os.unlink, node, _name(body)),
             Op.RMDIR: lambda node, body: self._remove(os.rmdir, node, _name(body)),
-            Op.RENAME: lambda node, body: self._rename(node, body, fuse_protocol.NUMBER.size, 0),
+            Op.RENAME: lambda node, body: self._rename(node, body, names_at=fuse_protocol.NUMBER.size, flags=0),
             Op.RENAME2: self._rename_with_flags,
             Op.LINK: self._link,
             Op.OPEN: self._open,
@@ -71,7 +105,7 @@ class Files:
             Op.STATFS: lambda node, body: self._statfs(node),
             Op.RELEASE: lambda node, body: os.close(fuse_protocol.NUMBER.unpack_from(body)[0]),
             Op.FSYNC: self._fsync,
-            Op.OPENDIR: lambda node, body: fuse_protocol.OPENED.pack(next(self._folder_handles), 0, 0),
+            Op.OPENDIR: lambda node, body: self._open_folder(),
             Op.READDIR: self._read_folder,
             Op.RELEASEDIR: self._release_folder,
             Op.FSYNCDIR: lambda node, body: self._sync_folder(node),
@@ -87,7 +121,7 @@ class Files:
         entry = self._nodes[node]
         entry.lookup_count -= times
         if entry.lookup_count <= 0 and node != fuse_protocol.ROOT:
-            del self._nodes[node], self._number_by_identity[entry.identity]
+            del self._nodes[node], self._node_id_by_inode[entry.identity]
             os.close(entry.fd)
 
     def _entry(self, folder: int, name: bytes) -> bytes:
@@ -98,10 +132,10 @@ class Files:
         fd = os.open(name, os.O_PATH | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=self._nodes[folder].fd)
         status = os.fstat(fd)
         identity = _identity(status)
-        number = self._number_by_identity.get(identity)
+        number = self._node_id_by_inode.get(identity)
         if number is None:
-            self._last_number = number = self._last_number + 1
-            self._number_by_identity[identity] = number
+            self._last_node_id = number = self._last_node_id + 1
+            self._node_id_by_inode[identity] = number
             self._nodes[number] = _Node(fd, identity)
         else:
             os.close(fd)
@@ -120,9 +154,10 @@ class Files:
     def _inode(self, node: int) -> int:
         return self._nodes[node].identity[1]
 
-    def _remove(self, remove: Callable[..., None], folder: int, name: bytes) -> None:
-        remove(name, dir_fd=self._nodes[folder].fd)
-        self.unsynced.remove_name(self._inode(folder), name)
+    def _remove(self, remove: Callable[..., None], folder_id: int, name: bytes) -> None:
+        """Delete a name with `os.unlink` or `os.rmdir`, and drop it from the unsynced names of the folder's inode."""
+        remove(name, dir_fd=self._nodes[folder_id].fd)
+        self.unsynced.remove_name(self._inode(folder_id), name)
 
     def _mkdir(self, node: int, body: Body) -> bytes:
         mode, _ = fuse_protocol.MKDIR.unpack_from(body)
@@ -169,6 +204,10 @@ class Files:
         _target_folder, flags, *_ = fuse_protocol.RENAME2.unpack_from(body)
         return self._rename(node, body, fuse_protocol.RENAME2.size, flags)
 
+    def _open_folder(self) -> bytes:
+        """Handle FUSE_OPENDIR: return a new handle, followed by zeros for the flags and the padding."""
+        return fuse_protocol.OPENED.pack(next(self._folder_handles), 0, 0)
+
     def _read_folder(self, node: int, body: Body) -> bytes:
         """Handle FUSE_READDIR: return as many directory entries as fit, from the requested index on. The listing is
         cached at the first request, so that files created or deleted meanwhile do not shift the indices."""
@@ -210,26 +249,30 @@ class Files:
         return cache_timeout + fuse_protocol.attributes(os.fstat(self._nodes[node].fd))
 
     def _set_attributes(self, node: int, body: Body) -> bytes:
-        """Handle FUSE_SETATTR: set the size, mode, owner and times that the bit mask `valid` selects, and return the
-        new attributes. A truncation is recorded as unsynced."""
-        valid, _, handle, size, _, atime, mtime, _, atime_ns, mtime_ns, _, mode, _, uid, gid, _ = (
-            fuse_protocol.SETATTR.unpack_from(body)
-        )
+        """Handle FUSE_SETATTR: set the attributes that the bit mask `valid` selects, and return all attributes."""
+        request = _SetAttributes(*fuse_protocol.SETATTR.unpack_from(body))
         path = self._nodes[node].path
-        if valid & fuse_protocol.SET_SIZE:
-            shortens = size < os.stat(path).st_size
-            os.truncate(handle if valid & fuse_protocol.SET_BY_HANDLE else path, size)
-            if shortens:
-                self.unsynced.truncate(self._inode(node), os.stat(path).st_ctime_ns, size)
-        if valid & fuse_protocol.SET_MODE:
-            os.chmod(path, mode & 0o7777)
-        if valid & (fuse_protocol.SET_OWNER | fuse_protocol.SET_GROUP):
-            owner = uid if valid & fuse_protocol.SET_OWNER else -1
-            group = gid if valid & fuse_protocol.SET_GROUP else -1
-            os.chown(path, owner, group)
-        if valid & (fuse_protocol.SET_ATIME | fuse_protocol.SET_MTIME):
-            _set_times(path, valid, atime * 10**9 + atime_ns, mtime * 10**9 + mtime_ns)
+        if request.valid & fuse_protocol.SET_SIZE:
+            self._set_size(node, request)
+        if request.valid & fuse_protocol.SET_MODE:
+            os.chmod(path, request.mode & 0o7777)
+        if request.valid & (fuse_protocol.SET_OWNER | fuse_protocol.SET_GROUP):
+            _set_owner(path, request)
+        if request.valid & (fuse_protocol.SET_ATIME | fuse_protocol.SET_MTIME):
+            _set_times(path, request.valid, request.atime_ns, request.mtime_ns)
         return self._attributes(node)
+
+    def _set_size(self, node: int, request: _SetAttributes) -> None:
+        """Resize a file. If it gets shorter, record that as an unsynced truncation."""
+        path = self._nodes[node].path
+        shortens = request.size < os.stat(path).st_size
+        os.truncate(request.handle if request.valid & fuse_protocol.SET_BY_HANDLE else path, request.size)
+        if shortens:
+            self.unsynced.truncate(self._inode(node), os.stat(path).st_ctime_ns, request.size)
+
+    def _get_extended(self, node: int, body: Body) -> bytes:
+        """Handle FUSE_GETXATTR: return the value of an extended attribute, or its size."""
+        return _value_or_size(body, os.getxattr(self._nodes[node].path, extended_name(body)))
 
     def _set_extended(self, node: int, body: Body) -> None:
         """Handle FUSE_SETXATTR. After its header, `body` has the attribute's name, a zero byte and the value."""
@@ -240,7 +283,7 @@ class Files:
     def _list_extended(self, node: int, body: Body) -> bytes:
         """Handle FUSE_LISTXATTR: return the zero-terminated names of a file's extended attributes, or their size."""
         names = os.listxattr(self._nodes[node].path)
-        return _sized(body, b"".join(os.fsencode(name) + b"\0" for name in names))
+        return _value_or_size(body, b"".join(os.fsencode(name) + b"\0" for name in names))
 
     def _statfs(self, node: int) -> bytes:
         status = os.statvfs(self._nodes[node].path)
@@ -355,6 +398,13 @@ def _identity(status: os.stat_result) -> tuple[int, int]:
     return status.st_dev, status.st_ino
 
 
+def _set_owner(path: str, request: _SetAttributes) -> None:
+    """Set a file's owner, group or both. For chown(), -1 leaves a value as it is."""
+    owner = request.uid if request.valid & fuse_protocol.SET_OWNER else -1
+    group = request.gid if request.valid & fuse_protocol.SET_GROUP else -1
+    os.chown(path, owner, group)
+
+
 def _set_times(path: str, valid: int, atime_ns: int, mtime_ns: int) -> None:
     """Set a file's access and modification times. By the FUSE bit mask `valid`, each one stays as it is, becomes the
     current time, or gets the given value."""
@@ -381,7 +431,7 @@ def extended_name(body: Body) -> bytes:
     return _name(body[fuse_protocol.XATTR.size :])
 
 
-def _sized(request: Body, value: bytes) -> bytes:
+def _value_or_size(request: Body, value: bytes) -> bytes:
     """Return the value of an extended attribute, or its size if the request has no room for any."""
     room, _ = fuse_protocol.XATTR.unpack_from(request)
     if room and len(value) > room:

@@ -35,19 +35,28 @@ class UnsyncedChanges:
         self.names.get(folder, set()).discard(name)
 
     def rename(self, old: Name, new: Name, *, replaces: bool) -> None:
-        """Record a rename. It is atomic, so the new name may be lost only if no synced name takes part in it."""
+        """Update the unsynced names after a rename. `old` and `new` are each a folder and a name in it.
+
+        A rename is atomic, so the new name is durable if the old one or the replaced one was synced.
+        """
+        is_durable = self._is_synced(old) or (replaces and self._is_synced(new))
+        self._note_destination(old, new)
+        self.remove_name(*old)
+        if is_durable:
+            self.remove_name(*new)
+        else:
+            self.add_name(*new)
+
+    def _is_synced(self, name: Name) -> bool:
+        """Return whether a name is absent from the record of unsynced names."""
+        return not self.has_name(*name)
+
+    def _note_destination(self, old: Name, new: Name) -> None:
+        """Remember a folder into which a synced file moves. A simulated crash must keep it, or the file is lost."""
         old_folder, _ = old
         new_folder, _ = new
-        is_old_synced = not self.has_name(*old)
-        replaces_synced = replaces and not self.has_name(*new)
-        may_be_lost = not (is_old_synced or replaces_synced)
-        if old_folder != new_folder and is_old_synced:
+        if old_folder != new_folder and self._is_synced(old):
             self.destinations.add(new_folder)
-        self.remove_name(*old)
-        if may_be_lost:
-            self.add_name(*new)
-        else:
-            self.remove_name(*new)
 
     def truncate(self, file: int, at_ns: int, length: int) -> None:
         """Record that a file was shortened. This supersedes its earlier truncations to the same or a greater length."""

@@ -34,25 +34,34 @@ class Selection:
 
 
 def selection_of(system: str | None, version: str | None, only: Sequence[str], accept: Sequence[str]) -> Selection:
-    """Return the build and the defects for these options. Raises PlanError, also if there is nothing to try.
+    """Return the server build and the known defects to test on it. Raises PlanError, also if there are none.
 
-    The number of a release rules out defects, except those whose ids are in `only`. The number that the user's own
-    build reports rules out none, since a patch may have brought a defect back.
+    `only` narrows the defects, and `accept` names those that do not fail the command.
     """
     defects = selected_defects(only, system)
     accepted = selected_defects(accept, option="--accept") if accept else []
     if version is None:
-        return Selection(Build(), defects, (), accepted)
+        return Selection(Build(), defects, ruled_out=(), accepted=accepted)
+    build = _checked_build(version, defects)
+    tried = [defect for defect in defects if _may_have(build, defect) or defect.id in only]
+    if not tried:
+        raise PlanError(f"{version} is outside the ranges of these defects; to try one, give its id to --only")
+    return Selection(build, tried, ruled_out=[defect for defect in defects if defect not in tried], accepted=accepted)
+
+
+def _checked_build(version: str, defects: Sequence[KnownLoss]) -> Build:
+    """Return the build that --version names. Raises PlanError if it is malformed, or the defects' systems differ."""
     systems = systems_of(defects)
     if len(systems) > 1:
         raise PlanError(f"--version names one server, but the defects are those of {listed(systems)}: add --system")
     if "/" not in version and not version_numbers(version):
         raise PlanError(f"--version {version!r}: write a release such as {defects[0].seen_in[-1]}, or a path with a /")
-    build = build_named(systems[0], version)
-    tried = [defect for defect in defects if build.is_own or build.version in defect.affects or defect.id in only]
-    if not tried:
-        raise PlanError(f"{version} is outside the ranges of these defects; to try one, give its id to --only")
-    return Selection(build, tried, [defect for defect in defects if defect not in tried], accepted)
+    return build_named(systems[0], version)
+
+
+def _may_have(build: Build, defect: KnownLoss) -> bool:
+    """Return whether a build may have a defect. A user's own build always may, since a patch can bring one back."""
+    return build.is_own or build.version in defect.affects
 
 
 def listing(selection: Selection) -> str:
@@ -71,19 +80,30 @@ def fetch_servers(selection: Selection) -> None:
 
 
 def check_build(selection: Selection, jobs: int | None, out: Path, to: Path) -> tuple[ExitCode, str]:
-    """Try the defects with runs below `out`, write JUnit XML into `to`, and return the exit code and the text for
-    stdout. Raises PlanError and SetupError."""
+    """Test a server build for known defects; return the exit code and the text for stdout.
+
+    `out` is the folder for the runs, and `to` that for the JUnit XML. Raises PlanError and SetupError.
+    """
     execution = Execution(jobs, fresh=True)
-    untried = [DefectResult(defect, (), ()) for defect in selection.defects]
-    # If this process is killed, a pipeline must not find the results of an earlier build.
-    _write_junit(BuildReport(untried, selection.ruled_out, selection.accepted), to)
-    show = progress_display()
-    with sigterm_as_interrupt(), fetching(show):
-        results = results_on_build(selection.defects, selection.build, out, execution, show)
-    report = BuildReport(results, selection.ruled_out, selection.accepted)
+    _write_junit(_report_without_runs(selection), to)  # if this process is killed, no older results must remain
+    report = _reproduce_defects(selection, execution, out)
     _write_junit(report, to)
     server = selection.build.version or "the release that each plan names"
     return report.exit_code, "\n".join([*report.lines(), "", f"server: {server}", f"JUnit:  {to / JUNIT}"])
+
+
+def _report_without_runs(selection: Selection) -> BuildReport:
+    """Return a report in which no defect has been tried yet."""
+    untried = [DefectResult(defect, tries=(), controls=()) for defect in selection.defects]
+    return BuildReport(untried, selection.ruled_out, selection.accepted)
+
+
+def _reproduce_defects(selection: Selection, execution: Execution, runs_folder: Path) -> BuildReport:
+    """Run the plan of each selected defect on the build, and show the progress of downloads and runs."""
+    display = progress_display()
+    with sigterm_as_interrupt(), fetching(display):
+        results = results_on_build(selection.defects, selection.build, runs_folder, execution, display)
+    return BuildReport(results, selection.ruled_out, selection.accepted)
 
 
 def _write_junit(report: BuildReport, folder: Path) -> None:

@@ -17,8 +17,16 @@ class Build:
 
 def build_named(system: str, text: str) -> Build:
     """Return the build for the text of --version, a release or a path. Raises PlanError and SetupError."""
+    version = _version_as_in_plans(system, text)
+    downloader = product_named(system).download()  # fetches nothing yet
+    is_built_by_user = downloader is not None and bool(downloader.checksum(version))  # empty for a published release
+    return Build(version, is_own=is_built_by_user)
+
+
+def _version_as_in_plans(system: str, text: str) -> str:
+    """Normalize the text of --version as `lab run` does, by applying it to an empty plan. A path becomes absolute."""
     if os.sep in text:
         text = os.path.abspath(os.path.expanduser(text))
-    version = apply_options({}, RunOptions(system=system, version=text))["cluster"]["version"]
-    download = product_named(system).download()
-    return Build(version, is_own=download is not None and bool(download.checksum(version)))
+    tables = apply_options({}, RunOptions(system=system, version=text))
+    version: str = tables["cluster"]["version"]
+    return version
