@@ -63,9 +63,11 @@ class _Row:
 
 @dataclass(frozen=True, slots=True)
 class _Checkpoint:
-    """The number of the last entry, and when the member wrote the checkpoint (wall clock, as for all files)."""
+    """The numbers of the last entry and of the last committed one, and when the member wrote the checkpoint (wall
+    clock, as for all files)."""
 
     last: int
+    committed: int
     written: float
 
 
@@ -110,6 +112,7 @@ class LedgerFiles:
 
     def _reset(self) -> None:
         self._counted = _Progress()
+        self._last_sound_commit = -1  # in the newest checkpoint whose log held all committed entries
         self._queues: dict[str, dict[str, int]] = {}
         self._last_end = (0, 0.0)  # the last known end of the log, and when it was first seen
         self._truncated: tuple[_Row, float] | None = (
@@ -134,7 +137,7 @@ class LedgerFiles:
         return Vote(int(term), properties.get("voteLeader") or None) if term.lstrip("-").isdecimal() else None
 
     def end(self, committed: int) -> int:
-        """Return the log offset after the last entry; entries up to ``committed`` are final, and are counted."""
+        """Return the log offset after the last entry; entries up to ``committed`` are counted."""
         if not self._holds(self._counted):  # the member has a new store
             self._reset()
         progress = self._counted
@@ -149,7 +152,28 @@ class LedgerFiles:
             progress = _Progress(row.number + 1, row.end, row.term)
         if progress.offset != self._last_end[0]:
             self._last_end = (progress.offset, time.time())
-        return progress.offset
+        short_end = self._end_below_commit(checkpoint)
+        return progress.offset if short_end is None else short_end
+
+    def _end_below_commit(self, checkpoint: _Checkpoint | None) -> int | None:
+        """Return the end of a log whose committed entries were truncated, until its commit position moves; else None.
+
+        A member reads the two numbers of a checkpoint one after the other, so a growing log may seem to end before its
+        commit position. The log must therefore also end before the commit position of an earlier checkpoint.
+        """
+        if checkpoint is None:
+            return None
+        if checkpoint.last >= checkpoint.committed:
+            self._last_sound_commit = checkpoint.committed
+            return None
+        has_commit_moved = self._counted.number != checkpoint.committed + 1
+        if has_commit_moved or not 0 <= checkpoint.last < self._last_sound_commit:
+            return None
+        block = self._index(checkpoint.last)
+        if not block:
+            return None
+        _, offset, size, _, _ = INDEX.unpack_from(block)
+        return int(offset + size)
 
     def _is_truncated(self, row: _Row, checkpoint: _Checkpoint | None) -> bool:
         """Return whether this entry was truncated, which a checkpoint that is newer than the entry shows."""
@@ -237,8 +261,11 @@ class LedgerFiles:
             written = path.stat().st_mtime
         except OSError:
             return None
-        last = _properties(path).get("endIndex", "")
-        return _Checkpoint(int(last), written) if last.lstrip("-").isdecimal() else None
+        properties = _properties(path)
+        try:
+            return _Checkpoint(int(properties["endIndex"]), int(properties.get("committedIndex", -1)), written)
+        except (KeyError, ValueError):
+            return None
 
     def _count(self, row: _Row, pieces: _PieceReader) -> None:
         """Count a committed record in its queue."""

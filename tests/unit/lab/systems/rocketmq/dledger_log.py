@@ -62,10 +62,10 @@ class DLedgerLog:
         self.places = self.places[:number]
         return self
 
-    def checkpoint(self, last: int, age_s: float) -> None:
+    def checkpoint(self, last: int, age_s: float, committed: int = 0) -> None:
         """Written so many seconds from now."""
         path = self.root / "checkpoint"
-        path.write_text(f"#Sat Nov 28\nendIndex={last}\ncommittedIndex=0\n", encoding="utf-8")
+        path.write_text(f"#Sat Nov 28\nendIndex={last}\ncommittedIndex={committed}\n", encoding="utf-8")
         os.utime(path, (time.time() + age_s,) * 2)
 
     def _write(self, at: int, data: bytes) -> None:

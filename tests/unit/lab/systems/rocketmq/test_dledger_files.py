@@ -170,3 +170,24 @@ def test_damage_of_a_head_is_found(at: int, what: str) -> None:
 def test_an_entry_that_is_cut_off_is_left_for_the_next_piece() -> None:
     data = entry(0, 1, 0, 0)
     assert [log_entry.offset for log_entry in ledger_entries(data + entry(1, 1, len(data), 1)[:-1], 0)] == [0]
+
+
+def test_a_log_may_be_truncated_below_its_commit_position(tmp_path: Path) -> None:
+    ledger = DLedgerLog(tmp_path).put(1, 1, 1, 1)
+    commit = ledger.end
+    files = LedgerFiles(tmp_path, "n1")
+    ledger.checkpoint(3, -6, committed=3)
+    assert files.end(commit) == commit
+    ledger.cut(2).checkpoint(1, -3, committed=3)
+    assert files.end(commit) == files.end(commit) == ledger.end < commit
+    ledger.put(1, 1, 2)
+    assert files.end(ledger.end) == ledger.end, "a later commit outdates the checkpoint"
+
+
+def test_a_commit_between_the_two_numbers_of_a_checkpoint_is_no_truncation(tmp_path: Path) -> None:
+    ledger = DLedgerLog(tmp_path).put(1, 1)
+    files = LedgerFiles(tmp_path, "n1")
+    ledger.checkpoint(1, -6, committed=1)
+    files.end(ledger.end)
+    ledger.put(1).checkpoint(1, -3, committed=2)
+    assert files.end(ledger.end) == files.end(ledger.end) == ledger.end
