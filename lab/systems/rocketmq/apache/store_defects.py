@@ -24,6 +24,7 @@ _RECOVERED: Final = re.compile(r"dledger recover physics file end, \S*?(?P<file>
 _QUEUES_CUT: Final = re.compile(r"dledger maxPhyOffsetOfConsumeQueue\(\d+\) >= processOffset\((?P<end>\d+)\)")
 _TRUNCATED: Final = re.compile(r"\[TRUNCATE\].* truncatePos=(?P<kept>\d+) != maxPos=(?P<end>\d+)")
 _EMPTY_FILE: Final = re.compile(r"dledger-[^/]+/(?:data|index)/\d{20}\s+0 length not matched")
+_READ_BEYOND_END_BYTES: Final = 56  # a recovery logs its position after it has read the headers of a missing entry
 _SAME_START_NS: Final = 5_000_000_000
 _ENTRY_HEADER_BYTES: Final = (0, 48)
 """Without and with DLedger. A copy's offset is that of its entry, and the broker logs that of the message in it."""
@@ -100,10 +101,13 @@ def indexed_uncommitted(trace: LossTrace) -> Sequence[LogEntry] | None:
     for node, copies in _unindexed(trace):
         truncations = list(trace.logged(node, _TRUNCATED))
         for recovery in _recoveries(trace, node):
-            for time, match, truncation in truncations:
+            later = [(match, truncation) for time, match, truncation in truncations if time >= recovery.time]
+            for number, (match, truncation) in enumerate(later):
                 kept = int(match["kept"])
                 former_end = int(match["end"])
-                is_of_recovered_log = time >= recovery.time and former_end <= recovery.log_end
+                # A member that leads briefly after its start has appended further entries by its first truncation.
+                is_first_cut = number == 0 and kept < recovery.log_end - _READ_BEYOND_END_BYTES
+                is_of_recovered_log = former_end <= recovery.log_end or is_first_cut
                 is_followed = any(copy.sent > recovery.stopped and copy.log_offset >= kept for copy in copies)
                 if is_of_recovered_log and kept < recovery.queues_end and is_followed:
                     return truncation, *recovery.lines

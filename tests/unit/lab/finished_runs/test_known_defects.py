@@ -139,6 +139,7 @@ def truncated(kept, end=9944):
         (copy_at(9500, 30), [RECOVERED, CUT, truncated(9000)], ["dledger-uncommitted-entries"]),
         (copy_at(9500, 30), [RECOVERED, CUT, truncated(9500)], []),  # the cut has removed those entries
         (copy_at(12000, 30), [RECOVERED, truncated(9944, 11000)], []),  # of entries from after the recovery
+        (copy_at(12000, 30), [RECOVERED, truncated(9500, 11000)], ["dledger-uncommitted-entries"]),  # of both kinds
         (copy_at(9000, 30), [RECOVERED, truncated(9500)], []),
         (copy_at(9500, 30), [RECOVERED], []),
         (copy_at(9500), [RECOVERED], []),
