@@ -15,6 +15,7 @@ from checkers.explanation.loss_explanations import KNOWN_DEFECT, UNKNOWN
 from checkers.explanation.loss_sentences import NO_KNOWN_CAUSE
 from checkers.explanation.loss_traces import loss_traces, trace_of_crash, trace_of_unindexed_copies
 from checkers.explanation.message_causes import causes_of_lost, totals
+from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.service_traces import redelivery_traces, stall_traces
 from checkers.explanation.term_traces import term_traces
 from checkers.explanation.unexplained_checks import unexplained_checks
@@ -50,6 +51,7 @@ def with_server_evidence(verdict: Verdict, facts: Facts, folder: Path | None, re
         traces += stall_traces(facts, verdict, read_logs)
         traces += redelivery_traces(facts, verdict, read_logs)
         traces += term_traces(facts, read_logs)
+        traces += regression_traces(facts, verdict, read_logs)
         matches = [(trace, recognize(trace) if recognize else ()) for trace in (*traces, *damage_traces(facts))]
         if recognize:
             matches += [(trace, recognize(trace)) for trace in _traces_beside_shifts(matches)]

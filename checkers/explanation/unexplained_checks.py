@@ -12,6 +12,7 @@ from checkers.checks.consumers.redeliveries import EXCEEDED
 from checkers.explanation.consumer_explanations import EXPLAINED_FINDINGS
 from checkers.explanation.damage_traces import damaged_name, damaged_sends
 from checkers.explanation.loss_consequences import LostMessages
+from checkers.explanation.regression_traces import REGRESSION_FINDINGS
 from checkers.explanation.term_traces import TERM_FINDINGS
 from checkers.facts.facts import Facts
 from checkers.history.columns import Int, Mask
@@ -177,6 +178,7 @@ class _Consequences:
         self._affected_servers = _AffectedServers(facts, recognized)
         self._explained_findings = _finding_types(recognized)
         self._explains_outages = _defects_explain_outages(recognized, unexplained_outcomes)
+        self._regressions = {(trace.cause, trace.regression.events) for trace in recognized if trace.regression}
         self._unexplained_checks = {_CHECK_OF_OUTCOME.get(outcome) for outcome in unexplained_outcomes}
 
     def explain(self, record: Record) -> bool:
@@ -190,6 +192,8 @@ class _Consequences:
 
     def _is_explained(self, check: str, violation: Anomaly) -> bool:
         """Tell whether a known defect explains a violation: by its type, its messages, its offsets or its servers."""
+        if violation.type in REGRESSION_FINDINGS:
+            return (violation.type, violation.ops) in self._regressions
         return (
             violation.type in self._explained_findings
             or self._lost.covers(violation)

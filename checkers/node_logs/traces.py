@@ -34,7 +34,12 @@ DIVERGED: Final = "diverged"
 """One replica lacks messages that all others have. Such a trace is otherwise like one of damaged messages."""
 TERMS_DIFFER: Final = "terms differ"
 """The replicas have the same records, but different tables of terms. Such a trace has the time of their dumps."""
-DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED, TERMS_DIFFER)
+REGRESSED: Final = "regressed"
+"""A node went back on a commit, a term or a vote. The cause of such a trace is the name of that finding, and its times
+enclose the observations that show it."""
+COMMIT_FINDINGS: Final = ("commit-decrease", "commit-beyond-end")
+VOTE_FINDINGS: Final = ("double-vote", "forgotten-vote", "term-regression")
+DAMAGE_OUTCOMES: Final = (DAMAGED, DIVERGED, TERMS_DIFFER, REGRESSED)
 TORN_WRITE: Final = "torn-write"
 """The cause of damage to a message that was not acknowledged yet when the power was cut."""
 FLIPPED_BIT: Final = "corrupted"
@@ -110,6 +115,15 @@ class OffsetRollback:
     fetched_from: str
 
 
+@dataclass(frozen=True, slots=True)
+class Regression:
+    """A node that has `REGRESSED`, the events that show it, and the positions that contradict each other, if any."""
+
+    node: str
+    events: tuple[int, ...]
+    positions: tuple[int, ...]
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LossTrace:
     """Acknowledged messages of one group with the same `outcome` and `cause`. Times are those of the history."""
@@ -140,6 +154,7 @@ class LossTrace:
     not_ready_at: int | None = None  # only with `UNREACHABLE`: when the lab gave up waiting for the group to be ready
     group: str = ""  # only with `TERMS_DIFFER`
     term_starts: Mapping[str, Mapping[int, int]] = field(default_factory=dict)  # likewise: log offsets by node and term
+    regression: Regression | None = None  # only with `REGRESSED`
 
     def logged(self, node: str, pattern: re.Pattern[str]) -> Iterator[tuple[int, re.Match[str], LogEntry]]:
         """Yield the time, the match and the entry of each line of a node that has a time and contains the pattern."""

@@ -7,6 +7,7 @@ import numpy as np
 import pytest
 
 from checkers.check_names import CheckCode
+from checkers.explanation.regression_traces import regression_traces
 from checkers.explanation.unexplained_checks import unexplained_checks
 from checkers.facts.facts import gather
 from checkers.facts.replica_dumps import Replicas
@@ -52,3 +53,18 @@ def test_a_defect_that_shifts_positions_explains_later_wrong_offsets_in_its_grou
     matches = [(trace, [Recognized("hole", (), shifts_positions=shifts)])]
     unexplained = unexplained_checks(facts, SimpleNamespace(causes=(), records=(record,)), matches)
     assert unexplained == (() if is_explained else ("read-as-written",))
+
+
+@pytest.mark.parametrize(("matched", "is_explained"), [(0, False), (1, False), (2, True)])
+def test_each_commit_position_that_goes_back_needs_a_defect_of_its_own(matched, is_explained):
+    facts = gather(failover().end().history())
+    (group,) = facts.history.meta.groups
+    statuses = [SimpleNamespace(index=index, node="a", group=group) for index in (1, 2)]
+    facts = replace(facts, observed=replace(facts.observed, statuses=statuses))
+    decreases = tuple(Anomaly("commit-decrease", Severity.VIOLATION, "", group, ops=(0, index)) for index in (1, 2))
+    record = Record(CheckCode.POSITIONS_GO_FORWARD, "", Validity.INVALID, anomalies=decreases)
+    verdict = SimpleNamespace(causes=(), records=(record,))
+    loss = LossTrace(outcome=LOST, cause="", first_sent=0, last_ack=0, rows=facts.lost.lost.tolist())
+    regressions = list(regression_traces(facts, verdict, lambda _: ()))
+    matches = [(trace, [Recognized("known", ())]) for trace in (loss, *regressions[:matched])]
+    assert unexplained_checks(facts, verdict, matches) == (() if is_explained else ("positions-go-forward",))

@@ -8,6 +8,7 @@ from lab.systems.interface.known_losses import BY_DESIGN, UNBOUNDED, UNREPORTED,
 from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
 from lab.systems.rocketmq.apache import controller_defects, slave_defects, store_defects
 from lab.systems.rocketmq.apache.defects_without_loss import DEFECTS_WITHOUT_LOSS
+from lab.systems.rocketmq.apache.dledger_defects import DLEDGER_DEFECTS
 from lab.systems.rocketmq.apache.progress_defect import PROGRESS_DEFECTS
 from lab.systems.rocketmq.apache.reported_defects import REPORTED_DEFECTS
 from lab.systems.rocketmq.apache.role_change_defects import ROLE_CHANGE_DEFECTS
@@ -226,6 +227,7 @@ KNOWN_LOSSES: Final = (
         mechanism="Recovery omits the 48-byte header of each entry, and cuts the queues back to that false end.",
         breaks=Promise.WRITTEN,
         evidence=store_defects.miscounted_log,
+        shifts_positions=True,
         reports=("#9084",),
         frequency=Frequency(1, 1),
     ),
@@ -280,5 +282,6 @@ KNOWN_LOSSES: Final = (
     UNSYNCED_LOG_FOLDER,
     *DEFECTS_WITHOUT_LOSS,
     *ROLE_CHANGE_DEFECTS,
+    *DLEDGER_DEFECTS,
     *REPORTED_DEFECTS,
 )

@@ -1,0 +1,208 @@
+"""The defects of DLedger's elections and changes of leaders, and how to recognize them."""
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import Final, NamedTuple
+
+from checkers.check_names import CheckCode
+from checkers.facts.fault_effects import LOSES_DATA, TAKES_STORE, Effect
+from checkers.node_logs.reading import LogEntry
+from checkers.node_logs.traces import COMMIT_FINDINGS, LOST, STALLED, UNREACHABLE, VOTE_FINDINGS, LossTrace
+from checkers.node_logs.unusual import RESOLUTION_NS
+from lab.systems.interface.known_losses import UNBOUNDED, UNREPORTED, Category, KnownLoss, Promise
+from lab.systems.interface.reproductions import Control, ControlKind, Frequency, Symptom
+
+_ELECTED: Final = re.compile(r"\[(?P<member>\w+)\] ?\[ChangeRoleToLeader\]")
+_COMPARISON_BEGAN: Final = re.compile(r"\[Push-(?P<peer>\w+)\]\[DoCompare\] compareIndex=")
+_TRUNCATION_ORDERED: Final = re.compile(
+    r"\[Push-(?P<peer>\w+)\]Will push data to truncate truncateIndex=(?P<index>\d+)"
+)
+_TRUNCATED: Final = re.compile(
+    r"\[TRUNCATE\]leaderId=(?P<leader>\w+) index=(?P<index>\d+) truncatePos=(?P<kept>\d+) != maxPos=(?P<end>\d+)"
+)
+_REQUEST_NS: Final = 3_000_000_000  # DLedger's timeout
+_OWN_TERM: Final = re.compile(r"(?:\[ChangeRoleTo\w+\].* currTerm: |\[INCREASE_TERM\] from )(?P<term>\d+)")
+_BECAME_MASTER: Final = re.compile(r"Finish to change to master")
+_COPIED_TOPICS: Final = re.compile(r"Update slave topic config from master")
+_DROPPED_TOPIC: Final = re.compile(r"delete topic config failed, topic: \S+ not exists")
+"""A slave logs this for a topic that its master lacks, since it removes such a topic twice."""
+
+
+class _StaleOrder(NamedTuple):
+    """A leader's order to truncate after the entry `index`, by a comparison that had begun before its election."""
+
+    member: str
+    index: str
+    compared_at: int
+    elected_at: int
+    time: int
+    lines: tuple[LogEntry, ...]
+
+
+class _Truncation(NamedTuple):
+    """A `follower` has carried out such an order, and dropped its log from the position `kept` to `end`."""
+
+    order: _StaleOrder
+    follower: str
+    kept: int
+    end: int
+    line: LogEntry
+
+
+def stale_comparison(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines in which a leader truncated a follower's log by a comparison from an earlier term, if that took
+    the lost messages or the committed entries from the follower; otherwise None."""
+    for truncation in _stale_truncations(trace):
+        if _took_commit(trace, truncation) or _took_messages(trace, truncation):
+            return truncation.line, *truncation.order.lines
+    return None
+
+
+def _took_commit(trace: LossTrace, truncation: _Truncation) -> bool:
+    """Return whether the follower's commit position, and the lower position that it reported, lie in the cut part."""
+    regression = trace.regression
+    if regression is None or trace.cause not in COMMIT_FINDINGS or regression.node != truncation.follower:
+        return False
+    is_in_cut_part = all(truncation.kept <= position <= truncation.end for position in regression.positions)
+    return is_in_cut_part and truncation.order.time <= trace.last_ack
+
+
+def _took_messages(trace: LossTrace, truncation: _Truncation) -> bool:
+    """Return whether the follower itself had acknowledged the messages between the two terms of the leader, and no log
+    has them although no disk lost anything."""
+    if trace.outcome != LOST or trace.copies or trace.acknowledgers != {truncation.follower}:
+        return False
+    order = truncation.order
+    is_between_terms = order.compared_at <= trace.first_sent and trace.last_ack <= order.elected_at + RESOLUTION_NS
+    later_faults = (fault for fault in trace.faults if fault.end >= trace.first_sent)
+    return is_between_terms and all(fault.effects.isdisjoint(LOSES_DATA) for fault in later_faults)
+
+
+def _stale_truncations(trace: LossTrace) -> Iterator[_Truncation]:
+    """Yield each truncation that a follower has logged for a stale order."""
+    orders = [order for leader in trace.logs for order in _stale_orders(trace, leader)]
+    for order in orders:
+        for follower in trace.logs:
+            for time, match, line in trace.logged(follower, _TRUNCATED):
+                is_same_request = (match["leader"], match["index"]) == (order.member, order.index)
+                if is_same_request and 0 <= time - order.time <= _REQUEST_NS:
+                    yield _Truncation(order, follower, int(match["kept"]), int(match["end"]), line)
+
+
+def _stale_orders(trace: LossTrace, leader: str) -> Iterator[_StaleOrder]:
+    """Yield a node's orders to truncate for which it has begun no comparison since its last election."""
+    for time, order, _ in trace.logged(leader, _TRUNCATION_ORDERED):
+        elections = _logged_between(trace, leader, _ELECTED, 0, time)
+        comparisons = _logged_between(trace, leader, _COMPARISON_BEGAN, 0, time)
+        with_peer = [(began, line) for began, match, line in comparisons if match["peer"] == order["peer"]]
+        if not elections or not with_peer:
+            continue
+        elected_at, elected, election = elections[-1]
+        compared_at, comparison = with_peer[-1]
+        if compared_at + RESOLUTION_NS < elected_at:
+            yield _StaleOrder(elected["member"], order["index"], compared_at, elected_at, time, (comparison, election))
+
+
+def forgotten_vote(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines before and after a crash with which a member's term fell to 0, if that lies between the
+    observations that contradict each other; otherwise None. Its term must not have fallen in another way then."""
+    if trace.regression is None or trace.cause not in VOTE_FINDINGS:
+        return None
+    node = trace.regression.node
+    lines: list[LogEntry] = []
+    for (before, old, old_line), (after, new, new_line) in pairwise(trace.logged(node, _OWN_TERM)):
+        if int(new["term"]) >= int(old["term"]) or after < trace.first_sent or before > trace.last_ack:
+            continue
+        until = min(after, trace.last_ack)
+        faults = [each for each in trace.faults if node in each.targets and before <= each.end and each.begin <= until]
+        effects = {effect for fault in faults for effect in fault.effects}
+        has_kept_store = effects.isdisjoint((*TAKES_STORE, Effect.CORRUPTS_STORE))
+        if int(new["term"]) != 0 or Effect.ENDS_PROCESS not in effects or not has_kept_store:
+            return None
+        lines += (old_line, new_line)
+    return lines or None
+
+
+def leader_without_topics(trace: LossTrace) -> Sequence[LogEntry] | None:
+    """Return the lines in which an emptied member became the master before it had copied the topics, and another member
+    then dropped a topic, if the group did not serve after that; otherwise None."""
+    if trace.outcome not in (STALLED, UNREACHABLE):
+        return None
+    until = trace.first_sent if trace.outcome == STALLED else trace.last_ack
+    store_losses = (fault for fault in trace.faults if Effect.LOSES_STORE in fault.effects)
+    for node, emptied_at in ((node, fault.begin) for fault in store_losses for node in fault.targets):
+        for promoted_at, _, promotion in _logged_between(trace, node, _BECAME_MASTER, emptied_at, until):
+            if _logged_between(trace, node, _COPIED_TOPICS, emptied_at, promoted_at):
+                break
+            drops = (line for other in trace.logs if other != node for line in trace.logged(other, _DROPPED_TOPIC))
+            if later_drops := [entry for time, _, entry in drops if time >= promoted_at]:
+                return promotion, later_drops[0]
+    return None
+
+
+def _logged_between(
+    trace: LossTrace, node: str, pattern: re.Pattern[str], begin: int, end: int
+) -> list[tuple[int, re.Match[str], LogEntry]]:
+    return [(time, match, entry) for time, match, entry in trace.logged(node, pattern) if begin <= time <= end]
+
+
+DLEDGER_DEFECTS: Final = (
+    KnownLoss(
+        "A DLedger member that leads for a second time may truncate committed messages from a follower's log. If it "
+        "fails before it has sent them again, they can be lost.",
+        "rocketmq/dledger-stale-comparison",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
+        mode="dledger",
+        least_replicas=3,
+        source=UNREPORTED,
+        mechanism="`EntryDispatcher.changeState` keeps `compareIndex` for a follower that did not answer in the "
+        "earlier term, and the leader takes all entries after it for uncommitted.",
+        breaks=Promise.COPIED,
+        is_only_named=True,
+        evidence=stale_comparison,
+        symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE),
+        damages=True,
+        found_by_search=True,
+        frequency=Frequency(2, 3),
+    ),
+    KnownLoss(
+        "A DLedger member forgets its term and its vote if it is killed while it stores them, or loses power. It may "
+        "then vote twice in one term.",
+        "rocketmq/dledger-forgotten-vote",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
+        mode="dledger",
+        least_replicas=3,
+        source=UNREPORTED,
+        mechanism="`IOUtils.string2File` deletes `currterm` before it renames the new file, and syncs nothing; "
+        "`MemberState.loadTerm` does not read the backup.",
+        loses_messages=False,
+        evidence=forgotten_vote,
+        symptom=Symptom(CheckCode.ONE_LEADER_PER_TERM),
+        damages=True,
+        found_by_search=True,
+        frequency=Frequency(3, 3),
+    ),
+    KnownLoss(
+        "A DLedger member with a new disk may lead before it has copied the topics. The other members then delete "
+        "theirs, and nobody can send or read, even after a restart.",
+        "rocketmq/dledger-leader-without-topics",
+        seen_in=("5.5.1",),
+        affects=UNBOUNDED,
+        mode="dledger",
+        least_replicas=3,
+        source=UNREPORTED,
+        mechanism="Topics are not in the replicated log: a follower replaces its table with the leader's about every "
+        "12 s.",
+        mitigation="Hand over to a new member only once its `config/topics.json` has the topics.",
+        loses_messages=False,
+        same_as="topic-not-on-slave",
+        evidence=leader_without_topics,
+        symptom=Symptom(CheckCode.PROGRESS_WITH_QUORUM),
+        control=Control(ControlKind.NONE, reason="No release has a fix, and no plan waits for the topics."),
+        found_by_search=True,
+        category=Category.PITFALL,
+    ),
+)

@@ -1,0 +1,84 @@
+"""The defects of DLedger's elections are named for their evidence, and not for a near miss."""
+
+from dataclasses import replace
+
+import pytest
+
+from checkers.facts.fault_effects import Effect
+from checkers.node_logs.traces import REGRESSED, STALLED, UNREACHABLE, Regression
+from tests.unit.lab.finished_runs.loss_traces import KILL, POWER, S, copy_at, fault, logs, loss, named
+
+COMPARES = "10 INFO [Push-n0][DoCompare] compareIndex=-1 means start to compare"
+ELECTED = "30 INFO [n1] [ChangeRoleToLeader] from term: 5 and currTerm: 5"
+ORDERS = "31 INFO [Push-n0]Will push data to truncate truncateIndex=9 pos=900"
+TRUNCATES = "31 WARN [TRUNCATE]leaderId=n1 index=9 truncatePos=1000 != maxPos=5000, this is usually happened"
+TRUNCATED = loss(logs=logs(a=[TRUNCATES], b=[COMPARES, ELECTED, ORDERS]))
+WIPE = {Effect.ENDS_PROCESS, Effect.LOSES_STORE}
+
+
+def regressed(trace, finding, node="a", positions=()):
+    """The node was observed at 20 s and at 40 s."""
+    return replace(trace, outcome=REGRESSED, cause=finding, last_ack=40 * S, regression=Regression(node, (), positions))
+
+
+@pytest.mark.parametrize(
+    ("trace", "is_named"),
+    [
+        (TRUNCATED, True),
+        (loss(logs=logs(a=[TRUNCATES], b=[COMPARES, ELECTED, COMPARES.replace("10", "30"), ORDERS])), False),
+        (loss(logs=logs(a=[TRUNCATES.replace("n1", "n2")], b=[COMPARES, ELECTED, ORDERS])), False),
+        (replace(TRUNCATED, first_sent=5 * S), False),
+        (replace(TRUNCATED, last_ack=35 * S), False),
+        (replace(TRUNCATED, acknowledgers={"c"}), False),
+        (replace(TRUNCATED, copies=copy_at(2000)), False),
+        (replace(TRUNCATED, faults=(fault(POWER, "b", 25, 26),)), False),
+        (regressed(TRUNCATED, "commit-decrease", positions=(4000, 2000)), True),
+        (regressed(TRUNCATED, "commit-beyond-end", positions=(5000, 1000)), True),
+        (regressed(TRUNCATED, "commit-decrease", positions=(4000, 500)), False),
+        (regressed(TRUNCATED, "commit-decrease", "b", (4000, 2000)), False),
+        (regressed(TRUNCATED, "double-vote"), False),
+    ],
+)
+def test_a_truncation_by_the_comparison_of_an_earlier_term(trace, is_named):
+    assert named(trace, mode="dledger") == ["dledger-stale-comparison"] * is_named
+
+
+@pytest.mark.parametrize(
+    ("crash", "second", "term", "is_named"),
+    [
+        (fault(KILL, "a", 25, 26), 30, 0, True),
+        (fault(POWER, "a", 25, 26), 30, 0, True),
+        (fault(KILL, "a", 25, 26), 30, 1, False),
+        (fault(KILL, "a", 25, 26), 30, 2, False),
+        (fault(KILL, "b", 25, 26), 30, 0, False),
+        (fault(WIPE, "a", 25, 26), 30, 0, False),
+        (fault(KILL, "a", 11, 12), 15, 0, False),  # before both observations
+        (fault(KILL, "a", 45, 46), 50, 0, False),  # after both
+    ],
+)
+def test_a_term_that_a_crash_has_reset(crash, second, term, is_named):
+    follows = "10 INFO [n0][ChangeRoleToFollower] from term: 2 leaderId: n2 and currTerm: 2"
+    starts = f"{second} INFO [n0] [ChangeRoleToCandidate] from term: 2 and currTerm: {term}"
+    trace = regressed(loss(faults=(crash,), logs=logs(a=[follows, starts])), "double-vote")
+    assert named(trace, mode="dledger") == ["dledger-forgotten-vote"] * is_named
+
+
+LEADS = "15 INFO Finish to change to master brokerName=g"
+COPIES = "INFO Update slave topic config from master, b:10911"
+DROPS = "WARN delete topic config failed, topic: lab not exists"
+
+
+@pytest.mark.parametrize("outcome", [STALLED, UNREACHABLE])
+@pytest.mark.parametrize(
+    ("effects", "logged", "is_named"),
+    [
+        (WIPE, logs(a=[f"2 {COPIES}", LEADS], b=[f"40 {DROPS}"]), True),
+        (WIPE, logs(a=[f"12 {COPIES}", LEADS], b=[f"40 {DROPS}"]), False),
+        (WIPE, logs(a=[LEADS.replace("15", "30")], b=[f"40 {DROPS}"]), False),  # the outage came first
+        (WIPE, logs(a=[LEADS], b=[f"3 {DROPS}"]), False),
+        (KILL, logs(a=[LEADS], b=[f"40 {DROPS}"]), False),
+    ],
+)
+def test_an_emptied_member_that_leads_without_topics(outcome, effects, logged, is_named):
+    trace = replace(loss(faults=(fault(effects, "a", 5, 6),), logs=logged), outcome=outcome)
+    assert named(trace, mode="dledger") == ["dledger-leader-without-topics"] * is_named
