@@ -493,6 +493,6 @@ def served_meanwhile(times: ResponseTimes, host: int, begin: int, end: int) -> b
 
 
 def _any_served_within(asked: Int, answered: Int, begin: int, end: int) -> bool:
-    """Tell whether some request was both asked and answered between two times. `asked_at` must be sorted."""
+    """Tell whether some request was both asked and answered between two times. `asked` must be sorted."""
     first, last = np.searchsorted(asked, (begin, end))
     return bool((answered[first:last] <= end).any())

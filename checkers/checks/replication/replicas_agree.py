@@ -377,7 +377,7 @@ def _report_stranded(facts: Facts, findings: Findings) -> None:
     lost_messages = facts.history.sends.value[_lost_sends(facts)]
     for dumps in facts.replicas.final.values():
         for dump in dumps:
-            rows = np.flatnonzero(np.isin(dump.value, lost_messages))
+            rows = np.flatnonzero((dump.value >= 0) & np.isin(dump.value, lost_messages))
             _report_stranded_records(facts, dump, rows, findings)
 
 

@@ -38,7 +38,7 @@ def limit_to_service_periods(
     for recovery in measured:
         added, removed = periods.get(recovery.group, (0, int(NEVER)))
         if removed < NEVER and _is_endless_send_outage(recovery):
-            corrected.append(_ended_with_last_use(recovery, by_group[recovery.group], load_end=last_send))
+            corrected.append(_ended_with_last_use(recovery, by_group[recovery.group], last_send))
         elif _saw_outage(recovery) or (added <= recovery.possible_begin and recovery.possible_end <= removed):
             corrected.append(recovery)
     return corrected
@@ -55,10 +55,10 @@ def _is_endless_send_outage(recovery: Recovery) -> bool:
     return _saw_outage(recovery) and is_about_sends and recovery.state == RecoveryState.NEVER_BACK
 
 
-def _ended_with_last_use(outage: Recovery, group_sends: ScopeOperations, load_end: int) -> Recovery:
+def _ended_with_last_use(outage: Recovery, group_sends: ScopeOperations, last_send: int) -> Recovery:
     """Return the endless outage of a removed broker group as one that ended when producers stopped using the group."""
     last_used_at = int(group_sends.end.max())
-    if last_used_at > load_end - MIN_OUTAGE_NS:  # they never stopped
+    if last_used_at > last_send - MIN_OUTAGE_NS:  # they never stopped
         return outage
     span = (outage.possible_begin, last_used_at)
     return replace(outage, state=RecoveryState.RECOVERED, possible_span=span, gap=span)
