@@ -56,9 +56,8 @@ class ClusterStartup:
         """
         own_procedure = self._cluster.system.abilities.start
         if roles and own_procedure is not None:
-            self.retried |= set(
-                self._cluster.topology.nodes
-            )  # it restarts nodes itself, so their exits are no failures
+            # That procedure restarts nodes itself, so their exits are no failures.
+            self.retried |= set(self._cluster.topology.nodes)
             await asyncio.gather(*(work() for work in meanwhile), own_procedure(self._cluster.supervisor))
         elif roles or meanwhile:
             await self._start_in_order(roles, meanwhile)
