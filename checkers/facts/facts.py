@@ -55,7 +55,7 @@ def _queues_by_group(history: History, queues: Iterable[int]) -> dict[str, list[
     return by_group
 
 
-def _queues_breaking_only(drain: Drain, rule: DrainRule) -> list[int]:
+def _queues_breaking_only(drain: Drain, rule: str) -> list[int]:
     """Return the queues whose final read (drain) is inconclusive only because it broke this rule."""
     return [queue for queue in drain.doubts if drain.broken_rules(queue) == {rule}]
 

@@ -234,7 +234,8 @@ class _ExpiryByLimit:
     def first_limit(self) -> Int:
         """Return for each message the number of the limit that it certainly, or else possibly, reaches first."""
         is_certain = self.certainly_at.min(axis=0) < NEVER
-        return np.where(is_certain, self.certainly_at.argmin(axis=0), self.possibly_at.argmin(axis=0))
+        limits: Int = np.where(is_certain, self.certainly_at.argmin(axis=0), self.possibly_at.argmin(axis=0))
+        return limits
 
 
 class _Queue(StoredMessages):
@@ -316,7 +317,8 @@ class _Queue(StoredMessages):
         read, or of the last if one of them still found the message."""
         completions = self.history.reads.returned[self._complete_final_reads]
         read_ends = self.history.events.time[completions]
-        return np.where(self.is_in_final_read, read_ends.max(), read_ends.min())
+        times: Int = np.where(self.is_in_final_read, read_ends.max(), read_ends.min())
+        return times
 
     def _missed_by_clients_at(self) -> Int:
         """Return for each missing message when a final read first lacked it, or a client skipped it."""

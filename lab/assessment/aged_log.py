@@ -8,7 +8,7 @@ from typing import Any, Final
 from lab.generator.aged_plans import MESSAGES_PER_FILE
 from lab.plans.aging_table import ROLLED_FILE
 from lab.plans.plan import Plan
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 FILL_S: Final = 4
 
@@ -28,7 +28,7 @@ def aged_log(plan: Plan) -> AgedLog:
     The additions are settings for small log files, and a message size that fills one in `FILL_S` seconds. If the lab
     cannot see or hasten the roll of a file, the run only waits for as many messages as are sent in that time.
     """
-    product = tested_product(plan)
+    product = product_of(plan)
     can_see_files = not plan.simulated and product.survey is None
     roll_sign = product.aging_signs(plan).get(ROLLED_FILE) if can_see_files else None
     messages = FILL_S * plan.load.rate

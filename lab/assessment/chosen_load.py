@@ -10,7 +10,7 @@ from lab.errors import PlanError, SetupError
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plans.workload_needs import need_mistakes
 from lab.systems.config_parsing.configuration import Configuration
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS, workload_names
 
 RATE_OF_PRODUCER: Final = 25
@@ -54,7 +54,7 @@ def _refuse_unmet_needs(configuration: Configuration) -> None:
     run and before a download."""
     plan = plan_of_tables(configuration.tables, NOWHERE)
     try:
-        unmet_needs = tested_product(plan).unmet_needs(plan)
+        unmet_needs = product_of(plan).unmet_needs(plan)
     except SetupError:  # a client library or the survey of a compose file is missing; the full check comes later
         return
     if mistake := next(need_mistakes(plan, unmet_needs), None):

@@ -32,7 +32,7 @@ from lab.settings.assignments import Origins
 from lab.settings.declared import Scope
 from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.interface.modes import mode_named
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 Changes = Mapping[str, str]
 """Settings by the names under which --set takes them, and a topology: the flat form of a `Remedy`."""
@@ -81,7 +81,7 @@ def _light_load_suffices(configuration: Configuration) -> bool:
     a downtime is only as exact as the pauses between the sends to one partition."""
     plan, _ = plan_from_tables(configuration.tables)
     partitions = plan.load.queues * len(plan.cluster.nodes)
-    return partitions <= MOST_LIGHT_PARTITIONS and tested_product(plan).light_load_suffices(plan)
+    return partitions <= MOST_LIGHT_PARTITIONS and product_of(plan).light_load_suffices(plan)
 
 
 class Variant:
@@ -129,7 +129,7 @@ class Variant:
         """The facts about this cluster that a failure event needs to choose its faults, such as its nodes, its timers
         and its guarantees."""
         plan = self.plan
-        product = tested_product(plan)
+        product = product_of(plan)
         system_file = product.system_file(plan)
         has_leading_roles = system_file is not None and system_file.has("leads")
         return Target(
@@ -156,7 +156,7 @@ class Variant:
     def has_costly_start(self) -> bool:
         """Whether its servers need so much CPU time to start that this, and not their timers, limits how fast runs
         go."""
-        return tested_product(self.plan).has_costly_start
+        return product_of(self.plan).has_costly_start
 
     def event_plan(self, event: Event, *, holds_fsyncs: bool = True) -> Plan:
         """Return the checked plan that runs an event on this cluster. `holds_fsyncs` is false on a machine that cannot
@@ -209,7 +209,7 @@ class Variant:
     def checkpoint_period_s(self) -> float:
         """The seconds between two checkpoints of the brokers, for events that wait for one. It is 0 if the brokers
         write none, or too rarely to wait for it."""
-        sign = tested_product(self.plan).aging_signs(self.plan).get(CHECKPOINT)
+        sign = product_of(self.plan).aging_signs(self.plan).get(CHECKPOINT)
         return sign.period_s if sign is not None and sign.period_s <= LONGEST_PERIOD_S else 0.0
 
     def latency_plan(self, seed: int) -> Plan:
@@ -255,14 +255,14 @@ class Variant:
 
         The change is `key`=`value`. The clause is empty unless `key` is "--mode", and that mode needs other clients.
         """
-        mode = mode_named(tested_product(self.plan).modes(), value) if key == f"--{MODE}" else None
+        mode = mode_named(product_of(self.plan).modes(), value) if key == f"--{MODE}" else None
         return mode.needs_of_clients if mode else ""
 
     def drop_application_changes(self, changes: Changes) -> dict[str, str]:
         """Return the changes without those that need a changed application: settings of the clients, and a move to a
         mode that needs other clients."""
         kept = {key: value for key, value in changes.items() if self.change_kind(key) is not ChangeKind.APPLICATION}
-        return without_mode_for_other_clients(kept, tested_product(self.plan).modes(), self.checked.settings.declared)
+        return without_mode_for_other_clients(kept, product_of(self.plan).modes(), self.checked.settings.declared)
 
     def _raised_load(self, event: Event) -> dict[str, int]:
         """Return the load figures, such as {"rate": 200}, of which an event needs more than this cluster's usual load
@@ -329,7 +329,7 @@ def _add_lab_defaults(configuration: Configuration, load: Mapping[str, Any]) -> 
     if not tables.get("simulated"):
         tables["cluster"] = {**OWN_CLUSTER, **tables["cluster"]}
     variant = Variant(tables, origins=origins)
-    tables["load"] = {**tested_product(variant.plan).usual_load(variant.plan), **tables["load"]}
+    tables["load"] = {**product_of(variant.plan).usual_load(variant.plan), **tables["load"]}
     if variant.claims.successor == "by-hand":  # also without a follower, since the advice may add one
         tables["cluster"] = {**BY_HAND, **tables["cluster"]}
 
@@ -348,7 +348,7 @@ def _derive_claims(checked: CheckedPlan) -> Claims:
     The member `outlook` is filled in, too: how much may be lost at most, and which other setups are known. Raises
     PlanError if a setting has a value from which that cannot be computed.
     """
-    product = tested_product(checked.plan)
+    product = product_of(checked.plan)
     claims = product.claims(checked.plan)
     try:
         outlook = product.stated_claims(checked.plan, checked.settings).outlook

@@ -9,7 +9,7 @@ from lab.plan_checks.checked_plan import NOWHERE, plan_to_show
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
 from lab.systems.config_parsing.configuration import Configuration
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 
 def refuse_unknown_events(known: Sequence[str], only: Collection[str], accepted: Collection[str]) -> None:
@@ -44,7 +44,7 @@ def _role_kill_events(configuration: Configuration, asked: Sequence[str]) -> Ite
     that an event which may exist is not refused.
     """
     plan = plan_to_show(configuration.tables, NOWHERE)
-    if tested_product(plan).knows_nodes(plan):
+    if product_of(plan).knows_nodes(plan):
         topology = topology_of(plan)
         yield from (f"kill-{role}" for role in topology.further_roles)
     else:

@@ -27,7 +27,7 @@ from lab.settings.formats.text_files import Place
 from lab.settings.grouping import grouped
 from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.config_parsing.inventory import Inventory, TopicId
-from lab.systems.registry import product_named, tested_product
+from lab.systems.registry import product_named, product_of
 
 READ_SINGLY: Final = 100
 """Up to so many topics, each is judged with its own lines. Beyond that, one represents all with equal settings."""
@@ -67,7 +67,7 @@ def audit_cluster(configuration: Configuration, *, arguments: Sequence[str] = ()
         findings += version_findings(subjects)
 
     system = Path(plan.cluster.system).name
-    version = "" if inventory.has_only_clients else tested_product(plan).version(plan)
+    version = "" if inventory.has_only_clients else product_of(plan).version(plan)
     lacks_nodes = any(subject.unbuilt.lacks_nodes for subject in subjects)
     without_effect = () if lacks_nodes else configuration.without_effect  # it would quote the lowered values
     return Audit(
@@ -153,7 +153,7 @@ def _build_cluster_plan(configuration: Configuration) -> Plan:
     """Return a run plan that has the cluster and no faults; the audit derives the guarantees from it. Raises PlanError
     for a compose file whose brokers are known only after its containers have started."""
     plan, _ = plan_from_tables(configuration.tables)
-    product = tested_product(plan)
+    product = product_of(plan)
     if product.survey is not None:
         raise PlanError(f"only a start tells the brokers of {configuration.name}; `lab assess` starts its containers")
     return product.with_needs(plan) if product.reader() else product.with_roles(plan, Source(configuration.name))

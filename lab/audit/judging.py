@@ -52,7 +52,7 @@ from lab.settings.grouping import grouped
 from lab.systems.config_parsing.configuration import Configuration
 from lab.systems.config_parsing.inventory import Client, Inventory, TopicId
 from lab.systems.product import Product
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 CLIENTS_JUDGED_SINGLY: Final = 200
 """Up to so many pairs of a client and a kind of topic, each client is judged with its own lines. Beyond that, one
@@ -111,7 +111,7 @@ class Judge:
         """Check the single nodes once for all topics, and set aside the clients whose settings cannot work."""
         self._configuration = configuration
         self._plan = plan
-        self._product = tested_product(plan)
+        self._product = product_of(plan)
         self._node_findings = node_findings(self._product, configuration.inventory)
         self._forecasts: dict[bytes, _Forecasts] = {}
         self._client_results: dict[Hashable, tuple[list[Client], list[JudgedTopic]]] = {}  # by the topic's settings

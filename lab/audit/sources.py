@@ -17,7 +17,7 @@ from lab.settings.formats.text_files import Place
 from lab.systems.config_parsing.configuration import Configuration, Named
 from lab.systems.config_parsing.inventory import Inventory
 from lab.systems.config_parsing.unwrapping import Unwrapped
-from lab.systems.registry import readers, tested_product
+from lab.systems.registry import product_of, readers
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -118,7 +118,7 @@ def auditable_configuration(configuration: Configuration) -> Configuration:
     Raises PlanError if the brokers of the compose file are known only after a start.
     """
     plan, _ = plan_from_tables(configuration.tables)
-    if tested_product(plan).survey is None:
+    if product_of(plan).survey is None:
         return configuration
     settings = [f"{assignment.key}={assignment.text}" for assignment in assignments_in(configuration.tables)]
     return read_configuration(Path(plan.cluster.system), settings=settings, with_server=False)

@@ -15,7 +15,7 @@ from lab.findings.rule import Match, Rule
 from lab.systems.interface.known_loss_texts import category_noun
 from lab.systems.interface.known_losses import Promise
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 BREAKS_PROMISE: Final = Severity.DOUBT
 """The severity of a defect that loses messages which the settings promise to keep."""
@@ -44,7 +44,7 @@ def known_defect(subject: Subject) -> Iterator[Match]:
     for name, exposure in open_defects(subject).items():
         loss = exposure.loss
         version = subject.configuration.deployment.version
-        problem = _defect_problem_text(exposure, tested_product(subject.plan).version(subject.plan))
+        problem = _defect_problem_text(exposure, product_of(subject.plan).version(subject.plan))
         match = match_at_setting(subject, problem, remedy=exposure.remedies[0].settings if exposure.remedies else {})
         placed = match_at_places(problem, [version.place]) if version else replace(match, place="the version")
         yield replace(
@@ -94,7 +94,7 @@ def unsafe_operation(subject: Subject) -> Iterator[Match]:
 )
 def deprecated_mode(subject: Subject) -> Iterator[Match]:
     """Yield a match if the vendor has deprecated the cluster's mode. Its advice warns of the other modes' defects."""
-    product = tested_product(subject.plan)
+    product = product_of(subject.plan)
     if (mode := product.mode(subject.plan)) is None or not product.is_deprecated(subject.plan):
         return
     change = deprecated_mode.change
@@ -139,7 +139,7 @@ def open_defects(subject: Subject) -> dict[str, Exposure]:
 def _was_seen_only_later(subject: Subject, name: str) -> bool:
     """Return whether the defect ``name`` is known only from later series of releases than the cluster's, such as 2.4
     for a cluster of 2.3."""
-    version = tested_product(subject.plan).version(subject.plan)
+    version = product_of(subject.plan).version(subject.plan)
     series = version_numbers(version)[:2]
     losses = [exposure.loss for exposure in exposures_of(subject, {}) if exposure.loss.finding_id == name]
     known_versions: list[str] = []

@@ -15,7 +15,7 @@ from lab.plans.duration import NS_PER_S, Duration
 from lab.plans.fault_tables import REACTIONS
 from lab.plans.plan import MIN_TIME_LIMIT, FaultStep, Nemesis, Plan
 from lab.plans.topology import topology_of
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Need
 
@@ -155,7 +155,7 @@ def _begins(plan: Plan) -> list[int]:
 def _needed_limit(plan: Plan) -> Duration:
     """Return the shortest time limit that leaves the cluster time to serve again after the last fault."""
     end_ns = max(begin + _lasting_ns(step) for step, begin in zip(plan.fault, _begins(plan), strict=True))
-    is_quick = tested_product(plan).elects_quickly or plan.is_open_ended  # the latter's load waits by itself
+    is_quick = product_of(plan).elects_quickly or plan.is_open_ended  # the latter's load waits by itself
     whole_s = -(-(end_ns + (QUIET if is_quick else ELECTION).ns) // NS_PER_S)
     return max(min(MIN_TIME_LIMIT, plan.time_limit), Duration.seconds(whole_s))
 

@@ -51,7 +51,7 @@ from lab.programs.reporter import Reporter
 from lab.programs.unhandled_keys import await_keys_of_test, handling_advice
 from lab.run.judging_phase import own_model
 from lab.show import Plain
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from nodes.terminal import visible
 
 if TYPE_CHECKING:
@@ -152,7 +152,7 @@ class Cluster:
     def endpoints(self) -> str:
         """The addresses of the proxies, as gRPC clients take them. Raises PlanError if the cluster has no proxy."""
         if not self._process.location.endpoints:
-            raise PlanError(f"the cluster has no proxy: {tested_product(self.plan).proxy_advice()}")
+            raise PlanError(f"the cluster has no proxy: {product_of(self.plan).proxy_advice()}")
         return self._process.location.endpoints
 
     def spawn(
@@ -205,7 +205,7 @@ class Cluster:
         """
         if workload is not None:
             self._change_workload(str(workload))
-        if self._has_had_messages and tested_product(self.plan).reuses_queue_offsets:
+        if self._has_had_messages and product_of(self.plan).reuses_queue_offsets:
             self._replace_reused_nodes()
         return self._experiment.load(rate, idle=idle)
 

@@ -28,7 +28,7 @@ from lab.plans.planfile import read_plan
 from lab.recording.rundir import RunDir
 from lab.run.local_infrastructure import PRELOAD
 from lab.run.testcluster import TestCluster
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workers.pool import WorkerPool
 from nemesis.catalogue import CatalogueError
 from nemesis.world import LeverError
@@ -49,7 +49,7 @@ def serve_folder(
     folder = RunDir(path)
     tables = read_plan(plan or folder.plan)
     checked = check_tables(tables, Source(str(folder.plan)))  # the file may have been edited
-    if not tested_product(checked.plan).can_shift_clocks(checked.plan):
+    if not product_of(checked.plan).can_shift_clocks(checked.plan):
         may = set(may) - {PRELOAD}
     server = Server(TestCluster(checked, folder, may=may), folder, owner, typed=typed)
     server.prepare_workers()

@@ -19,7 +19,7 @@ from lab.plan_checks.simulation import refuse_simulated
 from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.recording.rundir import UP, RunDir, readable
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 START_S: Final = 300.0  # beyond the plan's `ready_within`, after which the process itself reports the reason
 _started: Final[list[subprocess.Popen[bytes]]] = []
@@ -29,7 +29,7 @@ def with_spare_hosts(plan: Plan) -> Plan:
     """Return the plan with the settings and spare hosts that its product gives a background cluster. Raises PlanError
     for a simulated plan."""
     refuse_simulated(plan)
-    return tested_product(plan).for_programs(plan)
+    return product_of(plan).for_programs(plan)
 
 
 @contextlib.contextmanager

@@ -36,7 +36,7 @@ from lab.programs.trial_result import TrialResult as TrialResult
 from lab.programs.trial_start import TopicRefusedError, await_first_keys
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import Live, Plain, Show
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from nemesis.effects import Effect
 from nodes.terminal import visible
 
@@ -54,7 +54,7 @@ def with_topic(plan: Plan, topic: str) -> Plan:
 
 def with_probe_topic(plan: Plan) -> Plan:
     """Return the plan for programs that create their topic. The lab's own must not take their messages."""
-    routing = tested_product(plan).routing_settings
+    routing = product_of(plan).routing_settings
     of_topic = {key: value for key, value in plan.topic.items() if key not in routing}
     of_options = {key: value for key, value in plan.broker.items() if key.removeprefix("topic.") not in routing}
     return replace(with_topic(plan, PROBE_TOPIC), topic=of_topic, broker=of_options)

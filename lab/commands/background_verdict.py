@@ -16,7 +16,7 @@ from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir
 from lab.run.judging_phase import judge_recording, own_model
 from lab.show import Show, progress_display
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 
 def _model_of(plan: Plan, show: Show) -> object:
@@ -25,7 +25,7 @@ def _model_of(plan: Plan, show: Show) -> object:
     if plan.load.sends_messages:
         return None
     try:
-        return own_model(plan if tested_product(plan).survey is None else check_plan(plan).plan)
+        return own_model(plan if product_of(plan).survey is None else check_plan(plan).plan)
     except LabError as error:
         show.line(str(error))
         return None

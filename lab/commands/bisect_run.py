@@ -24,7 +24,7 @@ from lab.recording.rundir import RunDir
 from lab.run.foreign_programs import render_foreign_programs
 from lab.show import progress_display
 from lab.systems.fetching import fetch_missing, fetching
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 FOLDER: Final = "releases"
 """Subfolder of the failed run for the runs of the search, so that `lab runs` does not list them."""
@@ -51,7 +51,7 @@ def run_bisection(
     run = _stored_run(folder)
     failure = failure_of(run)
     plan = plan_to_bisect(run)
-    product = tested_product(plan)
+    product = product_of(plan)
     out = out or _default_out(run)
     ask_for_consent(plan, yes=yes)
     # Another --good or --confidence keeps the runs. A rebuilt server of the user does not.

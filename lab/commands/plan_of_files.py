@@ -26,7 +26,7 @@ from lab.plans.planfile import without_consumers
 from lab.plans.topology import topology_of
 from lab.settings.resolved import Resolved
 from lab.systems.config_parsing.configuration import Configuration
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 RUN: Final = {"text": "The leader is killed under load and comes back.", "time_limit": "20s"}
 FIRST_FAULT_AT: Final = "5s"
@@ -45,7 +45,7 @@ def runnable_configuration(configuration: Configuration) -> Configuration:
     tables = {**RUN, **configuration.tables}
     tables["load"] = _add_defaults(tables.get("load", {}), COMMON_LOAD | OWN_LOAD)
     plan = _parse_plan(tables, configuration)
-    product = tested_product(plan)
+    product = product_of(plan)
     if product.survey is not None:
         return replace(configuration, tables=tables | {"fault": [PLAIN_KILL]})
 
@@ -89,7 +89,7 @@ def _claims(plan: Plan, settings: Resolved) -> Claims:
     Without its server or client library, a system's timers are unknown, so a time for the election is assumed. Raises
     PlanError.
     """
-    product = tested_product(plan)
+    product = product_of(plan)
     try:
         stated = product.stated_claims(plan, settings)
     except (ValueError, ArithmeticError) as error:

@@ -46,7 +46,7 @@ from lab.recording.rundir import SEARCH
 from lab.run.foreign_programs import render_before_batch
 from lab.show import Show
 from lab.systems import envelope_of
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 RUNS: Final = "runs"
 """Subfolder of a search for the runs that it keeps."""
@@ -111,7 +111,7 @@ def run_real_search(
     asks_for += "".join(f" {defect}" for defect in limits.accepted)
     asked = hashlib.sha256(f"{plan_digest(base)} {as_written}{asks_for}".encode()).hexdigest()[:8]
     parent = out / SEARCH / f"{base.name}-{asked}"
-    versions = {**checked.versions, "programs": tested_product(checked).programs_digest(checked)}
+    versions = {**checked.versions, "programs": product_of(checked).programs_digest(checked)}
     with ResultFile(parent / "results.jsonl", versions, SearchRun, show, fresh=fresh) as results:
         name = results.results[0].search if results.results else datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         folder = parent / name
@@ -199,14 +199,14 @@ def _as_searched(plan: Plan) -> Plan:
 
 def _with_release(plan: Plan) -> Plan:
     """Return the plan with the default release if it names none, since a finding must name its release."""
-    download = tested_product(plan).download()
+    download = product_of(plan).download()
     if plan.cluster.version or download is None:
         return plan
     return replace(plan, cluster=replace(plan.cluster, version=download.default_version))
 
 
 def _refuse_unseen_aging(plan: Plan) -> None:
-    signs = tested_product(plan).aging_signs(plan) if plan.load.sends_messages else {}
+    signs = product_of(plan).aging_signs(plan) if plan.load.sends_messages else {}
     if (milestone := plan.aging.until) and milestone not in signs:
         choice = f"try {' or '.join(signs)}" if signs else "aging.messages works with every system"
         raise PlanError(f"aging: the lab cannot see a {milestone} in the stores of this cluster; {choice}")
@@ -219,7 +219,7 @@ def _demand(checked: CheckedPlan) -> Demand:
 
 def _users_sources(plan: Plan) -> dict[str, bytes]:
     """Return the content of the user's system file and workload file by their names, as far as the plan has them."""
-    product = tested_product(plan)
+    product = product_of(plan)
     sources = {}
     if (system := product.kept_file(plan)) is not None:
         sources[Path(plan.cluster.system).name] = system
@@ -274,7 +274,7 @@ def _why_no_file_moments(base: Plan, envelope: Envelope, *, is_here: bool) -> st
 
 def _subject(checked: Plan, envelope: Envelope | None, command: str) -> Subject:
     cluster = checked.cluster
-    product = tested_product(checked)
+    product = product_of(checked)
     name = product.title(checked)
     settings = {**checked.broker, **checked.topic, **checked.client, **checked.master, **checked.slave}
     settings = masked_tables(settings)

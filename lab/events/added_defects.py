@@ -7,14 +7,14 @@ from checkers.text.formatting import listed
 from lab.plans.plan import Plan
 from lab.systems.interface.known_loss_texts import category_noun
 from lab.systems.interface.known_losses import KnownLoss
-from lab.systems.registry import product_named, tested_product
+from lab.systems.registry import product_named, product_of
 
 
 def added_defects(plan: Plan, move: Remedy) -> tuple[KnownLoss, ...]:
     """Return the defects that the cluster of a plan lacks, and that it may have in the version and mode of `move`."""
     if not move.version and MODE not in move.topology:
         return ()
-    product = tested_product(plan)
+    product = product_of(plan)
     version = product.version(plan)
     present_mode = product.mode(plan)
     mode = present_mode.name if present_mode else ""

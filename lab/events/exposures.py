@@ -11,7 +11,7 @@ from lab.events.added_defects import added_defects
 from lab.events.claimed_advice import Claiming
 from lab.plans.plan import Plan
 from lab.systems.interface.known_losses import KnownLoss
-from lab.systems.registry import product_named, tested_product
+from lab.systems.registry import product_named, product_of
 
 
 class Configured(Claiming, Protocol):
@@ -76,7 +76,7 @@ def all_exposures_of(users: Configured, advice: Mapping[str, str], upgrade_to: s
     `users` must not have the settings that the lab adds for its own runs, since these protect no real cluster.
     """
     plan = users.plan
-    product = tested_product(users.plan)
+    product = product_of(users.plan)
     versions = [product.version(plan), *filter(None, [upgrade_to])]
     return tuple(
         _exposure(loss, users, advice, versions)
@@ -114,7 +114,7 @@ def defects_after_advice(before: Configured, after: Configured, upgrade_to: str 
 
 
 def _mode_of(users: Configured) -> str:
-    mode = tested_product(users.plan).mode(users.plan)
+    mode = product_of(users.plan).mode(users.plan)
     return "" if mode is None else mode.name
 
 

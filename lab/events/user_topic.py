@@ -33,7 +33,7 @@ from lab.systems.config_parsing.editing import Changing, Editing, Spelling
 from lab.systems.config_parsing.inventory import Client, Holder, Location, TopicId, Unbuilt
 from lab.systems.config_parsing.unwrapping import Form
 from lab.systems.interface.modes import mode_named
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 _VARIABLE: Final = re.compile(r"[A-Z][A-Z0-9]*_[A-Z0-9_]+")
 
@@ -64,13 +64,13 @@ class Subject:
     def values(self) -> Resolved:
         """The values in force."""
         origins = {one.slot: one.origin for one in self.assignments if one.slot is not None}
-        return tested_product(self.shape).resolved_settings(self.plan, origins)
+        return product_of(self.shape).resolved_settings(self.plan, origins)
 
     @cached_property
     def claims(self) -> Claims:
         """What the system claims. Raises PlanError for settings that cannot work."""
         try:
-            return tested_product(self.shape).stated_claims(self.plan, self.values)
+            return product_of(self.shape).stated_claims(self.plan, self.values)
         except (ValueError, ArithmeticError) as error:
             raise PlanError(str(error)) from None
 
@@ -108,7 +108,7 @@ class Subject:
         kept = [one for one in self.assignments if one.slot is None or value_at(after, one.slot) is not None]
         added = [one for one in assignments_in(after) if one.slot and one.text != value_at(before, one.slot)]
         cluster = plan_from_tables(after)[0].cluster
-        shape = tested_product(self.shape).with_needs(msgspec.structs.replace(self.shape, cluster=cluster))
+        shape = product_of(self.shape).with_needs(msgspec.structs.replace(self.shape, cluster=cluster))
         return replace(self, shape=shape, assignments=[*kept, *added])
 
     def given_value(self, setting: str) -> str | None:
@@ -191,7 +191,7 @@ class Subject:
 
     def _typed(self, setting: str, value: str) -> str:
         """Return a setting as the user's files take it; nothing for a dump, and for a setting of one role."""
-        editing = tested_product(self.shape).editing()
+        editing = product_of(self.shape).editing()
         form = self.configuration.form
         if editing is None or form in (None, Form.DUMP) or role_and_key(setting)[0]:
             return ""
@@ -222,7 +222,7 @@ class Subject:
     def needs_of_clients(self, remedy: Remedy) -> str:
         """Return what the application must change if a remedy has another mode, as a clause."""
         name = remedy.topology.get(MODE)
-        mode = mode_named(tested_product(self.shape).modes(), name) if name else None
+        mode = mode_named(product_of(self.shape).modes(), name) if name else None
         return mode.needs_of_clients if mode else ""
 
 
@@ -233,7 +233,7 @@ def subject_of(
     ``clients``, it has only these. Raises PlanError for the mistakes of that topic."""
     inventory = configuration.inventory
     if (topic is None and clients is None) or inventory.read_topic is None:
-        assignments = tested_product(plan).resolved_settings(plan, configuration.value_origins).assignments
+        assignments = product_of(plan).resolved_settings(plan, configuration.value_origins).assignments
         subject = Subject(configuration, plan, assignments, configuration.origins, inventory.unbuilt, inventory.holders)
     else:
         read = inventory.read_topic(topic, clients)
@@ -249,9 +249,7 @@ def subject_of(
                 shape, load=msgspec.structs.replace(plan.load, client=read.library or Load().client)
             )
         subject = Subject(configuration, shape, read.assignments, read.origins, read.unbuilt, read.holders)
-        subject = replace(
-            subject, shape=tested_product(plan).with_needs(subject.plan)
-        )  # the mode may follow its settings
+        subject = replace(subject, shape=product_of(plan).with_needs(subject.plan))  # the mode may follow its settings
     named = inventory.tried if topic is None and clients is None else topic
     subject = replace(subject, topic=named.name) if named else subject
     left_out = [*subject.unbuilt.left_out, *_defaults_of_topic(subject)]

@@ -23,7 +23,7 @@ from lab.systems.config_parsing.configuration import Configuration, Named
 from lab.systems.config_parsing.editing import Changing, Editing, ManualStep, StepKind
 from lab.systems.config_parsing.inventory import Holder, TopicId
 from lab.systems.config_parsing.unwrapping import Form, SourceFiles
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 
 class Wanted(NamedTuple):
@@ -69,7 +69,7 @@ class Draft:
     def __init__(self, named: Named) -> None:
         self._named = named
         self.state = _State(named, {})
-        self._editing = tested_product(self.state.plan).editing() or Editing(steps=lambda change: ())
+        self._editing = product_of(self.state.plan).editing() or Editing(steps=lambda change: ())
 
     def change(self, wanted: Iterable[Wanted]) -> list[Outcome]:
         """Make these changes where possible. One that fails is tried again after the others, which it may need."""
@@ -181,7 +181,7 @@ class Draft:
         files = [file for file in load_listing(self._named.source).files if file.name in read]
         shared = SourceFiles(files)
         dumps = set[str]()
-        for unwrap in tested_product(self.state.plan).unwrappers():
+        for unwrap in product_of(self.state.plan).unwrappers():
             with contextlib.suppress(FormatError):  # a manifest that the reader takes only after mending it
                 dumps |= {name for piece in unwrap(shared) if piece.form is Form.DUMP for name in piece.sources}
         generated = {}

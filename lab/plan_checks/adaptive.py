@@ -88,7 +88,7 @@ def _with_faults_of_situations(plan: Plan, envelope: Envelope) -> Plan:
 
 def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
     """Return why adaptive faults cannot draw a word that belongs to an operation; empty if they can."""
-    from lab.systems import tested_product
+    from lab.systems import product_of
 
     kind = kind_of(word)
     effects = effects_of(word)
@@ -97,7 +97,7 @@ def _why_no_operation(word: str, plan: Plan, envelope: Envelope) -> str:
             return reason
     if word != kind and effects.has(Need.PROMOTION, Need.MEMBERSHIP):
         return f"its node and its time depend on the state of the cluster, so write {kind} without target and options"
-    claims = tested_product(plan).claims(plan)
+    claims = product_of(plan).claims(plan)
     if effects.has(Effect.PROMOTES) and claims.to_copy_after_promotion != claims.to_copy:
         return f'a promoted follower would acknowledge alone, so set cluster.promote_as = "{SAME}"'
     return ""

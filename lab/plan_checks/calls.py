@@ -9,7 +9,7 @@ from lab.plans.plan import SYSTEM_FILE_DEFAULTS, Load, Plan
 from lab.plans.plan_from_tables import place_text
 from lab.plans.synonyms import nearest
 from lab.plans.workload_needs import WORKLOAD
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.command_lever import Removal
 
@@ -23,7 +23,7 @@ def call_mistakes(plan: Plan) -> Iterator[Mistake]:
     """Yield the mistakes of a plan whose workload makes calls, such as get and put, and sends no messages."""
     if plan.load.sends_messages:
         return
-    supports_calls = tested_product(plan).takes_own_workloads
+    supports_calls = product_of(plan).takes_own_workloads
     if not supports_calls:
         yield Mistake(_why_unsupported(plan.load), at=WORKLOAD, also=(SYSTEM,))
         return

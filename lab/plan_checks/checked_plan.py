@@ -26,7 +26,7 @@ from lab.settings.resolved import Resolved
 from lab.settings.sentences import shadowed_sentences
 from lab.systems.interface.plan_settings import added_by_lab, origins_in, setting_tables, without_replaced
 from lab.systems.interface.secret_settings import with_masked_settings
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 NOWHERE: Final = Source("")
 """The source of plans that a program made. Their mistakes have no file and no line."""
@@ -53,7 +53,7 @@ class CheckedPlan:
         self.plan: Final = plan
         self.topology: Final[Topology] = topology_of(plan)
         self.seed: Final[int] = plan.seed
-        self.settings: Final[Resolved] = tested_product(plan).resolved_settings(plan, origins)
+        self.settings: Final[Resolved] = product_of(plan).resolved_settings(plan, origins)
         """The values with which servers, topic and clients begin, each with its origin."""
         self.remarks: Final = (*remarks, *shadowed_sentences(self.settings))
         """What may be asked for and is seldom meant, for whoever watches the run."""
@@ -89,7 +89,7 @@ def plan_of_tables(tables: Mapping[str, Any], source: Source) -> Plan:
     The settings of a downloaded server are not checked, as in `refuse_mistakes`, and no system file is executed.
     """
     plan, unread = plan_from_tables(tables)
-    plan = tested_product(plan).with_needs(plan)
+    plan = product_of(plan).with_needs(plan)
     refuse_mistakes(plan, unread, source, tables)
     return with_located_system(plan, source)
 
@@ -98,7 +98,7 @@ def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
     """Return `plan_of_tables` with its roles, and without the values that options have replaced, so that it means the
     same if it is saved. This executes a system file, but needs no server."""
     plan = plan_of_tables(tables, source)
-    product = tested_product(plan)
+    product = product_of(plan)
     plan = product.with_roles(plan, source)
     try:
         return without_replaced(plan, product.resolved_settings(plan, origins_in(source, tables)))
@@ -109,7 +109,7 @@ def plan_to_show(tables: Mapping[str, Any], source: Source) -> Plan:
 def _checked(
     plan: Plan, unread: Sequence[Mistake], source: Source, tables: Mapping[str, Any], *, may_start: bool = True
 ) -> CheckedPlan:
-    product = tested_product(plan)
+    product = product_of(plan)
     bare_times = [*times_without_unit(plan, tables)]
     plan = with_masked_settings(plan, product.declared_settings())
     plan = product.with_roles(product.with_needs(plan), source)
@@ -150,7 +150,7 @@ def refuse_mistakes(
     """
     mistakes = [*mistakes_of(plan)]
     places = {mistake.at for mistake in mistakes}
-    review = tested_product(plan).settings_review(plan)
+    review = product_of(plan).settings_review(plan)
     mistakes += (mistake for mistake in review.mistakes if not mistake.at or mistake.at not in places)
     if all_mistakes := [*source.mistakes, *unread, *independent_mistakes(mistakes, unread)]:
         raise refusal(all_mistakes, source, tables)

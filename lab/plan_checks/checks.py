@@ -21,13 +21,13 @@ from lab.plan_checks.values import (
 )
 from lab.plans.mistakes import Mistake
 from lab.plans.plan import Plan
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 CHECKS: Final[Mapping[str, Callable[[Plan], Iterator[Mistake]]]] = {
     "plan name": unusable_plan_name,
     "words": unknown_words,
     "workload without messages": call_mistakes,
-    "product": lambda plan: tested_product(plan).mistakes(plan),
+    "product": lambda plan: product_of(plan).mistakes(plan),
     "gates and bounds": wrong_limits,
     "measured demands": unmeasured_demands,
     "webhook": wrong_webhook,

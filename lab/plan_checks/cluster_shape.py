@@ -12,7 +12,7 @@ from lab.plans.plan import (
 )
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 SITE_NAME = re.compile(r"site-[a-z0-9][a-z0-9-]{0,30}")
 
@@ -30,7 +30,7 @@ def wrong_sites(plan: Plan) -> Iterator[Mistake]:
                 f"{site}: a zone's name is site- and lower-case letters, digits or '-', such as site-b", place
             )
         for number, host in enumerate(hosts):
-            if host not in topology.hosts and tested_product(plan).knows_nodes(plan):
+            if host not in topology.hosts and product_of(plan).knows_nodes(plan):
                 yield Mistake(
                     f"{site}: no host is called {host}{nearest(host, topology.hosts)}", (*place, number), NAMED_BY
                 )
@@ -54,7 +54,7 @@ def wrong_sites(plan: Plan) -> Iterator[Mistake]:
 
 def wrong_ephemeral_roles(plan: Plan) -> Iterator[Mistake]:
     """Yield a mistake for each role in cluster.ephemeral that has no nodes with a store."""
-    if not plan.cluster.ephemeral or not tested_product(plan).knows_nodes(plan):
+    if not plan.cluster.ephemeral or not product_of(plan).knows_nodes(plan):
         return
     topology = topology_of(plan)
     roles = [*dict.fromkeys((BROKER, topology.broker_role, *topology.others))]

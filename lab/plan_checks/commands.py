@@ -11,7 +11,7 @@ from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import LONGEST_WAIT, Plan
 from lab.plans.synonyms import nearest
 from lab.plans.topology import topology_of
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from nemesis.command import TARGET_HOST, TARGET_VARIABLES, variable_names
 from nemesis.command_lever import Removal
 from nemesis.effects import Effect
@@ -80,6 +80,6 @@ def _wrong_host(host: str, plan: Plan, *, has_target: bool) -> str:
     """Return a message if the key `host` of a command names no host of the plan's cluster; else ""."""
     if host == TARGET_HOST:
         return "" if has_target else f'host = "{TARGET_HOST}" needs a target, such as target = "leader"'
-    if not host or not tested_product(plan).knows_nodes(plan) or host in (hosts := topology_of(plan).hosts):
+    if not host or not product_of(plan).knows_nodes(plan) or host in (hosts := topology_of(plan).hosts):
         return ""
     return f"no host is called {host!r}{nearest(host, [*hosts, TARGET_HOST])}"

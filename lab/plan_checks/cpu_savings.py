@@ -7,7 +7,7 @@ from typing import Any, Final
 from lab.plan_checks.remedied import with_changes
 from lab.plans.plan import Plan
 from lab.settings.resolved import Resolved
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 BATCHED_POLLS: Final = {"poll_pause": "100ms", "poll_batch": 32}
 """With 200 ms, a message was often still unread when its broker failed, which changed the consumers' downtime."""
@@ -41,7 +41,7 @@ def cpu_savings(plan: Plan, values: Resolved, *, is_upgraded: bool = False) -> C
     `values` are the plan's settings; what the user has set stays as it is. A cluster that `is_upgraded` keeps its idle
     features, since the other version has to read their files, too.
     """
-    product = tested_product(plan)
+    product = product_of(plan)
     settings: dict[str, str] = {}
     cluster_keys: dict[str, str] = {}
     assumed = []

@@ -9,7 +9,7 @@ from lab.plans.client_behaviour import (
 from lab.plans.fault_tables import spec_of
 from lab.plans.load_routes import routes_of
 from lab.plans.plan import Load, Plan
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workload_catalogue.declaration import BOUND, DISJOINT, OVERLAPPING, UNSHARED
 from nemesis.catalogue import CatalogueError, parse
 from nemesis.consumer_lever import ConsumerChange, Deployment
@@ -67,7 +67,7 @@ def _why_no_filter(deployment: Deployment, plan: Plan) -> str:
     """Return why a deployment cannot change which message labels (tags) its consumers subscribe to; else empty."""
     if not deployment.labels:
         return ""
-    fitted = tested_product(plan).with_possible_load(plan)  # reduced to the filters that this system supports
+    fitted = product_of(plan).with_possible_load(plan)  # reduced to the filters that this system supports
     return (
         _why_labels_unavailable(deployment.labels, fitted.load)
         or _why_group_cannot_change(deployment, fitted.load)
@@ -136,7 +136,7 @@ def _why_labels_must_stay(group: str, initial: Mapping[str, set[str]], kept: Map
 def _discards_unwanted_messages(plan: Plan) -> bool:
     """Return whether the topic keeps messages only for subscribers: it is an exchange, or consuming deletes them."""
     is_exchange = plan.load.sharing == BOUND
-    return is_exchange or tested_product(plan).claims(plan).consuming_removes
+    return is_exchange or product_of(plan).claims(plan).consuming_removes
 
 
 def _lasting_labels(

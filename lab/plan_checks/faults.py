@@ -11,7 +11,7 @@ from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import MASTER_SLAVE, Plan
 from lab.plans.system_names import is_compose_file
 from lab.plans.topology import Topology, disk_of, disks_fail, topology_of
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from nemesis.catalogue import KINDS, CatalogueError, FaultSpec, kind_of, parse, without_pattern
 from nemesis.effects import Effect, Need
 from nemesis.world import Lag
@@ -95,7 +95,7 @@ def _impossible(text: str, kind_at: Place, target_at: Place, plan: Plan, topolog
         spec = None
         try:
             spec = parse(text)
-            if not tested_product(plan).knows_nodes(plan):
+            if not product_of(plan).knows_nodes(plan):
                 return
             spec.check_names(topology.hosts, groups)
         except CatalogueError as error:
@@ -127,7 +127,7 @@ def _possible(spec: FaultSpec, plan: Plan, topology: Topology) -> None:
     fault_words = re.split(r"[][:/+, ]+", without_pattern(spec.asked))
     if reason := why_impossible(spec.text, plan):
         raise PlanError(f"{spec.text}: {reason}")
-    tested_product(plan).refuse_fault(spec, plan, fault_words)
+    product_of(plan).refuse_fault(spec, plan, fault_words)
     if spec.effects.has(Need.OWN_DISK) and disk_of(plan) == "folder":
         cuts_power = spec.effects.has(Effect.LOSES_UNSYNCED)
         why = "loses nothing with its power" if cuts_power else "lies on the machine's own disk"

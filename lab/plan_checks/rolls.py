@@ -14,7 +14,7 @@ from lab.settings.declared import Scope
 from lab.settings.restart_hazards import hazards_between
 from lab.settings.sentences import shadowed_sentences
 from lab.systems.interface.changes import changes_of, rolled_plans
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from nemesis.restarting import Change
 
 
@@ -31,7 +31,7 @@ def roll_mistakes(plan: Plan) -> Iterator[Mistake]:
 def roll_remarks(plan: Plan) -> list[str]:
     """Return a sentence for each value that has no effect after a roll, unless it had none from the start, and for
     each that loses messages if a restart deploys it."""
-    product = tested_product(plan)
+    product = product_of(plan)
     stages = [plan, *rolled_plans(plan, product.resolved_settings(plan), product.changed)]
     values = [product.resolved_settings(stage) for stage in stages]
     first, *later = map(shadowed_sentences, values)
@@ -44,7 +44,7 @@ def roll_remarks(plan: Plan) -> list[str]:
 def checked_change(plan: Plan, change: Change) -> Plan:
     """Return the plan of the nodes after a change, without faults. Raises PlanError if they cannot run so, and
     SetupError if their server is missing."""
-    product = tested_product(plan)
+    product = product_of(plan)
     calm = replace(plan, fault=(), nemesis=Nemesis())
     declared = product.resolved_settings(calm).declared
     for key in change.settings:

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from lab.plans.plan import WORKLOAD_DIGEST_KEY, Plan
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.version import VERSION, commit
 
 SEED_BITS: Final = 31  # short enough to type
@@ -23,13 +23,13 @@ def resolve(plan: Plan) -> Plan:
 
     Raises SetupError if a server or a client that the plan names is missing.
     """
-    plan = tested_product(plan).with_versions(plan)
+    plan = product_of(plan).with_versions(plan)
     of_lab = {
         "python": platform.python_version(),
         "kernel": platform.release(),
         "brokerlab": VERSION,
         "commit": commit(),
     }
-    if plan.load.has_workload_file and (workload := tested_product(plan).workload(plan)) is not None:
+    if plan.load.has_workload_file and (workload := product_of(plan).workload(plan)) is not None:
         of_lab[WORKLOAD_DIGEST_KEY] = workload.digest
     return msgspec.structs.replace(plan, seed=seed_of(plan), versions=of_lab | plan.versions)

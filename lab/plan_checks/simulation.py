@@ -7,7 +7,7 @@ from checkers.check_names import code_of, name_of
 from lab.errors import PlanError
 from lab.plans.mistakes import Mistake, Place
 from lab.plans.plan import FAST_HEAL, Load, Plan
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Need
 from nodes.broker.degrading_flaws import DEGRADING_FLAWS
@@ -45,7 +45,7 @@ def refuse_simulated(plan: Plan) -> None:
 
 
 def _real_parts(plan: Plan) -> Iterator[tuple[Place, str, str]]:
-    if not tested_product(plan).can_be_simulated:
+    if not product_of(plan).can_be_simulated:
         yield ("cluster", "system"), f"the system {plan.cluster.system}", NO_PROGRAMS
     if plan.load.client != Load().client:
         yield ("load", "client"), f"the client {plan.load.client}", NO_PROGRAMS

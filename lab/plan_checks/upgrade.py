@@ -16,7 +16,7 @@ from lab.plans.fault_tables import FAILOVER, SERVING
 from lab.plans.mistakes import Source
 from lab.plans.plan import MIN_TIME_LIMIT, Drain, Plan
 from lab.systems.fetching import fetch_missing
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 Step = dict[str, Any]
 """One table [[fault]] of a plan."""
@@ -39,7 +39,7 @@ def upgrade_steps(version: str, failover_s: float | None, back_to: str = "") -> 
 
 def first_version(plan: Plan, version: str) -> str:
     """Return the version from which a plan's cluster is upgraded to this one. Raises PlanError if they are equal."""
-    if (first := tested_product(plan).version_to_return_to(plan)) == version:
+    if (first := product_of(plan).version_to_return_to(plan)) == version:
         raise PlanError(f"--upgrade-to {version}: the cluster begins with that version; name another with --version")
     return first
 
@@ -54,7 +54,7 @@ def with_upgrade(tables: Mapping[str, Any], source: Source, version: str, given:
     plan = plan_of_tables(calm, source)
     version = version_named(plan.cluster.system, version)
     fetch_missing(plan)  # the steps depend on the system file, which imports its client library
-    product = tested_product(plan)
+    product = product_of(plan)
     first = first_version(plan, version)
     load = dict[str, Any](LOAD)
     failover_s = None

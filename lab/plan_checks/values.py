@@ -13,7 +13,7 @@ from lab.plans.plan_keys import plan_keys
 from lab.plans.synonyms import nearest
 from lab.plans.system_names import ENTRIES, is_system
 from lab.recording.rundir import LATEST
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workloads.flaws import ClientFlaw
 from nemesis.flaws import LeverFlaw
 from nodes.flaws import Flaw
@@ -42,7 +42,7 @@ def unknown_words(plan: Plan) -> Iterator[Mistake]:
         if key.words:
             value = getattr(getattr(plan, key.table) if key.table else plan, key.name)
             yield from _unknown(key.path, value, key.words, (key.table, key.name))
-    if plan.cluster.services and tested_product(plan).survey is None:
+    if plan.cluster.services and product_of(plan).survey is None:
         yield Mistake("cluster.services is for compose files; leave it out", ("cluster", "services"))
     check_names = _checkers() if plan.judge.add or plan.judge.remove else ()
     for place, values, known in (
@@ -160,7 +160,7 @@ def contradictory_clients(plan: Plan) -> Iterator[Mistake]:
 def refused_names(plan: Plan) -> Iterator[Mistake]:
     """Yield mistakes about names of topics and consumer groups that brokers and clients would refuse only after the
     cluster has started."""
-    punctuation = tested_product(plan).topic_punctuation
+    punctuation = product_of(plan).topic_punctuation
     names = [("load", "topic", plan.load.topic), ("load", "group", plan.load.group)]
     names += (("cluster", "topics", topic) for topic in plan.cluster.topics)
     for table, key, name in names:

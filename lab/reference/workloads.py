@@ -8,7 +8,7 @@ from lab.plans.plan import GRPC, POP, ROCKETMQ, ClusterTable, Load, Plan
 from lab.plans.system_names import OWN_NODES, SHIPPED_SYSTEMS
 from lab.reference.system_files import class_tables
 from lab.reference.table import Table, code, codes
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workload_catalogue.calls import CALLS
 from lab.workload_catalogue.declaration import Workload
 from lab.workload_catalogue.lookup import WORKLOADS
@@ -36,7 +36,7 @@ def tables() -> Iterator[Table]:
 
 def _system_specific_workloads() -> list[dict[str, str]]:
     """Return for each system the workloads that its adapter defines, as descriptions by name."""
-    return [dict(tested_product(plan).own_workloads(plan)) for plan in _PLAN_BY_SYSTEM.values()]
+    return [dict(product_of(plan).own_workloads(plan)) for plan in _PLAN_BY_SYSTEM.values()]
 
 
 def _description_table(own_workloads: Mapping[str, str]) -> Table:
@@ -65,7 +65,7 @@ def _system_specific_rows(workloads_by_system: Sequence[Mapping[str, str]]) -> I
 
 def _user_file_row() -> list[str]:
     """Return the row that says for each system whether it runs a user's own workload file (`CALLS`)."""
-    cells = ["yes" if tested_product(plan).takes_own_workloads else "no" for plan in _PLAN_BY_SYSTEM.values()]
+    cells = ["yes" if product_of(plan).takes_own_workloads else "no" for plan in _PLAN_BY_SYSTEM.values()]
     return [code(CALLS.name), *cells]
 
 
@@ -73,6 +73,6 @@ def _built_in_row(workload: Workload) -> list[str]:
     """Return a workload's name, and for each column whether it runs there with the default settings."""
     cells = [code(workload.name)]
     for plan in _PLAN_BY_SYSTEM.values():
-        unmet = tested_product(plan).unmet_needs(plan)
+        unmet = product_of(plan).unmet_needs(plan)
         cells.append("yes" if unmet.keys().isdisjoint(workload.needs) else "no")
     return cells

@@ -10,7 +10,7 @@ from checkers.text.escaping import visible_line
 from checkers.text.passwords import masked_program_arguments, masked_text
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.plan import OWN_MONITOR, Plan, names_folder
-from lab.systems import tested_product
+from lab.systems import product_of
 
 
 def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
@@ -25,7 +25,7 @@ def render_foreign_programs(plan: Plan, *, watched: bool = True) -> list[str]:
 def render_before_batch(plan: Plan) -> list[str]:
     """Return sentences about the programs, ports and compose services that a plan brings along. A batch prints them
     once, since nobody sees the output of its runs. Raises PlanError and SetupError."""
-    is_compose_file = tested_product(plan).survey is not None
+    is_compose_file = product_of(plan).survey is not None
     # Only the check of the plan reads a compose file's services.
     service_sentences = check_plan(plan).about_services if is_compose_file else ()
     return [*render_foreign_programs(plan), *service_sentences]
@@ -41,7 +41,7 @@ def _sentences(plan: Plan, *, is_full_run: bool) -> Iterator[str]:
     yield from _step_sentences(plan)
     if is_full_run and plan.monitor.webhook:
         yield f"the plan accepts alerts from other machines at {plan.monitor.webhook}"
-    for program in tested_product(plan).foreign_programs(plan):
+    for program in product_of(plan).foreign_programs(plan):
         yield f"the plan runs {program}"
     yield from _load_sentences(plan, starts_clients=is_full_run)
 

@@ -9,7 +9,7 @@ from lab.plans.plan import Plan
 from lab.recording.merge import merge_journals, remove_journals
 from lab.recording.rundir import RunDir
 from lab.show import Show
-from lab.systems import tested_product
+from lab.systems import product_of
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 def own_model(plan: Plan) -> Any:
     """Return the user's model for the plan's workload, or None. This executes the plan's files, so call it only for a
     plan that the user has just run."""
-    workload = tested_product(plan).workload(plan)
+    workload = product_of(plan).workload(plan)
     return None if workload is None else workload.own_model
 
 

@@ -32,7 +32,7 @@ from lab.run.store_evidence import hits_stores
 from lab.run.system_copy import with_copied_system_file
 from lab.run.testcluster import TestCluster
 from lab.show import Live, Plain, Show
-from lab.systems import tested_product
+from lab.systems import product_of
 from lab.workers.pool import WorkerPool
 from lab.workloads.clients import ClientsFactory
 from nemesis.catalogue import effects_of
@@ -116,7 +116,7 @@ class Run:
 
     def _fork_workers(self, client_factory: ClientsFactory) -> None:
         """Fork a worker for each client host. If faults kill clients, the pool must be able to restart them."""
-        beyond_time_limit_ns = tested_product(self.plan).overtime_ns
+        beyond_time_limit_ns = product_of(self.plan).overtime_ns
         specs = worker_specs(self.cluster, self.recording, client_factory, beyond_time_limit_ns)
         kills_clients = any(effects_of(fault).has(Effect.ENDS_PROCESS) for fault in self._faults_of_clients())
         self._load.pool.fork(specs, may_restart=kills_clients)
@@ -285,7 +285,7 @@ class Run:
 
     def _has_overtime(self) -> bool:
         """Return whether the plan or the tested system lets the load go on past its time limit."""
-        return self.plan.is_open_ended or bool(tested_product(self.plan).overtime_ns)
+        return self.plan.is_open_ended or bool(product_of(self.plan).overtime_ns)
 
     def _cancel_waiting_faults(self) -> None:
         """Stop the clock on which faults wait, and give the load a new one. The clients keep sending."""

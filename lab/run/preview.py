@@ -20,7 +20,7 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import plan_tables, write_plan
 from lab.plans.topology import Topology, topology_of
 from lab.run.foreign_programs import render_foreign_programs
-from lab.systems import tested_product
+from lab.systems import product_of
 from nemesis.catalogue import parse
 
 RECORD_BYTES: Final = 250
@@ -130,7 +130,7 @@ def _render_topology(plan: Plan) -> Iterator[str]:
     for a compose file whose services are not known yet."""
     topology = topology_of(plan)
     load = plan.load
-    is_compose_file = tested_product(plan).survey is not None
+    is_compose_file = product_of(plan).survey is not None
     if is_compose_file and not plan.cluster.services:
         return
     if topology.namesrvs:

@@ -24,7 +24,7 @@ from lab.run.readiness import RoutedLeaders, reasons_not_level
 from lab.run.roles import Roles
 from lab.run.running_cluster import RunningCluster
 from lab.run.start_logs import cause_since, log_sizes
-from lab.systems import tested_product
+from lab.systems import product_of
 from lab.systems.interface.contract import Changes, Features, Views
 from nemesis.effects import Need
 from nemesis.restarting import Change, Reported
@@ -114,7 +114,7 @@ class NodeRestarts:
         plans = self._plan_history.setdefault(node, [self._cluster.plan])
         previous_version = self.version(node)
         try:
-            plan = tested_product(plans[-1]).changed(plans[-1], change)
+            plan = product_of(plans[-1]).changed(plans[-1], change)
             self._configure_next_start(node, plan)
         except LabError as error:
             self._configure_next_start(node, plans[-1])

@@ -22,7 +22,7 @@ from lab.run.judging_phase import judge_recording, own_model
 from lab.run.planned_run import Run, Timings
 from lab.run.system_copy import with_copied_system_file
 from lab.show import Show, Silent
-from lab.systems import tested_product
+from lab.systems import product_of
 
 if TYPE_CHECKING:
     from checkers.verdict import Verdict
@@ -79,7 +79,7 @@ def _speed_up_next_start(run: Run, nodes: Sequence[str]) -> None:
     has_cluster_worked = run.timings.first_ack is not None
     if has_cluster_worked and not run.interrupted:
         node_folders = [run.folder.node(node) for node in nodes]
-        tested_product(run.plan).prepare_next_start(run.plan, node_folders, run.show.line)
+        product_of(run.plan).prepare_next_start(run.plan, node_folders, run.show.line)
 
 
 def record_plan(

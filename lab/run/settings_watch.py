@@ -10,7 +10,7 @@ from checkers.facts.changed_settings import CHANGED_SETTINGS, ChangedSettings, S
 from lab.errors import LabError
 from lab.plans.plan import Plan
 from lab.run.testcluster import TestCluster
-from lab.systems import tested_product
+from lab.systems import product_of
 from nemesis.catalogue import effects_of
 from nemesis.effects import Effect
 from nemesis.fault import Record
@@ -67,7 +67,7 @@ def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safegua
     if not settings:
         return ()
     before = _claims(plan)
-    after = _claims(tested_product(plan).changed(plan, Change(settings=settings)))
+    after = _claims(product_of(plan).changed(plan, Change(settings=settings)))
     is_dropped = {
         Safeguard.COPIES: after.needed_replicas < before.needed_replicas or after.all_in_sync < before.all_in_sync,
         Safeguard.WRITE: before.written and not after.written,
@@ -78,5 +78,5 @@ def dropped_safeguards(plan: Plan, settings: Mapping[str, str]) -> tuple[Safegua
 
 def _claims(plan: Plan) -> Claims:
     """Return what the system promises with a plan's settings."""
-    product = tested_product(plan)
+    product = product_of(plan)
     return product.stated_claims(plan, product.resolved_settings(plan))

@@ -19,7 +19,7 @@ from lab.run.store_signs import Checkpoints, RolledFiles
 from lab.run.testcluster import TestCluster
 from lab.run.waits import Waits
 from lab.show import Show
-from lab.systems import tested_product
+from lab.systems import product_of
 from lab.workloads.load_clock import LoadClock
 from nemesis.world import LeverError
 
@@ -143,7 +143,7 @@ def _files_to_watch(plan: Plan) -> AgingSign | None:
     """Return which files of the tested product show the plan's goal, a rolled log or a checkpoint; None if unknown."""
     if plan.simulated:
         return None
-    files_by_goal = tested_product(plan).aging_signs(plan)
+    files_by_goal = product_of(plan).aging_signs(plan)
     return files_by_goal.get(plan.aging.until)
 
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from lab.cluster.privileges.permissions import READABLE
 from lab.plans.plan import Plan
 from lab.recording.rundir import RunDir, readable
-from lab.systems import tested_product
+from lab.systems import product_of
 
 SYSTEM_FOLDER: Final = "system"
 WORKLOAD_FOLDER: Final = "workload"
@@ -17,7 +17,7 @@ WORKLOAD_FOLDER: Final = "workload"
 def with_copied_system_file(plan: Plan, folder: RunDir) -> Plan:
     """Copy a user's system file and workload file into the run's folder, and return the plan that names the copies, so
     that the run can be repeated after the originals have changed."""
-    product = tested_product(plan)
+    product = product_of(plan)
     cluster = plan.cluster
     load = plan.load
     if (content := product.kept_file(plan)) is not None:

@@ -38,7 +38,7 @@ from lab.run.roles import Roles
 from lab.run.start_logs import logged_lines
 from lab.run.startup import ClusterStartup
 from lab.run.topic_operator import TopicOperator
-from lab.systems import tested_product
+from lab.systems import product_of
 from lab.systems.interface.contract import System, Views
 from nemesis.active_faults import ZONES, ActiveFaults
 from nemesis.impairment import UNIMPAIRED, Impairment, render_deviations
@@ -82,7 +82,7 @@ class TestCluster:
         self.infrastructure: Infrastructure = infrastructure or self._local_infrastructure(may)
         self.clock: Clock = self.infrastructure.clock
         self.hosts: Hosts = self.infrastructure.hosts
-        self.system: System = tested_product(self.plan).system(self.plan, self.topology, folder, self.hosts)
+        self.system: System = product_of(self.plan).system(self.plan, self.topology, folder, self.hosts)
 
         # Hooks that the owner of the cluster may set
         self.on_exit: Callable[[NodeExit], None] | None = None
@@ -224,7 +224,7 @@ class TestCluster:
         SetupError."""
         has_per_node_settings = bool(self.plan.cluster.node_values)
         if has_per_node_settings:  # fail as soon as a node logs that it refuses them, rather than at the time limit
-            refusal_patterns = tested_product(self.plan).refusal_lines.at_start
+            refusal_patterns = product_of(self.plan).refusal_lines.at_start
             await start_unless_refused(self._open(on_started), self.folder.nodes, refusal_patterns)
         else:
             await self._open(on_started)
@@ -267,7 +267,7 @@ class TestCluster:
 
     def _telling_log_lines(self) -> list[tuple[str, str]]:
         """Return pairs (node, log line) that may explain a failed start, without the passwords of a compose file."""
-        system_file = tested_product(self.plan).system_file(self.plan)  # the user's definition of the system, if any
+        system_file = product_of(self.plan).system_file(self.plan)  # the user's definition of the system, if any
         folders = {node: self.folder.node(node) for node in self.topology.nodes}
         lines = logged_lines(folders, self._log_patterns())
         return lines if system_file is None else [(node, system_file.masked(line)) for node, line in lines]

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from lab.systems.registry import tested_product as tested_product
+from lab.systems.registry import product_of as product_of
 
 if TYPE_CHECKING:  # help texts import the registry, and must not wait for more
     from lab.generator.tolerated_faults import Envelope
@@ -16,5 +16,5 @@ def envelope_of(plan: Plan) -> Envelope:
     """Return the faults and operations that the system of a checked plan promises to survive with its settings."""
     from lab.generator.tolerated_faults import envelope_for, with_operations
 
-    claims = tested_product(plan).claims(plan)
+    claims = product_of(plan).claims(plan)
     return with_operations(envelope_for(claims), plan, claims)

@@ -18,7 +18,7 @@ from lab.plans.plan import Plan
 from lab.show import Show
 from lab.systems.downloads.downloading import Needed, cache_root, only_download, reporting_to
 from lab.systems.interface.changes import changes_of
-from lab.systems.registry import product_named, tested_product
+from lab.systems.registry import product_named, product_of
 from lab.systems.toolchains.jdk import fetched_jdk, java_program
 
 OFFLINE: Final = "BROKERLAB_OFFLINE"
@@ -69,8 +69,8 @@ def fetch_missing(plan: Plan, further_versions: Sequence[str] = ()) -> None:
     if not may_fetch():
         return
     rolled = [change.version for _, change in changes_of(plan) if change.version]
-    for version in (tested_product(plan).with_needs(plan).cluster.version, *rolled, *further_versions):
-        for needed in tested_product(plan).needed_downloads(plan, version):
+    for version in (product_of(plan).with_needs(plan).cluster.version, *rolled, *further_versions):
+        for needed in product_of(plan).needed_downloads(plan, version):
             _obtain(needed)
     if plan.load.client == "java" and not java_program("javac") and (fetches := _fetches.get()):
         with _download("a JDK for the Java client", fetches):

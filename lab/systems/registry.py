@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from lab.systems.product import Product
 
 
-def tested_product(plan: Plan) -> Product:
+def product_of(plan: Plan) -> Product:
     """Return the product that a plan tests."""
     return product_named(plan.cluster.system)
 

@@ -24,7 +24,7 @@ from lab.plans.plan import Plan
 from lab.settings.assignments import role_and_key
 from lab.settings.restart_hazards import restart_warning
 from lab.systems.config_parsing.configuration import Location
-from lab.systems.registry import product_named, tested_product
+from lab.systems.registry import product_named, product_of
 
 SKIPPED: Final = "Not run with the advice; --thorough runs it."
 
@@ -34,7 +34,7 @@ def candidate_result(candidate: CandidateRuns, runs: TableRuns) -> Candidate:
     its own results, and the findings of the audit."""
     baseline = candidate.baseline
     plan = baseline.plan
-    product = tested_product(plan)
+    product = product_of(plan)
     rows = [_baseline_row(candidate, cell, runs) for cell in candidate.cells(baseline)]
 
     steps = [_tried_step(candidate, goal, rows, runs) for goal in candidate.advice.steps]
@@ -215,7 +215,7 @@ def _setting_locations(candidate: CandidateRuns, key: str) -> tuple[Location, ..
 def _compared_modes(baseline: Variant) -> tuple[str, ...]:
     """Return the names of the modes (topologies of the system) that are worth comparing: that of the user's cluster,
     and then those that it could move to. Return none if no such move is known."""
-    present = tested_product(baseline.plan).mode(baseline.plan)
+    present = product_of(baseline.plan).mode(baseline.plan)
     others = [remedy.topology[MODE] for remedy in baseline.claims.outlook.alternatives if MODE in remedy.topology]
     return tuple(dict.fromkeys((present.name, *others))) if present and others else ()
 
@@ -223,7 +223,7 @@ def _compared_modes(baseline: Variant) -> tuple[str, ...]:
 def _system_title(plan: Plan) -> str:
     """Return what people call the system of a plan, such as "Kafka". A system that is defined in a Python file, and has
     no title there, gets the name of that file."""
-    product = tested_product(plan)
+    product = product_of(plan)
     system_file = product.system_file(plan)
     if system_file is None:
         return product.title(plan)

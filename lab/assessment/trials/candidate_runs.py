@@ -40,7 +40,7 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import write_plan
 from lab.recording.phases import Phase
 from lab.systems.config_parsing.configuration import Configuration
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 INTERRUPTED: Final = "The assessment ended before this event."
 SAMPLE_SEED: Final = SEED + 100
@@ -97,7 +97,7 @@ class CandidateRuns:
         self.events: Sequence[Event] = events_of(self.baseline.target, upgrade, self.audited.subject)
         self.all_events = self.events  # also those that --only omits
         self.upgrade_to = upgrade_to or ""
-        self.notes = [*tested_product(self.baseline.plan).assessment_notes(self.baseline.plan)]
+        self.notes = [*product_of(self.baseline.plan).assessment_notes(self.baseline.plan)]
 
         self.advice = AdviceRuns(self, ())
         self.step_costs: dict[Goal, LatencyCost] = {}
@@ -117,7 +117,7 @@ class CandidateRuns:
     @cached_property
     def _programs_digest(self) -> str:
         """A digest of the server programs, so that a resumed assessment takes over no run of another build."""
-        return tested_product(self.baseline.plan).programs_digest(self.baseline.plan)
+        return product_of(self.baseline.plan).programs_digest(self.baseline.plan)
 
     def cells(self, variant: Variant) -> list[EventCell]:
         """Return a cell for each selected event on the cluster `variant`. A cell pairs an event with one set of
@@ -326,7 +326,7 @@ class CandidateRuns:
         if cell.plan is not None:
             notes += _load_notes(cell.plan, usual_rate=cell.variant.plan.load.rate)
         downtime_includes_start = row.needs_promotion or cell.event.victim is Victim.ALL_BROKERS or row.stalls
-        if downtime_includes_start and outcome.ran and (start_note := tested_product(self.baseline.plan).start_note):
+        if downtime_includes_start and outcome.ran and (start_note := product_of(self.baseline.plan).start_note):
             notes.append(start_note)
         return replace(row, notes=tuple(notes), is_resumed=row_run.is_resumed, shared_with=row_run.shared_with)
 

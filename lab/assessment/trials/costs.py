@@ -13,7 +13,7 @@ from lab.plan_checks.checked_plan import CheckedPlan
 from lab.plans.aging_table import CHECKPOINT
 from lab.plans.fault_tables import DISK_IN_USE, DISK_USE, FAILOVER, NO_SPACE, SERVICE, FaultStep
 from lab.plans.plan import Plan
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from nemesis.catalogue import kind_of
 
 COSTLY_NODE: Final = Demand(cpus=0.19, memory_bytes=450 << 20, start_cpus=0.8, start_s=4.0)
@@ -47,7 +47,7 @@ def plan_demand(checked: CheckedPlan) -> Demand:
 def _usual_demand(checked: CheckedPlan) -> Demand:
     """Return the CPUs and the memory that a run of this cluster needs under a light load. Servers with a costly start,
     such as JVMs, are counted by node; others get the default."""
-    if not tested_product(checked.plan).has_costly_start:
+    if not product_of(checked.plan).has_costly_start:
         return Demand()
     nodes = len(checked.topology.nodes)
     node_cpus = COSTLY_NODE.cpus if checked.plan.cluster.timer_slack is None else CPUS_WITH_TIMER_SLACK

@@ -21,7 +21,7 @@ from lab.plans.plan import DLEDGER, MASTER_SLAVE, ROCKETMQ, Plan
 from lab.plans.planfile import build_plan
 from lab.settings.assignments import role_and_key
 from lab.settings.resolved import Resolved
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 
 EVENT_BY_NAME: Final = {event.name: event for event in EVENTS}
 
@@ -40,12 +40,12 @@ class _PlannedCluster:
     @cached_property
     def values(self) -> Resolved:
         """The settings in force, with the defaults of the plan's release."""
-        return tested_product(self.plan).resolved_settings(self.plan)
+        return product_of(self.plan).resolved_settings(self.plan)
 
     @cached_property
     def claims(self) -> Claims:
         """What the system guarantees with these settings."""
-        return tested_product(self.plan).stated_claims(self.plan, self.values)
+        return product_of(self.plan).stated_claims(self.plan, self.values)
 
     def lacking(self, settings: Mapping[str, str]) -> dict[str, str]:
         """Return those of the settings that are not yet in force."""

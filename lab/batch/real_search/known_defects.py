@@ -12,7 +12,7 @@ from lab.generator.search_plans import DAMAGING
 from lab.generator.tolerated_faults import Envelope
 from lab.plans.plan import Plan
 from lab.plans.synonyms import nearest
-from lab.systems.registry import known_losses_of, tested_product
+from lab.systems.registry import known_losses_of, product_of
 
 LEAST_RUNS: Final = 2
 LEAST_SHARE: Final = 0.6
@@ -21,7 +21,7 @@ LEAST_SHARE: Final = 0.6
 
 def acceptance_remarks(accepted: Collection[str], plan: Plan) -> list[str]:
     """Return a sentence for each id of --accept that can have no effect. Raises PlanError for an unknown one."""
-    defects = {defect.id: defect for defect in known_losses_of(tested_product(plan).server_system(plan))}
+    defects = {defect.id: defect for defect in known_losses_of(product_of(plan).server_system(plan))}
     for name in accepted:
         if name not in defects:
             hint = nearest(name, list(defects)) if defects else ""

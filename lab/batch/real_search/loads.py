@@ -22,7 +22,7 @@ from lab.plans.aging_table import AgingSigns
 from lab.plans.mistakes import OPTIONS
 from lab.plans.plan import Plan
 from lab.plans.plan_from_tables import plan_from_tables
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
 from nemesis.catalogue import kind_of
 from nemesis.consumer_lever import DEPLOY
@@ -96,7 +96,7 @@ class _Draft:
 
     @property
     def claims(self) -> Claims:
-        return tested_product(self.checked.plan).claims(self.checked.plan)
+        return product_of(self.checked.plan).claims(self.checked.plan)
 
     def user_has_set_none_of(self, settings: Mapping[str, str]) -> bool:
         """Return whether the user has set none of these settings."""
@@ -149,7 +149,7 @@ class LoadMaker:
         plan = plain.plan
         loads = []
         left_out = {}
-        names = dict.fromkeys((*WORKLOADS, *tested_product(plan).own_workloads(plan)))
+        names = dict.fromkeys((*WORKLOADS, *product_of(plan).own_workloads(plan)))
         names.pop(plan.load.workload, None)
         for name in names:
             try:
@@ -164,7 +164,7 @@ class LoadMaker:
         safe."""
         plan = draft.plan
         tolerated_faults = self._envelope_of(plan)
-        signs_of_aged_store = tested_product(plan).aging_signs(plan) if plan.load.sends_messages else {}
+        signs_of_aged_store = product_of(plan).aging_signs(plan) if plan.load.sends_messages else {}
         return SearchLoad(
             base=replace(plan, versions={}),  # each run records its own software versions
             envelope=tolerated_faults,
@@ -288,7 +288,7 @@ def _tolerates_consumer_faults(draft: _Draft) -> bool:
 def _backlog_keys(draft: _Draft) -> Mapping[str, Any]:
     """Return the keys of [load] that make the consumers slower than the producers."""
     plan = draft.plan
-    claims = tested_product(plan).stated_claims(plan, draft.checked.settings)
+    claims = product_of(plan).stated_claims(plan, draft.checked.settings)
     rate = draft.tables["load"].get("rate", RATE)  # the user's, or else the default of a search
     return backlog_load(claims, plan.load.consumers, rate, plan.load.message_bytes)
 
@@ -297,7 +297,7 @@ def _refuse_unavailable_workload(draft: _Draft, name: str) -> None:
     """Raise PlanError if the user has fixed the workload, or the client lacks a feature that this one needs."""
     if "workload" in draft.tables.get("load", {}):
         raise PlanError("another workload was asked for")
-    unmet = tested_product(draft.plan).unmet_needs(draft.plan)
+    unmet = product_of(draft.plan).unmet_needs(draft.plan)
     if name in WORKLOADS and any(need in unmet for need in WORKLOADS[name].needs):
         raise PlanError("this client cannot run that")
 
@@ -331,7 +331,7 @@ def _why_not_promised(draft: _Draft) -> str:
 
 def _disclaimer_of_custom_workload(plan: Plan) -> str:
     """Return why a workload from a Python file expects no guarantee under the plan's settings; else empty."""
-    product = tested_product(plan)
+    product = product_of(plan)
     workload = product.workload(plan)
     adapter = product.system_file(plan)
     if workload is None or adapter is None:  # a built-in workload has no disclaimer

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from lab.plans.plan import Plan
 from lab.plans.topology import Topology
 from lab.systems.interface.changes import later_plans
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.systems.rocketmq import read_back
 from lab.systems.rocketmq.claims import claims_of
 from lab.systems.rocketmq.node_calls import RocketMQNodes
@@ -15,7 +15,7 @@ from nemesis.restarting import Change, Reported
 
 def weakest_plan(plan: Plan) -> Plan:
     """Return the plan with those of the releases and settings of its rolls with which SEND_OK promises least."""
-    later = later_plans(plan, tested_product(plan).changed)
+    later = later_plans(plan, product_of(plan).changed)
     weakest = min([plan, *later], key=lambda stage: claims_of(stage).strength) if later else plan
     return plan if weakest is plan else replace(weakest, fault=plan.fault, nemesis=plan.nemesis)
 

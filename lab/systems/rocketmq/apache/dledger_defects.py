@@ -30,10 +30,10 @@ _DROPPED_TOPIC: Final = re.compile(r"delete topic config failed, topic: \S+ not 
 
 
 class _StaleOrder(NamedTuple):
-    """A leader's order to truncate after the entry `index`, by a comparison that had begun before its election."""
+    """A leader's order to truncate after `entry_number`, by a comparison that had begun before its election."""
 
     member: str
-    index: str
+    entry_number: str
     compared_at: int
     elected_at: int
     time: int
@@ -85,7 +85,7 @@ def _stale_truncations(trace: LossTrace) -> Iterator[_Truncation]:
     for order in orders:
         for follower in trace.logs:
             for time, match, line in trace.logged(follower, _TRUNCATED):
-                is_same_request = (match["leader"], match["index"]) == (order.member, order.index)
+                is_same_request = (match["leader"], match["index"]) == (order.member, order.entry_number)
                 if is_same_request and 0 <= time - order.time <= _REQUEST_NS:
                     yield _Truncation(order, follower, int(match["kept"]), int(match["end"]), line)
 

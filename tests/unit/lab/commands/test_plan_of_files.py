@@ -23,7 +23,7 @@ from lab.plans.shipped_plans import SHIPPED
 from lab.plans.topology import topology_of
 from lab.settings.assignments import slots_in
 from lab.systems.product import Review
-from lab.systems.registry import product_named, tested_product
+from lab.systems.registry import product_named, product_of
 from lab.systems.rocketmq.apache.release import Release
 
 SYSTEMS = sorted(path.name for path in EXAMPLES.iterdir() if path.is_dir())
@@ -91,7 +91,7 @@ def test_settings_topology_and_fault_are_those_of_the_assessment(system, as_if_f
     assessed, _ = baseline_variant(configuration, common_load([configuration]))
     of_event = assessed.event_plan(KILL_LEADER)
     checked = check_tables(*tables_of(PLAN, RunOptions()))
-    assert in_force(checked.settings) == in_force(tested_product(of_event).resolved_settings(of_event))
+    assert in_force(checked.settings) == in_force(product_of(of_event).resolved_settings(of_event))
     assert checked.topology == topology_of(of_event)
     assert checked.plan.drain == of_event.drain
     kill, *later = KILL_LEADER.steps(assessed.target)
@@ -105,7 +105,7 @@ def test_a_new_consumer_group_skips_nothing_as_in_the_assessment():
     consumer.write_text(consumer.read_text().replace("auto.offset.reset=earliest", ""))
     written()
     plan = plan_to_show(*tables_of(PLAN, RunOptions()))
-    assert tested_product(plan).resolved_settings(plan)["auto.offset.reset"] == "earliest"
+    assert product_of(plan).resolved_settings(plan)["auto.offset.reset"] == "earliest"
 
 
 @pytest.mark.slow

@@ -15,7 +15,7 @@ from lab.errors import PlanError
 from lab.events.catalogue import EVENTS
 from lab.plans.planfile import build_plan
 from lab.settings.deployment import Spread, Storage
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from tests.unit.lab.audit.clusters import regressions
 from tests.unit.lab.discovery.manifests import CLAIM, KRAFT, apart, container, operated, resource, strimzi, workload
 
@@ -99,7 +99,7 @@ def test_only_the_volume_under_the_store_decides_what_a_restart_promises(read, v
     plan = build_plan(configuration.tables, "test")
     assert plan.cluster.ephemeral == ({} if storage.outlives_pod else {"broker": 3})
     (restart,) = (event for event in EVENTS if event.name == "restart")
-    product = tested_product(plan)
+    product = product_of(plan)
     assert restart.is_promised(product.stated_claims(plan, product.resolved_settings(plan))) is storage.outlives_pod
 
 

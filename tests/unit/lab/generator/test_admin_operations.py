@@ -25,7 +25,7 @@ from lab.plan_checks.checks import mistakes_of
 from lab.plans.aging_table import ROLLED_FILE
 from lab.plans.planfile import build_plan
 from lab.run.operator_actions import Operator
-from lab.systems import envelope_of, tested_product
+from lab.systems import envelope_of, product_of
 from lab.systems.rocketmq.own_nodes import PythonSystem
 from lab.systems.system_files import programs
 from nemesis.catalogue import kind_of
@@ -49,7 +49,7 @@ def _without_servers(monkeypatch):
 def searched(tables, seeds):
     base = build_plan(tables, "test")
     envelope = envelope_of(base)
-    signs = tested_product(base).aging_signs(base)
+    signs = product_of(base).aging_signs(base)
     return [search_plan(base, envelope, seed, signs) for seed in seeds]
 
 

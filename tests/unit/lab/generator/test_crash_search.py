@@ -20,14 +20,14 @@ from lab.generator.tolerated_faults import Reach
 from lab.plan_checks.checked_plan import check_plan
 from lab.plans.planfile import build_plan
 from lab.recording.file_operations import OperationCount
-from lab.systems import envelope_of, tested_product
+from lab.systems import envelope_of, product_of
 from nemesis import Action, Record, Verified, parse
 from nemesis.file_moments import FileCall, FileOperation
 from tests.unit.lab.batch.played_search import played, search  # noqa: F401 - fixtures
 
 BASE = build_plan({"cluster": {"mode": "dledger", "replicas": 3}}, "the test's plan")
 ENVELOPE = envelope_of(BASE)
-PLAN = crash_plan(BASE, ENVELOPE, 3, tested_product(BASE).aging_signs(BASE), "kill", ["broker sync:/a"])
+PLAN = crash_plan(BASE, ENVELOPE, 3, product_of(BASE).aging_signs(BASE), "kill", ["broker sync:/a"])
 NODES = ("broker-a-0", "broker-a-1", "broker-a-2")
 STATE = ClusterState(NODES, NODES[0], frozenset(NODES[:1]), ("namesrv-1",), frozenset({*NODES, "namesrv-1"}))
 

@@ -8,7 +8,7 @@ import pytest
 
 from lab.generator.tolerated_faults import Reach, envelope_for
 from lab.plans.planfile import build_plan
-from lab.systems.registry import ENTRIES, tested_product
+from lab.systems.registry import ENTRIES, product_of
 from lab.systems.system_files import programs
 
 TABLE = """
@@ -113,7 +113,7 @@ def drawn(name, settings):
     tables = {} if settings == "defaults" else SETTINGS[name][settings]
     cluster = {"system": system, **({"mode": mode} if mode else {}), **tables.get("cluster", {})}
     plan = build_plan({**tables, "cluster": cluster}, "test")
-    envelope = envelope_for(tested_product(plan).claims(plan))
+    envelope = envelope_for(product_of(plan).claims(plan))
     return [WORDS[envelope.reach.get(kind)] + "*" * (kind in envelope.alone) for kind in HEAD[2:]]
 
 

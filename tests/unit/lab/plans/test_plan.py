@@ -16,7 +16,7 @@ from lab.plans.plan import Plan
 from lab.plans.planfile import build_plan, read_plan, write_plan
 from lab.plans.topology import site_latencies, topology_of
 from lab.run.meta_event import expected_faults
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.systems.rocketmq.plan_checks.properties import check_settings
 from lab.systems.rocketmq.send_ok import copies_of
 from lab.systems.rocketmq.setting_values import settings_of, values_of
@@ -60,7 +60,7 @@ def test_every_plan_in_the_repository_is_possible(path: Path) -> None:
     """A plan file that ships is accepted, and its text form gives the same plan again."""
     built = build_plan(read_plan(path), str(path))
     refuse_mistakes(built)
-    assert not any(tested_product(built).settings_review(built))
+    assert not any(product_of(built).settings_review(built))
     assert build_plan(tomllib.loads(write_plan(built)), "stored") == built
 
 

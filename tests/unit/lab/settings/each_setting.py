@@ -11,7 +11,7 @@ from lab.discovery.reading import configuration_text, read_configuration
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plans.planfile import tables_text
 from lab.settings.assignments import Layer, slot_of
-from lab.systems.registry import product_named, tested_product
+from lab.systems.registry import product_named, product_of
 
 
 def plans_with(setting, value, other, folder, *, tables, claims, files=()):
@@ -49,8 +49,8 @@ def _checked(way, source, options, setting, value, layer):
     assert shown.value == MASK if setting.secret else setting.is_same(shown.value, value), (way, shown)
     assert not setting.deciding or str(shown) in configuration_text(configuration), way
     plan = plan_of_tables(configuration.tables, NOWHERE)
-    assert tested_product(plan).resolved_settings(plan).has(setting.name, value), way
-    return way, tested_product(plan).with_roles(plan, NOWHERE)
+    assert product_of(plan).resolved_settings(plan).has(setting.name, value), way
+    return way, product_of(plan).with_roles(plan, NOWHERE)
 
 
 def _with_equal_claims(found, claims):

@@ -4,14 +4,14 @@ from dataclasses import asdict
 
 from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plans.topology import topology_of
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.systems.system_files.programs import node_of
 from lab.systems.system_files.system_file import system_file_of
 
 
 def plan_of(tables):
     plan = plan_of_tables(tables, NOWHERE)
-    return tested_product(plan).with_roles(plan, NOWHERE)
+    return product_of(plan).with_roles(plan, NOWHERE)
 
 
 def configured_node(plan, folder, name="broker-a-0"):

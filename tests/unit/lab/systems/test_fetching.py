@@ -19,7 +19,7 @@ from lab.show import Silent
 from lab.systems.downloads.downloading import ToolFailed, cache_root, only_download, reporting_to
 from lab.systems.fetching import OFFLINE, fetch_missing, fetching, obtain_server, published_releases
 from lab.systems.interface.versions import version_numbers
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.systems.servers import server_folder
 from lab.systems.toolchains import conda, jdk, maven
 
@@ -183,7 +183,7 @@ def test_a_rebuilt_program_is_another_version(tmp_path):
 
 def versions_of(system, version):
     plan = build_plan({"cluster": {"system": system, "version": version}}, "plan")
-    return tested_product(plan).with_versions(plan).versions
+    return product_of(plan).with_versions(plan).versions
 
 
 def test_a_result_has_the_checksum_of_the_program_that_ran(tmp_path):

@@ -9,7 +9,7 @@ from checkers.history.older_workloads import traits_by_name
 from checkers.reasons import SentenceKind
 from lab.plans.plan import ClusterTable, Load, Plan
 from lab.plans.workload_needs import WORKLOAD, need_mistakes
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workload_catalogue.lookup import WORKLOADS
 from tests.simulated import SMALL, simulate
 
@@ -80,7 +80,7 @@ def test_an_older_history_gets_the_traits_that_a_new_one_records(name):
 def test_a_workload_is_refused_if_the_client_lacks_one_of_its_needs(system, load, accepted):
     for name in RELEASED:
         plan = Plan(cluster=ClusterTable(system=system), load=Load(workload=name, **load))
-        places = [mistake.at for mistake in need_mistakes(plan, tested_product(plan).unmet_needs(plan))]
+        places = [mistake.at for mistake in need_mistakes(plan, product_of(plan).unmet_needs(plan))]
         assert places == ([] if name in accepted.split() else [WORKLOAD]), name
 
 

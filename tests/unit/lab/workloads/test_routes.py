@@ -10,7 +10,7 @@ from lab.plans.load_routes import routes_of
 from lab.plans.plan import Load, Plan
 from lab.plans.planfile import build_plan
 from lab.plans.topology import topology_of
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.workload_catalogue.declaration import OF_PLAN, OVERLAPPING, SHARINGS
 from lab.workload_catalogue.lookup import WORKLOADS
 from tests.simulated import SMALL, simulate
@@ -51,7 +51,7 @@ def test_each_message_is_for_some_group_and_in_a_work_queue_for_one(name, filter
 )
 def test_a_system_gets_the_filters_and_the_sharing_that_it_allows(system, topic, filters, sharing):
     plan = build_plan({"cluster": {"system": system}, "topic": topic, "load": {"workload": "routing"}}, "the plan")
-    load = tested_product(plan).with_possible_load(plan).load
+    load = product_of(plan).with_possible_load(plan).load
     assert (load.consumes, load.filters, load.sharing) == (True, filters, sharing)
 
 

@@ -16,7 +16,7 @@ from lab.plan_checks.options import RunOptions
 from lab.plans.planfile import write_plan
 from lab.run.foreign_programs import render_before_batch
 from lab.run.preview import checked_preview
-from lab.systems import tested_product
+from lab.systems import product_of
 from lab.systems.compose import project as reading
 from lab.systems.compose import system as running
 from lab.systems.compose.drivers import shipped_drivers
@@ -372,7 +372,7 @@ def checked(path, **options):
 @pytest.mark.slow
 def test_the_known_losses_are_those_of_the_recognized_product_and_its_version(surveyed, monkeypatch):
     plan = checked(surveyed).plan
-    product = tested_product(plan)
+    product = product_of(plan)
     file = system_file_of(plan)
     assert (product.server_system(plan), product.version(plan)) == (plan.cluster.system, "1.0")
     monkeypatch.setattr(file, "findings", Findings("nats", {}, file.findings.survey, (), {}, {}))
@@ -443,7 +443,7 @@ def test_a_cluster_that_lacks_a_needed_service_is_not_the_users(write, service, 
     )
     remember(read_project(path), replace(findings, **{key: found[key] for key in found.keys() - of_survey}))
     plan = checked(path, nemesis=("kill:red",)).plan
-    differences = tested_product(plan).claims(plan).differences
+    differences = product_of(plan).claims(plan).differences
     assert differences[:1] == ([sentence] if sentence else [])
     assert not sentence or "x-brokerlab: {role: helper}" in differences[1]
 

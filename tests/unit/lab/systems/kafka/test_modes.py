@@ -12,7 +12,7 @@ from lab.plan_checks.checked_plan import NOWHERE, plan_of_tables
 from lab.plan_checks.options import RunOptions, apply_options
 from lab.systems.kafka.configuration.ensemble import OLD_PRODUCERS
 from lab.systems.kafka.voters import Voters, fencing_ms, voters_of
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from tests.unit.lab.audit.clusters import audited
 
 BROKER = "broker.id=1\nlog.dirs=/data\ndefault.replication.factor=3\nmin.insync.replicas=2\n"
@@ -64,7 +64,7 @@ def read(folder, files, **options):
 
 def values_of(tables):
     plan = plan_of_tables(tables, NOWHERE)
-    return tested_product(plan).resolved_settings(plan)
+    return product_of(plan).resolved_settings(plan)
 
 
 KAFKA_PODS = pods("kafka", 4, "bitnami/kafka:3.9", KAFKA_CFG_ZOOKEEPER_CONNECT="zk-headless")

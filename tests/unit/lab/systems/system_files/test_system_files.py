@@ -32,7 +32,7 @@ from lab.run.drain import drain_bounds
 from lab.run.store_evidence import holds
 from lab.run.system_copy import with_copied_system_file
 from lab.systems.interface.contract import View
-from lab.systems.registry import tested_product
+from lab.systems.registry import product_of
 from lab.systems.servers import SERVERS, server_folder
 from lab.systems.system_files.adapter import SystemOfFile
 from lab.systems.system_files.api import NotStored
@@ -454,5 +454,5 @@ def test_advice_may_name_a_declared_setting_that_no_plan_gives(tmp_path, options
     example = manual.partition("## In your own system file")[2].partition("```python")[2].partition("```")[0]
     example = example.replace("class System:", "class System(System):\n    settings = {}")
     plan = checked(tmp_path, "class Client:", f"{example}\nclass Client:", **options).plan
-    claims = tested_product(plan).claims(plan)
+    claims = product_of(plan).claims(plan)
     assert (claims.synced, claims.to_sync.settings) == (not advice, advice)

@@ -12,7 +12,7 @@ from lab.plans.planfile import build_plan
 from lab.run.store_signs import RolledFiles
 from lab.settings.assignments import assignments_in
 from lab.settings.resolved import Resolved
-from lab.systems import tested_product
+from lab.systems import product_of
 from lab.systems.servers import server_folder
 from lab.systems.system_files.api import NotStored
 from lab.systems.valkey import servers
@@ -97,7 +97,7 @@ def test_an_older_release_is_also_refused_if_it_is_the_installed_one(tmp_path, m
 
 def test_its_append_only_file_has_rolled_when_it_is_replaced_and_not_when_it_grows(tmp_path):
     plan = plan_of("redis-6.2.6")
-    sign = tested_product(plan).aging_signs(plan)[ROLLED_FILE]
+    sign = product_of(plan).aging_signs(plan)[ROLLED_FILE]
     log = RolledFiles(sign.files, is_replaced=sign.is_replaced)
     file = tmp_path / "appendonly.aof"
     for content in (b"one", b"one, two"):
