@@ -36,7 +36,7 @@ OPPOSITE_FUNCTIONS = {
 }
 OPPOSITE_TIMES = {"begin": "end", "end": "begin"}
 OPPOSITE_LEVELS = {"VIOLATION": "NOTE", "NOTE": "VIOLATION", "TRUE": "FALSE", "FALSE": "TRUE"}
-PROOF_NAME = re.compile(r"prove|_check_(injected|healed)|_run_half")
+PROOF_NAME = re.compile(r"prove|_check_(injected|healed)")
 """The functions of the nemesis with which the proofs of faults begin."""
 
 

@@ -118,7 +118,7 @@ def is_overdue(facts: Facts, message: Unhandled, until_ns: int) -> bool:
 
 
 def _has_redelivery_time_passed(facts: Facts, message: Unhandled, until_ns: int) -> bool:
-    """Tell whether the system had to redeliver a message by `until_ns`. Unless it claims a delay, it gets none."""
+    """Tell whether the system had to redeliver a message by `until_ns`. True if it claims no time for that."""
     delay_s = facts.history.meta.claims.redelivery_s
     return not delay_s or until_ns - _redelivery_wait_begin_ns(facts, message) >= delay_s * 1e9
 

@@ -349,9 +349,8 @@ class _SurvivalJudge:
             return _must_survive_majority_election(meta, destroyed)
         names = ", ".join(destroyed)
         if election_rule == "leaderless":
-            return len(
-                destroyed
-            ) < meta.copies, f"of {meta.copies} copies up to {len(destroyed)} were destroyed ({names})"
+            has_copy_left = len(destroyed) < meta.copies
+            return has_copy_left, f"of {meta.copies} copies up to {len(destroyed)} were destroyed ({names})"
         was_on_all_nodes = meta.copies >= len(meta.nodes)
         if election_rule == "by-hand" and was_on_all_nodes and len(destroyed) < len(meta.nodes):
             return True, f"every replica held it, and only {names} lost its disk"

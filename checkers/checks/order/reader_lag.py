@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
+from checkers.facts.array_search import suffix_minima
 from checkers.facts.facts import Facts
 from checkers.history.columns import (
     NEVER,
@@ -62,14 +63,8 @@ def _oldest_unread_ns(last_read_offsets: Int, *, offsets: Int, seen_ns: Int) -> 
     `offsets` (sorted) and `seen_ns` describe the messages of one queue.
     """
     first_unread = np.searchsorted(offsets, last_read_offsets, side="right")
-    earliest_from_here = _suffix_minima(np.append(seen_ns, NEVER))
+    earliest_from_here = suffix_minima(seen_ns)
     return np.where(last_read_offsets >= 0, earliest_from_here[first_unread], NEVER)
-
-
-def _suffix_minima(numbers: Int) -> Int:
-    """Return for each element the minimum of it and all later ones: [5, 2, 7] gives [2, 2, 7]."""
-    minima: Int = np.minimum.accumulate(numbers[::-1])
-    return minima[::-1]
 
 
 def _first_seen_ns(facts: Facts) -> Int:
