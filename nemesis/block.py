@@ -85,7 +85,7 @@ class Block:
 
     def _uncut_pairs(self, world: World) -> list[Pair]:
         """Return the blocked pairs of hosts that no other fault cuts in either direction."""
-        cut = world.ledger.intended()
+        cut = world.ledger.cut_links()
         return [(a, b) for a, b in sorted(self._pairs) if (a, b) not in cut and (b, a) not in cut]
 
     async def _answered(self, world: World, pairs: list[Pair]) -> list[Pair]:

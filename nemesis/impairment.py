@@ -97,7 +97,8 @@ def render_deviations(
 ) -> list[str]:
     """Return a text for each figure in which the probes deviate from a link's intended impairment, ``line``.
 
-    They must be nearer to it than to the previous one, ``other``. With ``at_least`` the link may be worse.
+    They must be nearer to it than to ``other``, which the link would have if the injection or the healing had gone
+    wrong. With ``at_least`` the link may be worse than intended.
     """
     probes = _Probes.of(results)
     if not probes.arrived:

@@ -34,9 +34,7 @@ async def _unrecorded(step: FaultRun, action: Action) -> Record:
 class Surroundings:
     """What a roll needs of whoever carries out the faults."""
 
-    run_and_record: Callable[[FaultRun, Action], Awaitable[Record]] = (
-        _unrecorded  # injects or heals one step, and records that
-    )
+    run_and_record: Callable[[FaultRun, Action], Awaitable[Record]] = _unrecorded  # injects or heals one step
     has_other_faults: Callable[[], bool] = lambda: False
     is_stopped: Callable[[], bool] = lambda: False  # no further step may begin
 

@@ -133,9 +133,10 @@ def _line_with_match_index(trace: LossTrace, leadership: _Leadership) -> LogEntr
 
 
 def _cannot_rejoin(trace: LossTrace, leadership: _Leadership) -> bool:
-    """Return whether a former leader still logged a conflict at its commit index after the last acknowledgement.
+    """Return whether a former leader still logged a conflict at its commit index after the last fault.
 
-    It never replaces a committed entry, and so cannot follow the new leader.
+    It never replaces a committed entry, and so cannot follow the new leader. In the trace of an unreachable group,
+    `last_ack` is the end of that fault's healing.
     """
     refusal = f"{leadership.queue}: term mismatch - follower had entry at {leadership.commit_index} "
     lines = trace.logged(leadership.node, re.compile(re.escape(refusal)))

@@ -35,9 +35,8 @@ class CallProcess(RecordedProcess):
     def __init__(self, context: WorkerContext, thread: Thread, workload: FileWorkload, served: set[str]) -> None:
         """`served` has the names of the operations that have worked so far. All threads of a worker share it."""
         super().__init__(context, thread.number)
-        self._tally_keys = [
-            str(queue) for queue in thread.queues
-        ]  # progress is counted by queue, even without messages
+        # Progress is counted by queue, even without messages.
+        self._tally_keys = [str(queue) for queue in thread.queues]
         self._workload = workload
         self._working_operations = served
         self._connection: NodeConnection | None = None
