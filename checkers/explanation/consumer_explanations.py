@@ -147,9 +147,8 @@ def _positions_of_discarded(facts: Facts, group: str) -> set[tuple[int, int]]:
     rows = facts.logs.row_by_entry[read]
     is_rerouted = np.isin(entries.value[read], history.sends.value[rerouted(history)]) & (rows >= 0)
     is_kept = logs.in_final_read_by_value[entries.value[read]]
-    is_kept[is_rerouted] = logs.in_final_read_by_row[
-        rows[is_rerouted]
-    ]  # its copy in another queue keeps no position here
+    # A rerouted message's copy in another queue keeps no position here.
+    is_kept[is_rerouted] = logs.in_final_read_by_row[rows[is_rerouted]]
     gone = read[~is_kept]
     return set(zip(history.reads.queue[entries.read[gone]].tolist(), entries.offset[gone].tolist(), strict=True))
 

@@ -39,9 +39,8 @@ class LossTimes:
 def surviving_sends(facts: Facts) -> Int:
     """Return the rows of the acknowledged sends whose messages are neither lost nor missing in their queue."""
     survived = facts.is_acknowledged_by_send & ~kept_only_elsewhere(facts) & ~_missing_on_leader(facts)
-    survived[facts.lost.never_read_sends] = survived[facts.lost.read_then_lost_sends] = survived[
-        facts.lost.undecided
-    ] = False
+    for rows in (facts.lost.never_read_sends, facts.lost.read_then_lost_sends, facts.lost.undecided):
+        survived[rows] = False
     return np.flatnonzero(survived)
 
 

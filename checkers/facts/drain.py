@@ -249,7 +249,7 @@ class _DrainEvidence:
     run_wide_doubts: Sequence[Doubt]
     last_activity: _Ending
     is_final_read: Mask
-    final_reads: Int  # the same as rows of `Reads`
+    final_reads: Int  # the rows of `Reads` that `is_final_read` marks
     rounds: tuple[int, int]
     sentinel_by_queue: Mapping[int, int]  # rows of `Sends`
 

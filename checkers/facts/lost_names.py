@@ -19,7 +19,7 @@ def lost_names(evidence: Mapping[str, object]) -> dict[str, tuple[str, ...]]:
 
 
 def _lists_posix_losses(report: object) -> bool:
-    """Tell whether a node's report of a power cut lists files, and the cut lost all that POSIX allows to be lost."""
+    """Tell whether a node's report of a power cut lists files, in a state that only POSIX allows."""
     return isinstance(report, Mapping) and isinstance(report.get("files"), Mapping) and report.get("arises") == "posix"
 
 
