@@ -81,6 +81,16 @@ class Request:
         """The target, or the kind's default if the spec names none."""
         return self.stated_target or declared_kind(self.kind).target
 
+    @property
+    def asked(self) -> str:
+        """The name of `stated_target` in release 0.6.0, which the parsers of users' faults may read."""
+        return self.stated_target
+
+    @property
+    def word(self) -> str:
+        """The name of `target_selector` in release 0.6.0."""
+        return self.target_selector
+
     def spec(
         self,
         make: Callable[[str], Fault],
