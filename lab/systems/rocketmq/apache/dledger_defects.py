@@ -165,7 +165,7 @@ DLEDGER_DEFECTS: Final = (
         symptom=Symptom(CheckCode.ACKNOWLEDGED_SURVIVE),
         damages=True,
         found_by_search=True,
-        frequency=Frequency(2, 3),
+        frequency=Frequency(3, 4),
     ),
     KnownLoss(
         "A DLedger member forgets its term and its vote if it is killed while it stores them, or loses power. It may "
