@@ -82,9 +82,10 @@ def test_c1_and_c12_say_what_their_definitions_say(seed: int) -> None:
         seen = places([*reads, first, second])
         wrong: set[str] = set()
         undecided: set[str] = set() if decidable else {"undecidable"}
-        for name, kind in outcome.items():
+        for offset, (name, kind) in enumerate(outcome.items()):
             if kind == "ok" and name not in drained:
-                if decidable:
+                is_overwritten = set(first) == set(second) and offset in dict(first)  # even if the replicas differ
+                if decidable or is_overwritten:
                     wrong.add("vanished" if name in seen else "lost")
                 else:
                     undecided.add("lost")
