@@ -22,7 +22,7 @@ class Proof(Enum):
 
     @property
     def holds(self) -> bool:
-        """Tell whether nothing is left to prove."""
+        """Tell whether probes confirmed the injection or healing of a fault, or no confirmation was needed."""
         return self in {Proof.TRUE, Proof.NOT_NEEDED}
 
 

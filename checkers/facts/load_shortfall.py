@@ -71,10 +71,10 @@ def shortfall_text(facts: Facts, until: int | None = None) -> str:
 
 
 def shortfall_of(facts: Facts, until: int | None = None) -> Shortfall | None:
-    """Return the requested and the managed rate of sends, if the clients managed clearly less before the first fault.
+    """Return the requested and the achieved (`managed`) rate, if overload kept the clients well below the request.
 
-    Before the first fault nothing but the machine, or brokers at their limit, holds clients back. `until` is an instant
-    from which on something else held them back. Idle time ends the measurement, too.
+    The measurement ends at the first fault, the first pause of the load, or the time `until`. None means that it showed
+    no overload.
     """
     meta = facts.history.meta
     if meta.rate is None or meta.rate <= 0 or meta.traits.from_programs:  # a user's programs set their own pace
@@ -134,7 +134,7 @@ def _undisturbed_until(facts: Facts, last_operation: int) -> int:
 
 def _are_calls_on_time(history: History, rate: float, until: int) -> bool:
     """Tell whether nearly all scheduled calls before `until` began before their client's next call was due."""
-    interval_ns = (history.meta.threads or 1) * SECOND / rate
+    interval_ns = (history.meta.threads or 1) * SECOND / rate  # between two calls of one client
     delays = _start_delays_ns(history, until)
     on_time_count = sum(delay < interval_ns for delay in delays)
     return bool(delays) and on_time_count >= MIN_SHARE * len(delays)
@@ -146,12 +146,13 @@ def _start_delays_ns(history: History, until: int) -> list[int]:
 
 
 def _start_times(history: History) -> Int:
-    """Return when each operation began that counts towards the plan's rate."""
-    if not history.meta.traits.sends_messages:
+    """Return the start times of the client operations that count towards the requested rate."""
+    if not history.meta.traits.sends_messages:  # clients call operations such as read and write instead
         return _call_start_times(history)
     send_events = history.sends.invoked[history.sends.is_from_workload]
-    if history.meta.traits.senders_read:  # their reads count too
+    if history.meta.traits.senders_read:  # the same threads send and read, and both count
         return _start_times_of_senders(history, send_events)
+    # A send whose transaction is aborted on purpose is recorded as "rollback", and is not in `history.sends`.
     rollbacks = [event.index for event in history.lab("rollback") if event.type == "invoke"]
     return np.concatenate([history.events.time[send_events], history.events.time[rollbacks]])
 
@@ -207,19 +208,19 @@ class _CpuUse(NamedTuple):
 def _cpu_use(history: History, begin: int, end: int) -> _CpuUse:
     """Add up the CPUs that the sampled client and server processes used from `begin` to `end`."""
     client_cpus = server_cpus = 0.0
-    client_demands = []
+    cpus_wanted_by_client = []
     samples_by_process, _ = all_samples(history)
     for samples in samples_by_process:
-        if len(samples.time) < 2 or samples.time[0] > end:
+        if len(samples.time) < 2 or samples.time[0] > end:  # no rate is known for this span
             continue
-        cpus = samples.rate("cpu_s", begin, end) * SECOND
+        cpus = samples.rate("cpu_s", begin, end) * SECOND  # `rate` is per nanosecond
         if samples.node in history.meta.clients:
             client_cpus += cpus
             share_waiting_for_cpu = samples.rate("delayed_ns", begin, end)
-            client_demands.append(cpus + share_waiting_for_cpu)
+            cpus_wanted_by_client.append(cpus + share_waiting_for_cpu)
         else:
             server_cpus += cpus
-    return _CpuUse(client_cpus, server_cpus, client_demands)
+    return _CpuUse(client_cpus, server_cpus, cpus_wanted_by_client)
 
 
 def _were_clients_blocked_by_timeouts(facts: Facts, until: int) -> bool:
@@ -228,7 +229,7 @@ def _were_clients_blocked_by_timeouts(facts: Facts, until: int) -> bool:
     sends = facts.history.sends
     has_ended = sends.returned >= 0  # by an answer or by a timeout
     is_counted = has_ended & (facts.history.events.time[sends.invoked] < until)
-    timeout_count = np.count_nonzero(is_counted & (sends.type == INFO))
+    timeout_count = np.count_nonzero(is_counted & (sends.type == INFO))  # INFO: the outcome is unknown
     has_many_timeouts = bool(timeout_count > SILENT_SHARE * np.count_nonzero(is_counted))
     return has_many_timeouts and not _were_answers_slow(facts.history, is_counted, until)
 

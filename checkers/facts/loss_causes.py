@@ -85,7 +85,8 @@ class _Suspects:
 
 
 def _direct_faults(facts: Facts, group: str) -> list[Window]:
-    """Return the faults that acted on a group or its nodes. Promotions count only if there is no other fault."""
+    """Return the faults that targeted a broker group or its nodes, without operators' commands. The promotion of a
+    follower counts only if there is no other fault."""
     names = {group}
     if group in facts.history.meta.groups:
         names.update(facts.history.meta.groups[group].nodes)
@@ -116,20 +117,22 @@ _TERM_STARTS_CACHE: Final[WeakKeyDictionary[Facts, dict[str, list[_TermStart]]]]
 
 
 def _term_starts(facts: Facts) -> dict[str, list[_TermStart]]:
-    """Return for each group the beginnings of its terms, in order. Where no leader is known, a term begins with its
-    first acknowledgement."""
+    """Return by broker group when each leader's term began, in the order of the terms."""
+    # `claims` collects the evidence of who led (acknowledgements, statuses, logs); `timeline` groups it into terms.
     terms_by_group = timeline(evidence=claims(facts, acknowledgements(facts)))
     starts = {group: _starts_of_writing_terms(terms) for group, terms in terms_by_group.items()}
     for group, first_acks in _first_acks(facts).items():
-        if group not in starts:
-            starts[group] = [_TermStart(group, number, earliest=time, latest=time) for number, time in first_acks]
+        if group not in starts:  # no leader is known, so each term begins with its first acknowledgement
+            starts[group] = [_TermStart(group, term, earliest=time, latest=time) for term, time in first_acks]
     return starts
 
 
 def _starts_of_writing_terms(terms: Sequence[Term]) -> list[_TermStart]:
-    """Return the beginnings of the terms that a replica's log lists, since a term without a record has replaced
-    nothing. If the logs list no terms, all count."""
-    in_replica_logs = [term for term in terms if LOG in term.kinds]
+    """Return the beginnings of the terms whose leader wrote to a replica's log; of all terms if the logs list none.
+
+    A leader that wrote nothing cannot have overwritten a message.
+    """
+    in_replica_logs = [term for term in terms if LOG in term.kinds]  # `kinds`: the sources of evidence for a term
     return [_term_start(term) for term in in_replica_logs or terms]
 
 
@@ -141,21 +144,21 @@ def _term_start(term: Term) -> _TermStart:
 
 
 def _first_acks(facts: Facts) -> dict[str, list[tuple[int, int]]]:
-    """Return for each group its terms, each with the time of its first acknowledgement."""
+    """Return by broker group the sorted pairs (leader's term, time of the first acknowledgement in that term)."""
     sends = facts.history.sends
     time = facts.history.events.time
-    is_acknowledged = facts.is_acknowledged_by_send | facts.weak
-    rows = np.flatnonzero(is_acknowledged & (facts.send_term >= 0) & (facts.send_queue >= 0))
-    acknowledged_at = time[sends.returned[rows]]
-    starts: dict[str, dict[int, int]] = {}
+    is_acknowledged = facts.is_acknowledged_by_send | facts.weak  # `weak`: a status such as FLUSH_SLAVE_TIMEOUT
+    send_rows = np.flatnonzero(is_acknowledged & (facts.send_term >= 0) & (facts.send_queue >= 0))  # -1: unknown
+    acknowledged_at = time[sends.returned[send_rows]]
+    first_acks_by_group: dict[str, dict[int, int]] = {}
     # Queue and term are packed into one integer, so that np.unique finds the distinct pairs.
-    pairs = facts.send_queue[rows] * (2**31) + facts.send_term[rows]
+    pairs = facts.send_queue[send_rows] * (2**31) + facts.send_term[send_rows]
     for pair in np.unique(pairs).tolist():
         queue, term = divmod(pair, 2**31)
-        first = int(acknowledged_at[pairs == pair].min())
-        time_by_term = starts.setdefault(facts.group_of(queue), {})
-        time_by_term[term] = min(first, time_by_term.get(term, first))
-    return {group: sorted(terms.items()) for group, terms in starts.items()}
+        first_in_queue = int(acknowledged_at[pairs == pair].min())
+        time_by_term = first_acks_by_group.setdefault(facts.group_of(queue), {})
+        time_by_term[term] = min(first_in_queue, time_by_term.get(term, first_in_queue))  # over the group's queues
+    return {group: sorted(times.items()) for group, times in first_acks_by_group.items()}
 
 
 def _cause_by_next_term(faults: Sequence[Window], term_starts: Sequence[_TermStart], term: int) -> Cause | None:

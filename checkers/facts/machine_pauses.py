@@ -36,15 +36,16 @@ class PollSchedule:
     pause: int
 
     def missed(self, span: Span) -> bool:
-        """Tell whether a poll was due in this span and was sent only after it."""
+        """Tell whether a regular poll of the node became overdue in this span of time, and was sent only after it."""
         begin, end = span
         next_poll = int(np.searchsorted(self.asked_at, begin, side="right"))
-        if not 0 < next_poll < len(self.asked_at):
+        if not 0 < next_poll < len(self.asked_at):  # polling had not begun, or was over
             return False
         return begin <= self._overdue_at(next_poll) <= end <= int(self.asked_at[next_poll])
 
     def _overdue_at(self, poll: int) -> int:
-        """Return from when on a poll is late: the usual pause after the one before it, plus a tolerance."""
+        """Return the time at which poll number `poll` is late: the usual pause after the previous poll, plus a
+        tolerance."""
         previous_ended_at = int(self.over[poll - 1])
         tolerance = MIN_PAUSE_NS // 2  # processes do not all stop at the same instant
         return previous_ended_at + self.pause + tolerance
@@ -105,6 +106,7 @@ def clip_spans(spans: Iterable[Span], begin: int, end: int) -> list[Span]:
 
 def subtract_spans(spans: Sequence[Span], begin: int, end: int) -> list[Span]:
     """Return the parts of `[begin, end]` that none of these spans covers. The spans are sorted and do not overlap."""
+    # The edges alternate between the beginning and the end of an uncovered part.
     edges = [begin, *(edge for part in clip_spans(spans, begin, end) for edge in part), end]
     uncovered = zip(edges[::2], edges[1::2], strict=True)
     return [(since, until) for since, until in uncovered if since < until]
@@ -115,9 +117,9 @@ def _poll_schedules(answers: Iterable[tuple[str, int, int]]) -> list[PollSchedul
 
     An answer is (name, time asked, time answered). One poll may have an answer for each of the node's partitions.
     """
-    polls_by_name: dict[str, dict[int, int]] = {}
-    for name, asked, over in answers:
-        polls_by_name.setdefault(name, {})[asked] = over
+    polls_by_name: dict[str, dict[int, int]] = {}  # {name: {asked_at: answered_at}}
+    for name, asked_at, answered_at in answers:
+        polls_by_name.setdefault(name, {})[asked_at] = answered_at
     schedules = []
     for polls in polls_by_name.values():
         if len(polls) >= MIN_POLLS:

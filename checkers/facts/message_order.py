@@ -38,17 +38,21 @@ class _Arrivals(NamedTuple):
 
 
 def _overtaken_at(history: History, send_rows: Int, arrivals: _Arrivals) -> Int:
-    """Return for each send the first arrival of a message that was sent after its answer, or has a higher offset."""
+    """Return for each send when a later message first arrived, or NEVER. A message is later if it was sent after this
+    send's answer, or has a higher offset."""
     answered_at = history.events.time[history.sends.returned[send_rows]]
     arrivals_sent_at = history.events.time[history.sends.invoked[arrivals.send]]
+    # For each bound, `least_above` gives the smallest value among those with a greater key.
     by_send_order = least_above(keys=arrivals_sent_at, values=arrivals.time, bounds=answered_at)
     earliest: Int = np.minimum(by_send_order, _higher_offset_arrived_at(history, send_rows, arrivals))
     return earliest
 
 
 def _higher_offset_arrived_at(history: History, send_rows: Int, arrivals: _Arrivals) -> Int:
-    """Return for each send the first arrival of a higher offset; NEVER if its own offset is unknown or was reused."""
+    """Return for each send when a message with a higher offset first arrived. The time is NEVER if none did, or if the
+    send's own offset is unknown (-1) or was reused."""
     offsets = history.sends.offset
+    # For each bound, `least_above` gives the smallest value among those with a greater key.
     arrived_at = least_above(keys=offsets[arrivals.send], values=arrivals.time, bounds=offsets[send_rows])
     sent_at = history.events.time[history.sends.invoked[send_rows]]
     is_reused = arrived_at < sent_at  # the log was already longer before this send, so it has been truncated
@@ -72,20 +76,22 @@ def _is_consumer_read(history: History, group: str | None) -> Mask:
 
 
 def _send_by_value(history: History) -> Int:
-    """Return for each value number the row of its send; -1 if nobody sent it."""
+    """Return for each message (by value number) its row in `history.sends`; -1 if nobody sent it."""
     send_rows = np.full(len(history.values) + 1, -1, dtype=np.int64)  # one more for the value -1 (unreadable)
     send_rows[history.sends.value] = np.arange(len(history.sends))
     return send_rows
 
 
 def passed_by_consumers(history: History, queue: Int, rows: Int, group: str | None = None) -> Int:
-    """Return for each send in `rows` when a consumer group (None: any) first got a later message of its queue, or
-    NEVER. `queue` has the queue number of every send of the history."""
-    subscriptions = history.meta.traits.routes
-    if group is not None or subscriptions is None:
+    """Return for each send in `rows` the time at which consumers first got a later message of its queue, or NEVER.
+
+    `group` is one consumer group, or None for any. The array `queue` has the queue number of every send.
+    """
+    routes = history.meta.traits.routes  # the groups' subscriptions; None if the load has no such plan
+    if group is not None or routes is None:
         return _later_received_at(history, queue, rows, group)
     earliest = np.full(len(rows), NEVER, dtype=np.int64)
-    for name in subscriptions.groups:  # each counts only for the messages that it subscribes to
+    for name in routes.groups:  # a group can pass only the messages that it subscribes to
         is_subscribed = subscribed_sends(history, name)[rows]
         earliest = np.minimum(earliest, np.where(is_subscribed, _later_received_at(history, queue, rows, name), NEVER))
     return earliest
@@ -99,26 +105,32 @@ def _later_received_at(history: History, queue_by_send: Int, send_rows: Int, gro
 
 
 def skipping_reads(history: History, queue: Int, rows: Int) -> Int:
-    """Return for each send in `rows` the first read that skipped its offset; -1 if none did. `queue` has the queue of
-    every send. A read that ended before the send began does not count."""
+    """Return for each send in `rows` the first read that skipped its offset; -1 if none did.
+
+    A read that returns the offsets 4 and 7 has skipped 5 and 6. The array `queue` has the queue number of every send.
+    """
     gaps = _offset_gaps(history)
-    by_offset = np.argsort(history.sends.offset[rows], kind="stable")
-    queue_numbers = queue[rows[by_offset]]
+    order = np.argsort(history.sends.offset[rows], kind="stable")  # indices into `rows`, sorted for bisection
+    queues_in_order = queue[rows[order]]
     first_read = np.full(len(rows), -1, dtype=np.int64)
-    for number in np.unique(queue_numbers).tolist():
-        in_queue = by_offset[queue_numbers == number]
-        first_read[in_queue] = _skipping_reads_in_queue(history, gaps, number, send_rows=rows[in_queue])
+    for queue_number in np.unique(queues_in_order).tolist():
+        indices = order[queues_in_order == queue_number]  # still sorted by offset
+        first_read[indices] = _skipping_reads_in_queue(history, gaps, queue_number, send_rows=rows[indices])
     return first_read
 
 
 def _skipping_reads_in_queue(history: History, gaps: _OffsetGaps, queue: int, send_rows: Int) -> Int:
-    """Return for each send to one queue, sorted by offset, the first read that skipped it after it began, or -1."""
-    invocations = history.sends.invoked[send_rows]
+    """Return for each send to one queue the first read that skipped its offset; -1 if none did.
+
+    `send_rows` must be sorted by offset. A read that ended before the send began does not count.
+    """
+    send_events = history.sends.invoked[send_rows]
     first_read = np.full(len(send_rows), -1, dtype=np.int64)
+    # The reads come in recorded order. `skipped` is a slice of `send_rows`.
     for read, skipped in _skipped_parts(history, gaps, queue, sorted_offsets=history.sends.offset[send_rows]):
-        was_sent = invocations[skipped] < history.reads.returned[read]
+        was_already_sent = send_events[skipped] < history.reads.returned[read]
         is_first_skip = first_read[skipped] < 0
-        first_read[skipped] = np.where(was_sent & is_first_skip, read, first_read[skipped])
+        first_read[skipped] = np.where(was_already_sent & is_first_skip, read, first_read[skipped])
     return first_read
 
 
@@ -153,7 +165,8 @@ def _offset_gaps(history: History) -> _OffsetGaps:
 
 
 def _must_be_gapless(history: History) -> Mask:
-    """Mark the successful reads under load that may skip no offset. Members of a consumer group may share a queue."""
+    """Mark the successful reads during the load that must return consecutive offsets. Reads of a consumer group need
+    not, since its members may share a queue."""
     reads = history.reads
     is_under_load = np.isin(reads.kind, (POLL, READ))
     has_no_group = reads.group < 0

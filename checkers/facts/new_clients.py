@@ -11,6 +11,7 @@ from checkers.summary import NewClient
 def sends_of_new_clients(history: History) -> Mask:
     """Return a mask of the sends of the clients that started during the load. Each sends one message."""
     meta = history.meta
+    # As in Jepsen, a thread's process number grows by the number of threads after each crash.
     thread_of_send = history.sends.process % max(1, meta.threads)
     return np.isin(thread_of_send, meta.late_threads)
 

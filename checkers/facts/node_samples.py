@@ -28,29 +28,30 @@ class NodeSamples:
     figures: Mapping[str, Float]
 
     def rate(self, name: str, begin: int, end: int) -> float:
-        """Return by how much a growing total rose per nanosecond, from the last sample before `begin` to the first one
-        after `end`; 0 if that is not known."""
-        sums = self.figures.get(name)
-        if sums is None or len(self.time) < 2:
+        """Return the growth per nanosecond of the counter `name`, such as "cpu_s", between the two samples that enclose
+        the time from `begin` to `end`; 0 if that is not known."""
+        totals = self.figures.get(name)
+        if totals is None or len(self.time) < 2:
             return 0.0
         first, last = self._samples_around(begin, end)
-        growth = float(sums[last] - sums[first])
+        growth = float(totals[last] - totals[first])
         elapsed_ns = max(float(self.time[last] - self.time[first]), 1.0)
         rate = growth / elapsed_ns
         return rate if np.isfinite(rate) else 0.0
 
     def _samples_around(self, begin: int, end: int) -> tuple[int, int]:
-        """Return the positions of two different samples that enclose a span, or come nearest to that."""
-        final = len(self.time) - 1
+        """Return the indices of the last sample up to the time `begin` and of the first from `end` on. Both are
+        clamped, so that they exist and differ."""
+        max_index = len(self.time) - 1
         before_begin = int(np.searchsorted(self.time, begin, "right")) - 1
         after_end = int(np.searchsorted(self.time, end))
-        first = min(max(before_begin, 0), final - 1)
-        last = max(min(after_end, final), first + 1)
+        first = min(max(before_begin, 0), max_index - 1)
+        last = max(min(after_end, max_index), first + 1)
         return first, last
 
     def wait_ms(self, begin: int, end: int) -> float:
         """Return how many milliseconds the process waited for a CPU, on average, each time that it was ready to run."""
-        turns = self.rate("turns", begin, end)
+        turns = self.rate("turns", begin, end)  # how often the scheduler ran it
         return self.rate("delayed_ns", begin, end) / turns / 1e6 if turns > 0 else 0.0
 
 
@@ -100,13 +101,14 @@ def _parse_samples(index: int, value: Any) -> NodeSamples | None:
 
 
 def _parse_figures(value: Mapping[Any, Any], sample_count: int) -> dict[str, Float]:
-    """Return by name the lists of an event that have a figure for each sample. A null becomes NaN."""
+    """Return the measured series of a `node-samples` event by name, such as "cpu_s". A series must have one number for
+    each sample; a null becomes NaN."""
     figures = {}
-    for name, row in value.items():
-        if name in ("t", "clients"):
+    for name, series in value.items():
+        if name in ("t", "clients"):  # the sample times and the client threads are no measurements
             continue
-        if _is_number_list(row) and len(row) == sample_count:
-            figures[str(name)] = np.array(row, dtype=np.float64)
+        if _is_number_list(series) and len(series) == sample_count:
+            figures[str(name)] = np.array(series, dtype=np.float64)
     return figures
 
 

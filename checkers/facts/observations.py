@@ -153,7 +153,8 @@ class Observed:
     unreadable: Mapping[str, int] = field(default_factory=dict)
 
     def of_group(self, group: str) -> list[Status]:
-        """Return the statuses of a group's nodes."""
+        """Return the status polls of a group's nodes: Raft members (`statuses`), or else masters and slaves
+        (`appointed`)."""
         return [status for status in self.statuses or self.appointed if status.group == group]
 
     @property
@@ -189,7 +190,7 @@ def _as_number(value: Any) -> float | None:
 
 
 def _asked_time(value: Mapping[str, Any], event: Event) -> int:
-    """Return when a question was asked. Without that information it may have been asked at any time before: 0."""
+    """Return when the lab sent the request that an event answers; 0, the start of the run, if that is not recorded."""
     asked = as_integer(value.get("t_asked"))
     return 0 if asked is None else min(asked, event.time)
 
@@ -233,12 +234,14 @@ def _is_ready(history: History, answer: Mapping[str, Any]) -> bool:
         return True
     if "ready" in answer:
         return bool(answer["ready"])
-    # In older recordings a node that replays its log behind an open port could only say that it knows no leader.
+    # Older histories lack "ready". There, a node that is still replaying its log answers as a follower without a
+    # leader.
     return answer["role"] != "follower" or bool(answer.get("leader"))
 
 
 def _status(history: History, event: Event) -> Status | None:
-    """Read a `status` event. Return None if it lacks the node, or has an answer without a role."""
+    """Parse a `status` event: one poll of a broker, answered or not. Return None if it lacks the node, or has an answer
+    without a role."""
     value = event.value
     if not isinstance(value, Mapping) or not isinstance(value.get("node"), str):
         return None
@@ -251,8 +254,8 @@ def _status(history: History, event: Event) -> Status | None:
         _asked_time(value, event),
         event.time,
     )
-    starved = as_integer(value.get("starved_ns"))
-    used = as_integer(value.get("used_ns"))
+    starved = as_integer(value.get("starved_ns"))  # how long the process has waited for a CPU
+    used = as_integer(value.get("used_ns"))  # its CPU time
     if value.get("answered") is False:
         return make_status(answered=False, starved=starved, used=used)
     role = value.get("role")
@@ -279,8 +282,8 @@ def _status(history: History, event: Event) -> Status | None:
 
 
 def _master_status(history: History, event: Event) -> Status | None:
-    """Read the status of a master or a slave. Its epoch counts as its term, and a master that serves as the leader of
-    that term."""
+    """Parse the status event of a master or a slave, and translate it to Raft's words: a slave is a follower, a master
+    is a leader, and the epoch is the term. Return None if the event is malformed."""
     status = _status(history, event)
     if status is None or not status.answered:
         return status
@@ -440,11 +443,15 @@ def _group_problems(
     begin: int,
     end: int,
 ) -> Iterator[str]:
-    """Yield a text for each quorum of a group that is no majority, and for voters that were not observed enough."""
+    """Yield the reasons why the status polls from `begin` to `end` are too weak a basis for judging a group.
+
+    Each quorum must be a majority, also after membership `changes`. Each voter that is not `excluded` must have been
+    polled regularly, and must have answered at least once.
+    """
     voters = group.electors
     if not voters:
         yield "the run names no voters"
-    elif not _is_majority(group.votes, voters):
+    elif not _is_majority(group.votes, voters):  # `votes` is the initial quorum size
         yield f"{group.votes} votes are not a majority of {len(voters)} voters"
     watched = [node for node in voters if node not in excluded]
     for node, since, until in sampling_gaps(statuses, watched, begin, end):
@@ -474,9 +481,10 @@ def _is_majority(votes: int, voters: Sequence[str]) -> bool:
 def sampling_gaps(
     statuses: Iterable[Status], wanted: Iterable[str], begin: int, end: int
 ) -> list[tuple[str, int, int]]:
-    """Return the nodes that were not asked for longer than `MAX_STATUS_GAP_NS`, each with its longest gap.
+    """Return (node, gap begin, gap end) for each `wanted` node that was not polled for more than `MAX_STATUS_GAP_NS`.
 
-    A question without an answer counts, too. For a node that was never asked, the gap is the whole span.
+    Only a node's longest gap is returned. Unanswered polls count as polls. For a node that was never polled, the gap is
+    the whole time from `begin` to `end`.
     """
     poll_times_by_node: dict[str, list[int]] = {node: [] for node in wanted}
     for status in statuses:

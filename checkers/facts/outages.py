@@ -84,7 +84,7 @@ class ScopeOperations:
 
     @cached_property
     def good(self) -> Mask:
-        """Mark the operations that succeeded: sends that were answered with a promise."""
+        """Mark the operations that succeeded. A send needs a full acknowledgement (`PROMISED`), such as SEND_OK."""
         good: Mask = self.answer == PROMISED
         return good
 
@@ -96,20 +96,24 @@ class ScopeOperations:
 
     @cached_property
     def gap_number(self) -> Int:
-        """Return for each operation the gap between successes in which it began: the number of successes before it."""
+        """Return for each operation how many successes (`done`) were answered by the time it began. Operations with the
+        same number began in the same gap between two successes."""
         return np.searchsorted(self.done, self.begin, side="right")
 
     @cached_property
     def failed(self) -> Mask:
-        """Mark the operations that failed. A status that promises nothing, such as FLUSH_SLAVE_TIMEOUT, is no failure
-        if it is the only one between two successes."""
-        is_unsuccessful = self.answer != PROMISED
+        """Mark the operations that failed. A weak acknowledgement, such as FLUSH_SLAVE_TIMEOUT, is forgiven if no other
+        operation was unsuccessful between the same two successes."""
+        is_unsuccessful = self.answer != PROMISED  # PROMISED is a full acknowledgement
         has_weak_status = self.answer == WEAKER
         failed: Mask = is_unsuccessful & ~(has_weak_status & self._has_one_in_gap(is_unsuccessful))
         return failed
 
     def _has_one_in_gap(self, marked: Mask) -> Mask:
-        """Mark the operations in whose gap between two successes exactly one of the `marked` operations began."""
+        """Tell for each operation whether its gap contains exactly one `marked` operation, such as an isolated failure.
+
+        A gap is the time between two consecutive successes. `gap_number` says in which gap each operation began.
+        """
         success_times = self.done
         marked_count_by_gap = np.bincount(self.gap_number[marked], minlength=len(success_times) + 1)
         has_one: Mask = marked_count_by_gap[self.gap_number] == 1
@@ -121,25 +125,25 @@ class ScopeOperations:
         return replace(self, begin=self.begin[is_kept], end=self.end[is_kept], answer=self.answer[is_kept], due=due)
 
     def success_before(self, instant: int) -> int:
-        """Return the last success up to an instant; without one, the instant itself."""
-        count = int(np.searchsorted(self.done, instant, side="right"))
+        """Return the time of the last success up to an instant; without one, the instant itself."""
+        count = int(np.searchsorted(self.done, instant, side="right"))  # `done`: the sorted times of the successes
         return int(self.done[count - 1]) if count else instant
 
     def longest_gap(self, since: int, until: int, last_send: int, *, is_cut: bool = False) -> Span:
-        """Return the beginning and end of the longest time without a success from `since` to `until`, less idle time.
+        """Return (begin, end) of the longest gap between successes from `since` to `until`.
 
-        The last gap runs on past `until` to the next success, or else to `last_send`. With `is_cut` it stops at
-        `until`.
+        The last gap extends past `until` to the next success, or without one to `last_send`. With `is_cut` it ends at
+        `until` at the latest.
         """
         until = max(since, until)
         success_times = self.done
-        first, stop = np.searchsorted(success_times, [since, until], side="right").tolist()
-        last_gap_end = int(success_times[stop]) if stop < len(success_times) else last_send
+        first_inside, first_after = np.searchsorted(success_times, [since, until], side="right").tolist()
+        last_gap_end = int(success_times[first_after]) if first_after < len(success_times) else last_send
         if is_cut:
             last_gap_end = min(last_gap_end, until)
-        edges = np.concatenate([[since], success_times[first:stop], [last_gap_end]])
+        edges = np.concatenate([[since], success_times[first_inside:first_after], [last_gap_end]])
         edges = np.maximum.accumulate(edges)  # so that the last gap cannot end before it begins
-        gap_lengths = np.diff(self.idle.load_times(edges))
+        gap_lengths = np.diff(self.idle.load_times(edges))  # on a clock that stops while the load is paused
         longest = int(np.argmax(gap_lengths))
         return int(edges[longest]), int(edges[longest + 1])
 
@@ -189,7 +193,8 @@ def disruptions(windows: Sequence[Window]) -> list[Window]:
 
 
 def _fault_end(window: Window) -> int:
-    """Return until when a fault lasts. One that nothing heals lasts until it can have been noticed."""
+    """Return when a fault (`window`) ended. One that is never healed, such as the destruction of a node, counts as
+    lasting `MIN_OUTAGE_NS`, which is long enough for clients to notice it."""
     return window.inject_end + MIN_OUTAGE_NS if window.permanent and not window.heal_seen else window.heal_end
 
 
@@ -216,7 +221,8 @@ def _injection_and_healing_times(windows: Sequence[Window]) -> list[int]:
 
 
 def _aftermath_end(fault: Window, event_times: Sequence[int]) -> int:
-    """Return the first of the sorted `event_times` after a fault's end; for a command at most `AFTERMATH_NS` later."""
+    """Return until when a new outage is still blamed on a fault that has ended: the next injection or healing in the
+    sorted `event_times`. For an operator's command, that is at most `AFTERMATH_NS` after its end."""
     end = _fault_end(fault)
     next_event = event_times[bisect_right(event_times, end)]
     return min(next_event, end + AFTERMATH_NS) if fault.is_command else next_event
@@ -257,13 +263,16 @@ class _FaultTimeline:
 
 
 def _backdated(outage: Outage, operations: ScopeOperations, faults: _FaultTimeline) -> Outage:
-    """Return an outage counted from the faults that came between the last success and the first failure, if any did."""
+    """Move an outage's beginning back to the faults that were injected between the last success and the first failure.
+
+    The service was possibly down from the first of these faults on, and certainly once the last was in place.
+    """
     last_success = outage.possible_begin
     injected = faults.injected_between(last_success, outage.certain_begin)
-    causes = [fault for fault in injected if fault.id not in operations.harmless]
+    causes = [fault for fault in injected if fault.id not in operations.harmless]  # harmless to these operations
     if not causes:
         return outage
-    if faults.are_earlier_over(last_success):  # then nothing can have begun the outage before its first cause
+    if faults.are_earlier_over(last_success):  # otherwise an older fault may have begun the outage sooner
         outage = replace(outage, possible_span=(causes[0].inject_begin, outage.possible_end))
     return _certain_since(outage, operations, causes[-1].inject_end)
 
@@ -281,18 +290,20 @@ class _Unserved:
 
 
 def _unserved_operations(operations: ScopeOperations, faults: _FaultTimeline, load: Span) -> _Unserved:
-    """Return the operations that show an outage: they failed, or waited long while nothing succeeded."""
+    """Return the operations that show an outage, by start time: they failed, or waited long while nothing succeeded."""
     load_begin, load_end = load
     next_success = _next_successes(operations)
-    long_wait_ns = _long_waits_ns(operations, until=np.minimum(next_success, load_end))
+    long_wait_ns = _long_waits_ns(operations, until=np.minimum(next_success, load_end))  # 0 for a short wait
+    # An operation that was cut off by a fault or by the end of the load may have begun while the service was up.
     failed = operations.failed & ~_is_interrupted(operations, faults.injection_times, load_end)
+    # A single failure at the very end of the run is too little evidence.
     is_unserved = (failed | (long_wait_ns > 0)) & ~_is_lone_final_failure(operations, faults.faults)
     rows = _rows_by_time(is_unserved, operations.begin)
     return _Unserved(
         begin=operations.begin[rows],
         wait_end=operations.begin[rows] + long_wait_ns[rows],
         failed=failed[rows],
-        gap_number=operations.gap_number[rows],
+        gap_number=operations.gap_number[rows],  # how many successes preceded it
         previous_success=_previous_successes(operations, load_begin)[rows],
         next_success=next_success[rows],
     )
@@ -322,16 +333,16 @@ def _previous_successes(operations: ScopeOperations, load_begin: int) -> Int:
     """Return for each operation the time of the last success before it began. Without one, that is the beginning of
     the load, or of the first operation if that is earlier."""
     success_times = operations.done
-    start = min(load_begin, int(operations.begin.min(initial=NEVER)))
-    begin_by_gap: Int = np.append(start, success_times)
-    return begin_by_gap[operations.gap_number]
+    fallback = min(load_begin, int(operations.begin.min(initial=NEVER)))
+    previous_by_success_count: Int = np.append(fallback, success_times)
+    return previous_by_success_count[operations.gap_number]  # `gap_number`: how many successes preceded an operation
 
 
 def _next_successes(operations: ScopeOperations) -> Int:
     """Return for each operation the time of the first success after it began, or NEVER."""
     success_times = operations.done
-    end_by_gap: Int = np.append(success_times, NEVER)
-    return end_by_gap[operations.gap_number]
+    next_by_success_count: Int = np.append(success_times, NEVER)
+    return next_by_success_count[operations.gap_number]  # `gap_number`: how many successes preceded an operation
 
 
 def _observed_outages(unserved: _Unserved, injection_times: Int) -> list[Outage]:
@@ -343,8 +354,11 @@ def _observed_outages(unserved: _Unserved, injection_times: Int) -> list[Outage]
 
 
 def _outage_shown_by(unserved: _Unserved, rows: slice) -> Outage:
-    """Return the outage that some consecutive failed or waiting operations show. A failure shows it at once, and a
-    wait after `MIN_OUTAGE_NS`."""
+    """Return the outage that some consecutive failed or waiting operations show.
+
+    It certainly lasted from the first of them to the last, and possibly from the success before to the success after. A
+    failure is noticed at once, and a wait after `MIN_OUTAGE_NS`.
+    """
     begins = unserved.begin[rows]
     noticed_at = np.where(unserved.failed[rows], begins, begins + MIN_OUTAGE_NS)
     return Outage(
@@ -355,9 +369,13 @@ def _outage_shown_by(unserved: _Unserved, rows: slice) -> Outage:
 
 
 def _certain_since(outage: Outage, operations: ScopeOperations, injected_at: int) -> Outage:
-    """Return an outage that certainly began with the first load after a fault, although operations showed it later."""
-    if operations.is_complete:  # they are no mere samples: nobody needed the service before the first one
+    """Return the outage with the beginning of its proven part (`certain_span`) moved back to a fault's injection.
+
+    If a fault struck at 10 s and the next send failed at 11 s, the service counts as down from 10 s.
+    """
+    if operations.is_complete:  # they record all demand, so nobody waited for the service before them
         return outage
+    # If the load was paused at the injection, `next_load` is the end of that pause.
     begin = min(outage.certain_begin, operations.idle.next_load(injected_at))
     return replace(outage, certain_span=(begin, outage.certain_end))
 
@@ -370,10 +388,14 @@ def _without_lab_delays(operations: ScopeOperations, faults: Sequence[Window]) -
 
 
 def _postponed(operations: ScopeOperations, blocked_from: int, blocked_until: int) -> ScopeOperations:
-    """Let the operations that a blocking delayed begin at its end, and drop those that failed during it."""
-    overlaps_blocking = (operations.begin < blocked_until) & (operations.end > blocked_from)
-    showed_outage_before = operations.begin + MIN_OUTAGE_NS <= blocked_from
-    is_delayed = overlaps_blocking & ~showed_outage_before
+    """Return the operations without the delay that the lab itself caused by blocking replication or fsync.
+
+    A delayed operation counts as begun when the block ended, and is dropped if it failed during the block. One that had
+    already waited `MIN_OUTAGE_NS` before the block shows a real outage, and stays unchanged.
+    """
+    overlaps_block = (operations.begin < blocked_until) & (operations.end > blocked_from)
+    shows_real_outage = operations.begin + MIN_OUTAGE_NS <= blocked_from
+    is_delayed = overlaps_block & ~shows_real_outage
     new_begin = np.where(is_delayed, np.minimum(operations.end, blocked_until), operations.begin)
     failed_while_blocked = is_delayed & ~operations.good & (operations.end <= blocked_until)
     return replace(operations, begin=new_begin).selected(~failed_while_blocked)
@@ -391,14 +413,14 @@ def _blocked_spans(faults: Sequence[Window]) -> list[Span]:
 
 
 def _is_lone_final_failure(scope: ScopeOperations, faults: Sequence[Window]) -> Mask:
-    """Mark the last operation if it is the only one after the last success, and all faults were over by that success.
+    """Return a mask that marks a single failure at the very end of the run, which is too little evidence of an outage.
 
-    Its failure is no outage, since no other operation shows whether the service was down.
+    It must be the only operation in `scope` after the last success, and all faults must have ended before that success.
     """
     success_times = scope.done
-    only_samples_service = not scope.is_complete
+    are_spot_checks = not scope.is_complete  # in a complete record of the demand, each operation counts
     has_recovered = len(success_times) > 0 and all(_fault_end(fault) < success_times[-1] for fault in faults)
-    if only_samples_service and has_recovered:
+    if are_spot_checks and has_recovered:
         is_after_last_success: Mask = scope.begin >= success_times[-1]
         if _is_one_operation(scope, is_after_last_success):
             return is_after_last_success
@@ -423,15 +445,20 @@ def _any_within(instants: Int, after: Int, until: Int) -> Mask:
 
 
 def _outage_start_rows(unserved: _Unserved, injection_times: Int) -> Int:
-    """Return the rows of the operations that begin an outage: the first after a success, unless it is a relapse."""
-    follows_success = np.diff(unserved.gap_number, prepend=-1) > 0
+    """Return the rows of the failed or waiting operations that begin a new outage. That is the first one after a
+    success, unless the recovery was so brief that the previous outage continues."""
+    follows_success = np.diff(unserved.gap_number, prepend=-1) > 0  # `gap_number` counts the earlier successes
     return np.flatnonzero(follows_success & ~_continues_outage(unserved, injection_times))
 
 
 def _continues_outage(unserved: _Unserved, injection_times: Int) -> Mask:
-    """Mark the operations after a failure up to and including the next failure, if that one is a relapse."""
+    """Mark the failed or waiting operations that belong to the previous outage, because the recovery did not last.
+
+    A relapse is a failure soon after a recovery, with no new fault injected in between. If row 2 failed and the next
+    failure, in row 5, is a relapse, then rows 3 to 5 are marked.
+    """
     failed_rows = np.flatnonzero(unserved.failed)
-    earlier, later = failed_rows[:-1], failed_rows[1:]
+    earlier, later = failed_rows[:-1], failed_rows[1:]  # each pair of consecutive failures
     is_relapse = _is_relapse(
         injection_times, recovered_at=unserved.next_success[earlier], failed_at=unserved.begin[later]
     )
@@ -454,8 +481,11 @@ def _mask_of_ranges(starts: Int, stops: Int, length: int) -> Mask:
 
 
 def outages_of(period: FaultPeriod, found: Sequence[Outage]) -> list[Outage]:
-    """Return the outages that belong to a fault: those that overlap its `period`, and those that are noticed before the
-    next injection or healing. `found` has all outages in time order."""
+    """Return the outages that are blamed on one fault. `found` has all outages in time order.
+
+    The fault lasts from `period.begin` to `period.end`. An outage that begins later counts only if clients noticed it
+    before the next injection or healing (`period.next_event`); a hanging send is noticed only after a while.
+    """
     candidates = _overlapping(found, begin=period.begin, end=period.next_event)
     return [outage for outage in candidates if outage.certain_begin <= period.end or outage.noticed < period.next_event]
 

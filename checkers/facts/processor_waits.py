@@ -56,13 +56,13 @@ def processor_wait_text(wait: Mapping[str, Any]) -> str:
 
 
 def _delay_ns(first: Sample, second: Sample) -> int:
-    """Return by how much waiting for a CPU has delayed a node between two polls.
+    """Return how long a node waited for a CPU between two samples; 0 if it was not busy.
 
-    A node that sleeps for much of the time finishes its work again and again, so its short waits do not add up. An idle
-    JVM of RocketMQ wakes so often that it waits for about a fifth of the time beside another cluster.
+    A mostly idle node still finishes its work, so its many short waits delay nothing. An idle JVM of RocketMQ waits for
+    about a fifth of the time beside another cluster.
     """
     waited = max(0, second.waited - first.waited)
-    if first.used is None or second.used is None:
+    if first.used is None or second.used is None:  # without its CPU time, the node counts as busy
         return waited
     ran = second.used - first.used
     elapsed = second.time - first.time

@@ -112,7 +112,8 @@ class QueueLogs:
 
     @property
     def keeps_offset_by_row(self) -> Mask:
-        """For each row, whether it proves an order: no truncation or abort may rightly have taken its offset."""
+        """For each row (queue, offset, message), whether the message must stay at that offset. It need not if a
+        legitimate log truncation or an aborted transaction may have removed it."""
         return self.settled
 
     @property
@@ -122,7 +123,7 @@ class QueueLogs:
 
     @property
     def may_be_truncated_by_queue(self) -> Mask:
-        """For each queue number, whether its end may rightly have moved back."""
+        """For each queue number, whether its log may legitimately have been truncated, as after a failover."""
         return self.rewound
 
 
@@ -172,25 +173,30 @@ def _truncatable_queues(history: History, faults: tuple[Window, ...]) -> Mask:
 
 
 def _truncatable_groups(history: History, faults: tuple[Window, ...], queue_groups: Sequence[str]) -> set[str]:
-    """Return the broker groups whose log may rightly have been truncated, by the best evidence that the system has."""
+    """Return the broker groups whose log may legitimately have lost its newest records, as after a failover.
+
+    `queue_groups` has the group of each queue. The rule depends on what the system under test guarantees and reports.
+    """
     meta = history.meta
-    if meta.abilities.reads_committed:  # only the loss of too many disks takes a committed record back
+    if meta.abilities.reads_committed:
+        # Readers see only committed records, and these vanish only if too many replicas lose their disks.
         return {group for group in meta.groups if _quorum_lost(history, faults, group)}
-    if meta.abilities.acknowledgements_name_node:  # so the masters are known
+    if meta.abilities.acknowledgements_name_node:
+        # Each acknowledgement (promise) names the master that gave it, so a change of master is visible.
         replaced = {group for group in meta.groups if _has_fault_replaced_log(history, faults, group)}
         return replaced | _groups_with_several_masters(history, queue_groups, is_acknowledged=promises(history))
-    # Any fault may have changed the leader. Without faults, the nodes' own reports decide.
+    # Otherwise any fault may have changed the leader. Without faults, two nodes must have reported that they lead.
     return {group for group in set(queue_groups) if faults or len(_reported_leaders(history, group)) > 1}
 
 
 def _has_fault_replaced_log(history: History, faults: tuple[Window, ...], group: str) -> bool:
     """Tell whether a fault has promoted a member of a group, or has taken data from one of its masters."""
     members = {*history.meta.groups[group].nodes, group}
-    masters = _masters(history, group) or members
+    masters = _masters(history, group) or members  # if the masters are unknown, any member may be one
     for fault in faults:
         if fault.has(Effect.PROMOTES) and fault.touches(members):
             return True
-        if fault.has(*TAKES_COPIES) and fault.touches(masters):
+        if fault.has(*TAKES_COPIES) and fault.touches(masters):  # it destroys data, or removes the node
             return True
     return False
 
@@ -233,20 +239,20 @@ def _acknowledging_addresses(history: History, group: str) -> list[str | None]:
 
 
 def _destroys_records(window: Window, group: GroupMeta) -> bool:
-    """Tell whether a fault costs a member of a Raft group some of its records. The removal of a member costs no
-    committed record (Raft, section 6)."""
+    """Tell whether a fault (`window`) destroys records on a replica: it wipes the store, or drops unsynced data in a
+    group that does not fsync. The removal of a member destroys no committed record (Raft, section 6)."""
     return window.has(Effect.LOSES_STORE) or (window.has(Effect.LOSES_UNSYNCED) and not group.is_synced)
 
 
 def _quorum_lost(history: History, faults: tuple[Window, ...], name: str) -> bool:
-    """Tell whether so many replicas lost their disks that the next leader may miss committed records. Unless a
-    majority elects it, one is enough."""
+    """Tell whether so many replicas of the group `name` lost data that its next leader may lack committed records. If
+    leaders are not elected by a majority, one damaged replica is enough."""
     group = history.meta.groups[name]
     damaged: set[str] = set()
     for fault in faults:
         if _destroys_records(fault, group):
-            damaged.update(set(fault.targets or group.electors) & set(group.electors))
-    quorum_overlap = 2 * group.votes - len(group.electors)  # any two quorums have at least so many nodes in common
+            damaged.update(set(fault.targets or group.electors) & set(group.electors))  # no targets: all voters
+    quorum_overlap = 2 * group.votes - len(group.electors)  # the fewest nodes that two quorums of size `votes` share
     every_quorum_has_intact_copy = history.meta.elects(name) == "majority" and quorum_overlap > len(damaged)
     return bool(damaged) and not every_quorum_has_intact_copy
 
@@ -282,10 +288,11 @@ def _dense_ranks(queue: Int, offset: Int, settled: Mask) -> Int:
     """
     begins_offset = _differs_from_previous(queue[settled], offset[settled])
     begins_queue = _differs_from_previous(queue[settled])
-    offsets_so_far = np.cumsum(begins_offset)
-    offsets_at_queue_begin = np.maximum.accumulate(np.where(begins_queue, offsets_so_far, 0))
+    running_count = np.cumsum(begins_offset)  # of distinct offsets, across all queues
+    # Carry the count at each queue's first row forward; subtracting it restarts the numbering for that queue.
+    count_at_queue_begin = np.maximum.accumulate(np.where(begins_queue, running_count, 0))
     rank = np.full(len(queue), -1, dtype=np.int64)
-    rank[settled] = offsets_so_far - offsets_at_queue_begin
+    rank[settled] = running_count - count_at_queue_begin
     return rank
 
 
@@ -325,7 +332,10 @@ def _reported_rows(history: History, entry_queue: Int, is_copy_queue: Mask) -> _
 
 
 def _merged_rows(history: History, entry_queue: Int, entry_mask: Mask, send_mask: Mask) -> _Rows:
-    """Merge the marked entries of reads and the marked sends into distinct rows, and note which row each became."""
+    """Merge the messages that were read (entries) and sent into one table of distinct (queue, offset, value).
+
+    Only those in the two masks are included. `of_entry` and `of_send` give each one's row in the table, or -1.
+    """
     queue = np.concatenate([entry_queue[entry_mask], history.sends.queue[send_mask]], dtype=np.int64)
     offset = np.concatenate([history.entries.offset[entry_mask], history.sends.offset[send_mask]])
     value = np.concatenate([history.entries.value[entry_mask], history.sends.value[send_mask]], dtype=np.int64)
@@ -348,17 +358,18 @@ def _spread(numbers: Int, mask: Mask) -> Int:
 
 
 def _first_senders(history: History) -> npt.NDArray[np.int32]:
-    """Return for each value the row of its first send, or -1."""
-    sender = np.full(len(history.values), -1, dtype=np.int32)
+    """Return for each message (by value number) the row of its first send in `history.sends`, or -1."""
+    send_by_value = np.full(len(history.values), -1, dtype=np.int32)
     send_rows = np.arange(len(history.sends), dtype=np.int32)
-    sender[history.sends.value[::-1]] = send_rows[::-1]  # reversed, so that the first send is assigned last
-    return sender
+    send_by_value[history.sends.value[::-1]] = send_rows[::-1]  # reversed, so that the first send is assigned last
+    return send_by_value
 
 
 def _target_queue_by_value(history: History) -> Int:
-    """Return for each value the queue of its first send, or -1. A last element serves the unreadable value -1."""
+    """Return for each message (by value number) the queue of its first send, or -1. The array has an extra last
+    element, so that the number of an unreadable message, -1, is a valid index."""
     sends = history.sends
-    send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)
+    send_queue = np.where(sends.queue >= 0, sends.queue, sends.requested_queue)  # as answered, or else as requested
     queue_by_value = np.full(len(history.values) + 1, -1, dtype=np.int64)
     queue_by_value[sends.value[::-1]] = send_queue[::-1]  # reversed, so that the first send is assigned last
     return queue_by_value
@@ -368,13 +379,17 @@ class _Reports:
     """What reads and acknowledgements have reported: the distinct `rows` (queue, offset, value), and their masks."""
 
     def __init__(self, history: History, drain: Drain) -> None:
-        """Collect the rows of a history. An entry is one message that one read returned."""
+        """Build `rows`, the table of each distinct (queue, offset, message) that a read or an acknowledgement reported.
+
+        An entry is one message that one read returned. `drain` describes the final read of the run.
+        """
         self.history = history
+        # In `ALIAS_TOPICS`, such as retry and dead-letter topics, the broker stores copies of messages.
         self.is_copy_queue = np.array([name.startswith(ALIAS_TOPICS) for name in history.queues], dtype=bool)
         self._queue_by_entry = history.reads.queue[history.entries.read].astype(np.int64)
         self._is_final_by_entry = drain.is_final_by_read[history.entries.read]
         self.rows = _reported_rows(history, self._queue_by_entry, self.is_copy_queue)
-        self.send_by_value = _first_senders(history)
+        self.send_by_value = _first_senders(history)  # for each message, the row of its first send
 
     @cached_property
     def is_acknowledged_by_value(self) -> Mask:
@@ -388,33 +403,46 @@ class _Reports:
 
     @cached_property
     def in_final_read_by_value(self) -> Mask:
-        """Marks the messages that the final read found. A copy, such as one in a retry queue, does not count."""
-        read_values = self.history.entries.value
-        was_sent_elsewhere = self._queue_by_entry != _target_queue_by_value(self.history)[read_values]
-        is_copy = self.is_copy_queue[self._queue_by_entry] & was_sent_elsewhere
-        return _mask_at(read_values[self._is_final_by_entry & ~is_copy], len(self.history.values))
+        """Marks the messages (by value number) that the final read found, not counting copies that the broker made.
+
+        A message in a retry queue or the like is such a copy, unless the client sent it to that queue itself.
+        """
+        value_by_entry = self.history.entries.value  # an entry is one message that one read returned
+        was_sent_elsewhere = self._queue_by_entry != _target_queue_by_value(self.history)[value_by_entry]
+        is_copy_by_entry = self.is_copy_queue[self._queue_by_entry] & was_sent_elsewhere
+        return _mask_at(value_by_entry[self._is_final_by_entry & ~is_copy_by_entry], len(self.history.values))
 
     def acknowledged_rows(self) -> Mask:
         """Mark the rows (queue, offset, value) whose message must stay at that offset because it was acknowledged."""
-        is_acknowledged = (self.rows.value >= 0) & self.is_acknowledged_by_value[self.rows.value]
+        is_acknowledged = (self.rows.value >= 0) & self.is_acknowledged_by_value[self.rows.value]  # -1: unreadable
+        # A retried send may have left duplicates at other offsets, which were never acknowledged.
         must_stay: Mask = is_acknowledged & ~_left_by_other_attempts(self.history, self.rows)
-        if self.history.meta.brokers_enqueue_later:  # as with delayed messages, which a new leader may enqueue anew
+        # A delayed message, for example, is acknowledged without an offset, and a new leader may give it another.
+        if self.history.meta.brokers_enqueue_later:
             must_stay &= ~self._rightly_moved_rows()
         return must_stay
 
     def _rightly_moved_rows(self) -> Mask:
-        """Mark the rows whose message the final read found at another offset, if its acknowledgement named none."""
+        """Mark the rows (queue, offset, value) whose message has legitimately moved to another offset.
+
+        It has moved if the final read found the message, but not in this row. That is legitimate if the producer was
+        never told an offset.
+        """
         sends = self.history.sends
-        has_offset_by_value = _mask_at(sends.value[sends.offset >= 0], len(self.history.values))
-        has_moved = self.in_final_read_by_value[self.rows.value] & ~self.in_final_read_by_row
-        is_rightly_moved: Mask = has_moved & ~has_offset_by_value[self.rows.value]
+        was_told_offset_by_value = _mask_at(sends.value[sends.offset >= 0], len(self.history.values))
+        has_moved_by_row = self.in_final_read_by_value[self.rows.value] & ~self.in_final_read_by_row
+        is_rightly_moved: Mask = has_moved_by_row & ~was_told_offset_by_value[self.rows.value]
         return is_rightly_moved
 
     def truncatable_rows(self, faults: tuple[Window, ...], is_truncatable_queue: Mask) -> Mask:
-        """Mark the rows that a truncation of their queue may rightly have removed."""
+        """Mark the rows (queue, offset, value) that a legitimate log truncation, as after a failover, may have removed.
+
+        If readers see only committed messages, only the loss of disks can remove one. Messages that were sent after the
+        last such loss are then not marked.
+        """
         is_truncatable: Mask = is_truncatable_queue[self.rows.queue]
-        if self.history.meta.abilities.reads_committed:  # then only a later loss of disks takes a message back
-            send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)
+        if self.history.meta.abilities.reads_committed:
+            send_row = np.where(self.rows.value >= 0, self.send_by_value[self.rows.value], -1)  # -1: no known send
             is_truncatable &= ~_sent_after_disk_losses(self.history, faults, self.rows.queue, send_row)
         return is_truncatable
 
@@ -436,31 +464,34 @@ class _Guarantees:
 
 
 def _guarantees(reports: _Reports, faults: tuple[Window, ...], recreations: Sequence[Recreation]) -> _Guarantees:
-    """Return which reported rows must keep their offsets, given the faults and the deletions of whole queues."""
+    """Return which of the (queue, offset, message) rows that clients saw were acknowledged, and which rows and queues a
+    legitimate log truncation may have hit, as after a failover."""
     is_truncatable_queue = _truncatable_queues(reports.history, faults)
     guarantees = _Guarantees(
         is_acknowledged_by_row=reports.acknowledged_rows(),
         is_truncatable_by_row=reports.truncatable_rows(faults, is_truncatable_queue),
         is_truncatable_by_queue=is_truncatable_queue,
     )
-    for recreation in recreations:
+    for recreation in recreations:  # a queue was deleted and created again, so its old messages need not stay
         guarantees.revoke(recreation, reports.rows)
     return guarantees
 
 
 def _settled_rows(reports: _Reports, guarantees: _Guarantees) -> Mask:
-    """Mark the rows that prove an order: they were acknowledged, are in the final read, or cannot rightly vanish."""
-    # A reader that leaves out the message of an aborted transaction skips nothing, even if another reader has got it.
-    may_be_aborted = bool(reports.history.lab("transaction"))
-    may_vanish = guarantees.is_truncatable_by_row | may_be_aborted
+    """Mark the rows (queue, offset, message) that no reader may skip: they were acknowledged, are in the final read, or
+    cannot have been removed by a log truncation or an aborted transaction."""
+    run_has_transactions = bool(reports.history.lab("transaction"))
+    may_vanish = guarantees.is_truncatable_by_row | run_has_transactions  # with transactions, any row may be aborted
     return guarantees.is_acknowledged_by_row | reports.in_final_read_by_row | ~may_vanish
 
 
 def _left_by_other_attempts(history: History, rows: _Rows) -> Mask:
-    """Mark the `rows` (queue, offset, value) that hold a retried message at another offset than was acknowledged."""
+    """Mark the duplicates that retries left among the `rows` (queue, offset, value). If a retried message is stored at
+    the offsets 5 and 6, and was acknowledged with 6, the row of offset 5 is marked."""
     is_retried_by_value = _retried_values(history)
     if not is_retried_by_value.any():
         return np.zeros(len(rows), dtype=bool)
+    # `of_send` has for each send the number of the row that its acknowledgement named.
     is_acknowledged_offset = _mask_at(numbers=rows.of_send, count=len(rows))
     is_extra_copy: Mask = is_retried_by_value[rows.value] & ~is_acknowledged_offset
     return is_extra_copy
@@ -497,7 +528,7 @@ def queue_logs(
 
 
 def _as_queue_logs(reports: _Reports, guarantees: _Guarantees, recreations: Sequence[Recreation]) -> QueueLogs:
-    """Put the reported rows and their guarantees into the columns of `QueueLogs`."""
+    """Assemble `QueueLogs`, the table of each distinct (queue, offset, message) that clients were told."""
     rows = reports.rows
     sends = reports.history.sends
     value_count = len(reports.history.values)
@@ -507,32 +538,33 @@ def _as_queue_logs(reports: _Reports, guarantees: _Guarantees, recreations: Sequ
         queue=rows.queue.astype(np.int32),
         offset=rows.offset,
         value=rows.value.astype(np.int32),
-        rank=_dense_ranks(rows.queue, rows.offset, settled),
-        settled=settled,
-        observed=_mask_at(rows.of_entry, len(rows)),
+        rank=_dense_ranks(rows.queue, rows.offset, settled),  # the offsets, renumbered 0, 1, 2, ...
+        settled=settled,  # no reader may skip the row
+        observed=_mask_at(rows.of_entry, len(rows)),  # a read returned the row
         holds_promise=guarantees.is_acknowledged_by_row,
         in_drain=reports.in_final_read_by_row,
         revocable=guarantees.is_truncatable_by_row,
-        # By value:
+        # By message (value number):
         promised=reports.is_acknowledged_by_value,
         attempted=_mask_at(sends.value, value_count),
         failed=_mask_at(sends.value[sends.type == FAIL], value_count),
-        seen=_mask_at(reports.history.entries.value, value_count),
+        seen=_mask_at(reports.history.entries.value, value_count),  # a read returned it, at any offset
         drained=reports.in_final_read_by_value,
         sender=reports.send_by_value,
         # By queue:
-        alias=reports.is_copy_queue,
+        alias=reports.is_copy_queue,  # a retry queue or the like
         rewound=guarantees.is_truncatable_by_queue,
         # Others:
-        entry_row=rows.of_entry,
+        entry_row=rows.of_entry,  # the row of each message of each read
         send_row=rows.of_send,
-        clashes=_clashing_rows(rows),
+        clashes=_clashing_rows(rows),  # the rows with a second message at one offset
         recreations=recreations,
     )
 
 
 def first_seen(history: History) -> Int:
-    """Return for each value when a read first returned it, as a rank in the order of all events; NEVER if none did."""
+    """Return for each message (by value number) when a read first returned it, as a rank in the order of all events;
+    NEVER if none did."""
     entries = history.entries  # one for each message of each read
     is_readable = entries.value >= 0
     read_rows = entries.read[is_readable]

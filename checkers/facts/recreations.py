@@ -63,7 +63,8 @@ class _RecreationSearch:
                 send_rows = np.setdiff1d(send_rows, reset.old_sends)  # the next command sees only the new queue
 
     def _as_recreation(self, queue: int, command: Window, reset: _OffsetReset) -> Recreation | None:
-        """Put a reset of offsets down to a command; None if an old message survived, or a fault may be the cause."""
+        """Return the record that a command deleted and re-created a queue, given that the queue's offsets started
+        again. Return None if an acknowledged older message survived, or if a fault may have caused the `reset`."""
         if _has_acknowledged_survivor(self._history, reset.old_sends, self._in_final_read_by_value):
             return None
         snapshots = self._snapshots_by_queue.get(self._history.queues[queue], ())
@@ -97,15 +98,18 @@ class _OffsetReset:
 
 
 def _offset_reset_at(history: History, rows: Int, command: Window) -> _OffsetReset | None:
-    """Return where the offsets of the sends to one queue (`rows`) start again; None unless they do so during a command
-    or with the first acknowledged send after it."""
+    """Detect that a command deleted a queue: a send to it (`rows`) was acknowledged with an offset already used.
+
+    Return the first such acknowledgement with the sends that went to the old queue, or None.
+    """
     reusing_sends, old_highest_offsets = _sends_reusing_offsets(history, rows, since=command.inject_begin)
     if not len(reusing_sends):
         return None
-    first_reuse_event = int(history.sends.returned[reusing_sends[0]])
+    first_reuse_event = int(history.sends.returned[reusing_sends[0]])  # the earliest answer comes first
     begun_before_reuse = rows[history.sends.invoked[rows] < first_reuse_event]
+    # Sends that reuse offsets went to the new queue, and the other earlier ones to the old queue.
     old_sends = _sends_until_deletion(history, np.setdiff1d(begun_before_reuse, reusing_sends), command)
-    if old_sends is None:
+    if old_sends is None:  # the old queue still acknowledged a send after the command, so it was not deleted
         return None
     return _OffsetReset(first_reuse_event, old_highest_offset=int(old_highest_offsets[0]), old_sends=old_sends)
 

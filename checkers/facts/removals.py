@@ -78,16 +78,17 @@ class QueueRemovals:
         self._command_by_message, self._command_end_by_message = self._deleting_commands()
 
     def _deleting_commands(self) -> tuple[Int, Int]:
-        """Return for each message the number and the end time of the command that may have deleted it; -1 and -NEVER
-        without one. A later command replaces an earlier one that the message survived."""
-        numbers = np.full_like(self._queue.values, -1)
-        end_times = np.full_like(self._queue.values, -NEVER)
-        for number, command in enumerate(self._commands):
-            survived_so_far = self._sightings.known_present_until >= end_times
-            is_suspect = survived_so_far & self._may_have_deleted(command)
-            numbers[is_suspect] = number
-            end_times[is_suspect] = command.inject_end
-        return numbers, end_times
+        """Return two arrays by message: the index of the operator's command that may have deleted it, and that
+        command's end time. If the message was still seen after one command, a later command takes over as the
+        suspect."""
+        suspect_by_message = np.full_like(self._queue.values, -1)  # -1: no suspect
+        suspect_end_by_message = np.full_like(self._queue.values, -NEVER)  # before all times: any command takes over
+        for index, command in enumerate(self._commands):
+            outlived_suspect = self._sightings.known_present_until >= suspect_end_by_message
+            has_new_suspect = outlived_suspect & self._may_have_deleted(command)
+            suspect_by_message[has_new_suspect] = index
+            suspect_end_by_message[has_new_suspect] = command.inject_end
+        return suspect_by_message, suspect_end_by_message
 
     def _may_have_deleted(self, command: Window) -> Mask:
         """Mark the messages that a command was allowed to delete, and that were not gone before it could act."""
@@ -95,9 +96,10 @@ class QueueRemovals:
         return removable_by(self._queue, command) & (acts_from <= self._sightings.gone_by)
 
     def explained(self, expired: Mask) -> Mask:
-        """Mark the missing messages that an operator's command may have deleted: no client skipped them before it, and
-        nothing points to another cause. `expired` marks those that a retention limit explains."""
-        has_command = self._command_by_message >= 0
+        """Mark the missing messages that an operator's command may have deleted. `expired` marks the messages that a
+        retention limit explains, which is one of the other possible causes."""
+        has_command = self._command_by_message >= 0  # -1: no command can have deleted it
+        # A message that a reader skipped before the command began was already gone.
         is_ruled_out = self._is_before_command(self._skipped_at()) | self._has_other_cause(expired)
         return self._is_missing() & has_command & ~is_ruled_out
 
@@ -121,12 +123,15 @@ class QueueRemovals:
         return skipped_at < self.allowed_from - OVERTAKING_NS
 
     def _has_other_cause(self, expired: Mask) -> Mask:
-        """Mark the missing messages that something else than an operator's command has removed. `expired` marks those
-        that a retention limit explains."""
+        """Mark the missing messages that an operator's deleting command cannot account for.
+
+        These vanished before or after the command while an older message stayed, or they outlived the command and then
+        reached a retention limit (`expired`).
+        """
         outlived_command = self._was_present_after_command()
-        vanished_at_other_time = outlived_command | self.count_fell_before_commands()
-        # The time alone proves nothing: brokers may delete with a delay. But then they delete the oldest first.
-        vanished_out_of_order = vanished_at_other_time & self._has_older_survivor()
+        vanished_after_or_before = outlived_command | self.count_fell_before_commands()
+        # A broker may carry out a deletion late, but it then deletes the oldest messages first.
+        vanished_out_of_order = vanished_after_or_before & self._has_older_survivor()
         return vanished_out_of_order | (outlived_command & expired)
 
     def count_fell_before_commands(self) -> Mask:
@@ -137,11 +142,12 @@ class QueueRemovals:
         return self._sightings.count_fell_at < earliest_deletion
 
     def possible_losses(self) -> Iterator[tuple[Window, Mask]]:
-        """Yield each step of the plan (a fault or a command) with a mask of the messages that it may have lost."""
+        """Yield each fault or command (`step`) with a mask of the messages that it may have lost. Only messages that
+        were in the queue at the time (exposed) count."""
         for step in self._queue.windows:
-            if hits_only_clients(self._queue.history, step):
+            if hits_only_clients(self._queue.history, step):  # the queue is intact, but a consumer may drop messages
                 yield step, self._was_exposed_to(step) & self._may_have_been_dropped(step)
-            elif self._queue.is_hit_by(step):
+            elif self._queue.is_hit_by(step):  # it hit the queue's brokers: a suspect unless evidence clears it
                 yield step, self._was_exposed_to(step) & ~self._is_no_loss_by(step)
 
     def _was_exposed_to(self, step: Window) -> Mask:
@@ -150,32 +156,44 @@ class QueueRemovals:
         return (step.inject_begin <= self._sightings.gone_by) & (self._queue.sent_at <= effect_end)
 
     def _is_no_loss_by(self, step: Window) -> Mask:
-        """Mark the messages that a fault or command did not remove, or whose removal by it would do no harm."""
+        """Mark the messages whose absence cannot be blamed on this fault or command (`step`)."""
         has_survived = self._sightings.known_present_until >= end_of(step)
+        # The message vanished just when a deleting command ran, and while this step was changing nothing.
         is_deleted_by_other = self._vanished_at_command() & self._vanished_while_inactive(step)
-        is_dispensable = removable_by(self._queue, step) | self._is_deletion_interrupted_by(step)
-        return has_survived | is_deleted_by_other | is_dispensable
+        # The step itself was allowed to delete the message, or it interrupted a command that was deleting it anyway.
+        was_meant_to_go = removable_by(self._queue, step) | self._is_deletion_interrupted_by(step)
+        return has_survived | is_deleted_by_other | was_meant_to_go
 
     def fill(self, removals: Removals, explained: Mask, contested: Mask) -> None:
-        """Copy this queue's results into the run's `removals`. `explained` marks the missing messages that a command
-        may have deleted, and `contested` those that something else may have lost instead."""
-        values = self._queue.values
+        """Record in the run's `removals` what operators' commands did to each message of this queue.
+
+        `explained` marks the missing messages that a command may have deleted, and `contested` those that something
+        else may have lost instead.
+        """
+        values = self._queue.values  # the messages' numbers in the run
         is_rightly_deleted = explained & ~contested
         was_skipped_earlier = self._is_before_command(self._queue.skipped_by_consumers_at())
-        removals.allowed_from[values] = self.allowed_from
+        removals.allowed_from[values] = self.allowed_from  # the time from which a command may delete it
         removals.command[values] = np.where(explained, self._command_by_message, -1)
-        removals.excused[values] = is_rightly_deleted
+        removals.excused[values] = is_rightly_deleted  # not counted as lost
+        # Without a consumer that handled it, nothing confirms that a deleted message could have been delivered.
         removals.unverified[values] = is_rightly_deleted & (self._queue.consumed_at == NEVER)
-        removals.unowed[values] = explained & ~was_skipped_earlier  # consumers need not get them
+        # Consumers need not get a deleted message, unless they had skipped it before the command.
+        removals.unowed[values] = explained & ~was_skipped_earlier
 
     def _was_present_after_command(self) -> Mask:
-        """Mark the messages that were still there after the command suspected of deleting them, or have no suspect."""
+        """Mark the messages that were still in the queue after the end of the command that may have deleted them.
+        Messages without such a command are marked too."""
         return self._sightings.known_present_until >= self._command_end_by_message
 
     def _has_older_survivor(self) -> Mask:
-        """Mark the messages that are newer than one in the final read, if a snapshot could tell when they vanished."""
+        """Mark the messages for which an older message of the queue survived until the final read.
+
+        Nothing is marked unless a snapshot of the queue (`extents`) has a message count. The first and last offset
+        alone cannot show when a message vanished from the middle.
+        """
         if all(snapshot.count is None for snapshot in self._sightings.extents):
-            return np.zeros(len(self._queue.values), dtype=bool)  # only a count shows a deletion in mid-queue
+            return np.zeros(len(self._queue.values), dtype=bool)
         return self._queue.follows_survivor
 
     def _may_have_been_dropped(self, fault: Window) -> Mask:
@@ -186,7 +204,8 @@ class QueueRemovals:
         return is_unhandled & began_before_deletion & hits_consumer(self._queue.history, fault)
 
     def _vanished_at_command(self) -> Mask:
-        """Mark the messages that were last seen before their deleting command ended, and were gone right after that."""
+        """Mark the messages whose disappearance coincides with the command that may have deleted them. They were last
+        seen before that command ended, and were gone within `MAX_EFFECT_DELAY_NS` of being last seen."""
         was_gone_soon = self._sightings.gone_by <= self._sightings.known_present_until + MAX_EFFECT_DELAY_NS
         return was_gone_soon & ~self._was_present_after_command()
 
@@ -199,7 +218,11 @@ class QueueRemovals:
         return (step.inject_end <= sightings.known_present_until) & (sightings.gone_by <= step.heal_begin)
 
     def _is_deletion_interrupted_by(self, fault: Window) -> Mask:
-        """Mark the consumed messages that vanished during a deleting command which this fault made fail."""
+        """Mark the messages that an operator's command was deleting when this fault struck and the command failed.
+
+        Only messages that were already consumed count, since nobody misses them, whichever of the two removed them.
+        """
+        # `_command_by_message` has for each message the index of the command that may have deleted it.
         has_failed_command = np.isin(self._command_by_message, self._commands_failed_during(fault))
         was_consumed = self._queue.consumed_at <= self._command_end_by_message
         return has_failed_command & was_consumed & ~self._was_present_after_command()
@@ -226,13 +249,17 @@ def losses_hidden_by_limits(queue: StoredMessages, sightings: Sightings, due: In
 
 
 def _was_inspected_after(queue: StoredMessages, sightings: Sightings, step: Window) -> bool:
-    """Tell whether a snapshot or a read after a fault or command would have shown a loss of the messages before it."""
+    """Tell whether the queue was looked at after a fault or command (`step`), so that a loss would have been noticed.
+
+    A snapshot of the queue soon after the step suffices. After a fault, so does any sight of an old message: one that
+    was acknowledged before the fault.
+    """
     is_old = queue.acknowledged_at <= step.inject_begin
     old_seen_until = int(sightings.known_present_until[is_old].max(initial=-1))
     if _has_timely_snapshot(sightings, end_of(step), old_seen_until):
         return True
     if step.is_command:
-        return False  # unlike a fault, it may delete just the oldest messages, so reading another proves nothing
+        return False  # a command may delete only the oldest messages, so one survivor says nothing about the rest
     return old_seen_until >= step.inject_end or bool(queue.is_in_final_read[is_old].any())
 
 

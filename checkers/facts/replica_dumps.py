@@ -130,7 +130,8 @@ def _is_list(value: Any) -> bool:
 
 
 def _epochs(value: Any) -> tuple[Epoch, ...] | None:
-    """Read a table of epochs with rows [number, id, start]. Return None if a row is malformed."""
+    """Parse a list of [number, id, start offset] rows. Return () if `value` is no list, and None if a row is
+    malformed."""
     if not _is_list(value):
         return ()
     epochs: list[Epoch] = []
@@ -169,14 +170,15 @@ class _Records:
         self._reader = reader
 
     def read(self, path: Path, folder: Path) -> None:
-        """Append the records of a file, which must lie inside `folder`. When `HistoryError`, `OSError` or
-        `OverflowError` is raised, the records before the damage have been appended."""
-        append_simple_lines = self._append_compiled if self._reader is not None else None
-        for other_lines in read_lines(path, decoder=_LINE, take=append_simple_lines, folder=folder):
+        """Append the records of a file of JSON lines, which must lie inside `folder`. If a damaged file raises
+        `HistoryError`, `OSError` or `OverflowError`, the records before the damage are kept."""
+        # The optional compiled `_reader` appends the lines that it can parse; `read_lines` decodes and yields the rest.
+        fast_path = self._append_compiled if self._reader is not None else None
+        for decoded_lines in read_lines(path, decoder=_LINE, take=fast_path, folder=folder):
             try:
-                self._append_decoded(other_lines)
-            except OverflowError:  # keep the lines before the one that is too large, which raises again
-                for line in other_lines:
+                self._append_decoded(decoded_lines)
+            except OverflowError:  # a number exceeds 64 bits: append line by line, until the bad line raises again
+                for line in decoded_lines:
                     self._append_decoded([line])
 
     def _append_compiled(self, block: bytes, at: int) -> tuple[int, int]:
@@ -209,7 +211,7 @@ class _Records:
         return [-1 if entry is None else entry for entry in column]
 
     def columns(self) -> dict[str, Int]:
-        """Return one column for each letter of a dump line."""
+        """Return the records as one array for each one-letter JSON key of the dump file, such as "o" for the offset."""
         rows = np.frombuffer(bytes(self.buffer), dtype=np.int64).reshape(-1, len(_COLUMNS))
         return {name: rows[:, number].copy() for number, name in enumerate(_COLUMNS)}
 
@@ -307,9 +309,10 @@ def _last_dumps_by_group(dumps: Iterable[Dump]) -> dict[str, tuple[Dump, ...]]:
 
 
 def values_on_replicas(history: History, replicas: Replicas, excluded: frozenset[str], group: str) -> Mask | None:
-    """Return which values at least one replica of a group holds, or None if not every surviving replica was read whole.
+    """Mark the messages (by value number) that at least one replica of a group has in its dumped log.
 
-    With this a missing message is a proven loss even if the cluster never became ready again.
+    Return None unless every replica but the `excluded` ones was dumped completely. The dumps can prove a loss even if
+    the cluster never served again.
     """
     meta = history.meta.groups.get(group)
     if meta is None or not _are_dumped_whole(replicas.final.get(group, ()), survivors=set(meta.nodes) - excluded):

@@ -75,7 +75,7 @@ class Retention:
         return sorted(events)
 
     def last_sighting(self, wanted: Int) -> int:
-        """Return until when one of these values is known to have been in its queue; -1 if none is."""
+        """Return the last time at which any of the `wanted` messages (value numbers) was seen in its queue, or -1."""
         last_seen_by_queue = []
         for queue_values, sightings in self.sightings:
             is_wanted = np.isin(queue_values, wanted)
@@ -83,27 +83,32 @@ class Retention:
         return int(max(last_seen_by_queue, default=-1))
 
     def beyond_limits(self, values: Int) -> Mask:
-        """Mark the values of which it is certain that no limit explains their absence from the final read."""
+        """Mark those of these messages (`values`) that retention has neither certainly (`removed`) nor possibly
+        (`doubtful`) deleted."""
         result: Mask = ~(self.removed | self.doubtful)[values]
         return result
 
     def settings(self, history: History, values: Int) -> list[str]:
-        """Return the settings that removed these values, or may have."""
+        """Return the names of the retention settings that deleted these messages (`values`), or may have."""
         limits = history.meta.claims.limits
         return [limits[number].setting for number in np.unique(self.limit[values]).tolist() if number >= 0]
 
 
 def judge_retention(history: History, windows: Sequence[Window], drain: Drain, logs: QueueLogs) -> Retention:
-    """Return which missing messages were deleted by a retention limit or by an operator's command, and so are not
-    lost."""
+    """Return which missing messages were deleted by a retention limit or an operator's command, and so are not lost.
+
+    `windows` are the run's faults and commands, and `drain` is its final read.
+    """
     result = _empty_retention(len(history.values))
     snapshots_by_queue = extents_by_queue(history)
     faults = cluster_faults(history, windows)
     for queue in _queues_to_judge(history, windows, drain, logs):
         snapshots = snapshots_by_queue.get(history.queues[queue.queue_number], ())
+        # This marks the deleted messages in `result`. Sightings say when each message was last there and first gone.
         _judge_queue(result, queue, sightings_of(queue, snapshots, faults, earliest_expiry(queue)))
-    result.due[:] = np.minimum(result.due, result.by_commands.allowed_from)  # a deleting command counts like a limit
-    result.by_commands.hidden.update(_losses_hidden_by_commands(result))
+    # A message is due for deletion as soon as either a limit or a command allows it.
+    result.due[:] = np.minimum(result.due, result.by_commands.allowed_from)
+    result.by_commands.hidden.update(_losses_hidden_by_commands(result))  # losses that a deletion may have covered up
     return result
 
 
@@ -111,11 +116,11 @@ def _judge_queue(result: Retention, queue: _Queue, sightings: Sightings) -> None
     """Record in `result` what retention limits and operators' commands deleted from one queue. `sightings` says when
     each of its messages was there."""
     result.sightings.append((queue.values, sightings))
-    if queue.history.meta.claims.limits:
+    if queue.history.meta.claims.limits:  # the topic has retention limits
         queue.judge_limits(result, sightings)
     if removing_commands(queue.windows):
         _judge_commands(result, queue, sightings)
-    _doubt_expired(result, queue, sightings)
+    _doubt_expired(result, queue, sightings)  # an expiry may hide an earlier loss by a fault
 
 
 def _losses_hidden_by_commands(result: Retention) -> dict[str, Mask]:
@@ -158,24 +163,29 @@ def _queues_to_judge(history: History, windows: Sequence[Window], drain: Drain, 
 
 
 def _doubt_expired(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
-    """Mark as undecided the consumed messages that seem to have expired, if a fault may have lost them earlier."""
+    """Change expired messages in `result` to undecided if a fault may have lost them before they expired.
+
+    That is possible if nobody looked at the queue after the fault. `result.due` has the time at which a retention limit
+    may delete each message.
+    """
     is_deleted_by_command = result.by_commands.excused[queue.values]
     is_expired = result.removed[queue.values] & ~is_deleted_by_command
     if not is_expired.any():
         return
     was_consumed = queue.consumed_at < NEVER  # expiry never excuses an unconsumed message anyway
-    for step, may_have_lost in losses_hidden_by_limits(queue, sightings, due=result.due[queue.values]):
-        _record_possible_loss(result, step, queue.values[is_expired & was_consumed & may_have_lost])
+    for fault, may_have_lost in losses_hidden_by_limits(queue, sightings, due=result.due[queue.values]):
+        _record_possible_loss(result, fault, queue.values[is_expired & was_consumed & may_have_lost])
 
 
 def _judge_commands(result: Retention, queue: StoredMessages, sightings: Sightings) -> None:
-    """Record in `result` which missing messages of a queue an operator's command has deleted. Those that something else
-    may have lost become undecided."""
+    """Record in `result` which missing messages of a queue an operator's command has deleted."""
     removals = QueueRemovals(queue, sightings)
-    is_deleted = removals.explained(expired=result.removed[queue.values])
+    is_deleted = removals.explained(expired=result.removed[queue.values])  # so far, `removed` means by retention
     _mark_deleted(result, queue.values[is_deleted], since=removals.allowed_from[is_deleted])
+    # A deletion becomes undecided (`contested`) if a fault or another command may have lost the message instead,
     for step, may_have_lost in removals.possible_losses():
         _record_possible_loss(result, step, queue.values[is_deleted & may_have_lost])
+    # or if the queue's message count was already too low before the first command.
     _mark_undecided(result, queue.values[is_deleted & removals.count_fell_before_commands()])
     removals.fill(result.by_commands, explained=is_deleted, contested=result.contested[queue.values])
 
@@ -203,11 +213,13 @@ def _mark_undecided(result: Retention, values: Int) -> None:
 
 
 def _has_disputed_offset(logs: QueueLogs, rows: Int) -> Mask:
-    """Mark the `rows` of one queue's log that share their offset with an acknowledged message, or that share it with
-    any message and were never read."""
+    """Mark the `rows` of one queue's log whose message may have been overwritten by another at the same offset.
+
+    That is assumed if the other message was acknowledged, or if no read ever returned (`observed`) this row.
+    """
     offsets = logs.offset[rows]
     shares_with_acknowledged = _shares_offset(offsets, with_rows=logs.is_acknowledged_by_row[rows])
-    shares_with_any = _shares_offset(offsets, with_rows=np.ones(len(rows), dtype=bool))
+    shares_with_any = _shares_offset(offsets, with_rows=np.ones(len(rows), dtype=bool))  # with any other row
     return shares_with_acknowledged | (shares_with_any & ~logs.observed[rows])
 
 
@@ -286,22 +298,25 @@ class _Queue(StoredMessages):
         return np.flatnonzero(self.drain.is_final_by_read & (reads.queue == self.queue_number) & is_complete)
 
     def _judge_missing(self, result: Retention, sightings: Sightings) -> None:
-        """Record which messages that the last read lacks were deleted by a retention limit, and which may have been."""
+        """Record in `result` which of the queue's missing messages a retention limit deleted, and whether it did so
+        before consumers could get them (`too_late`). Each finding has a certain and an uncertain form."""
         is_deleted, may_be_deleted = self._deleted_by_limits(sightings)
         result.removed[self.values] = is_deleted
         result.doubtful[self.values] = may_be_deleted & ~is_deleted
         survivors = self.values[self._is_in_last_read]
-        result.perhaps_gone[survivors] = NEVER
+        result.perhaps_gone[survivors] = NEVER  # the time from which a message may have been deleted
         result.too_late[self.values] = self._expired_before_delivery(is_deleted)
         result.perhaps_too_late[self.values] = self._perhaps_expired_before_delivery(is_deleted)
 
     def _deleted_by_limits(self, sightings: Sightings) -> tuple[Mask, Mask]:
-        """Mark the missing messages that a retention limit certainly deleted, and those that it possibly did. A limit
-        deletes only expired messages, and the oldest first."""
+        """Return two masks of the missing messages: certainly deleted by a retention limit, and possibly deleted by
+        one."""
         is_missing = self._is_missing()
         has_expired, may_have_expired = self._expired_before_gone(sightings)
-        precedes_survivors = ~self.is_newer_than_any(self._is_in_last_read)
+        precedes_survivors = ~self.is_newer_than_any(self._is_in_last_read)  # a limit deletes the oldest first
+        # If another message got the same offset, this one may have been overwritten instead.
         certainly = precedes_survivors & has_expired & ~self._may_be_overwritten()
+        # A message that a consumer returned to a work queue may be dropped out of order.
         possibly = (precedes_survivors & may_have_expired) | self._may_be_dropped_after_requeue
         return is_missing & certainly, is_missing & possibly
 
@@ -313,27 +328,31 @@ class _Queue(StoredMessages):
         return is_missing
 
     def _missed_by_final_read_at(self) -> Int:
-        """Return for each missing message when a final read showed that it was gone. That is the end of the first such
-        read, or of the last if one of them still found the message."""
+        """Return for each message when the final reads showed it to be gone, assuming that the last of them lacks it.
+
+        A queue may be read several times at the end of a run. If an earlier read still found the message
+        (`is_in_final_read`), the end of the last read counts; otherwise the end of the first.
+        """
         completions = self.history.reads.returned[self._complete_final_reads]
         read_ends = self.history.events.time[completions]
         times: Int = np.where(self.is_in_final_read, read_ends.max(), read_ends.min())
         return times
 
     def _missed_by_clients_at(self) -> Int:
-        """Return for each missing message when a final read first lacked it, or a client skipped it."""
+        """Return for each missing message when a client first found it absent: a final read lacked it, a sequential
+        reader skipped it, or a work queue delivered a newer message (`_overtaken_at`)."""
         missed_at: Int = np.minimum(self._missed_by_final_read_at(), self.skipped_by_readers_at())
-        if self.history.meta.claims.consuming_removes:  # such a queue delivers the oldest message first
+        if self.history.meta.claims.consuming_removes:  # a work queue, which delivers the oldest message first
             missed_at = np.minimum(missed_at, self._overtaken_at)
         return missed_at
 
     def _expired_before_gone(self, sightings: Sightings) -> tuple[Mask, Mask]:
-        """Mark the messages that had certainly expired by the time they were gone, and those that possibly had.
-
-        That is the time at which clients missed them, unless a snapshot (`sightings`) lacked them too early.
-        """
-        must_stay_until = earliest_expiry(self)
+        """Return two masks: the messages that had certainly expired by the time they were gone, and those that possibly
+        had."""
+        must_stay_until = earliest_expiry(self)  # before this time, no retention limit may delete the message
+        # If a snapshot of the queue lacked a message before then, that time counts; otherwise when clients missed it.
         gone_at = np.where(sightings.gone_by < must_stay_until, sightings.gone_by, self._missed_by_clients_at())
+        # A message count that fell too early hints at a loss, so expiry is then not certain.
         certainly = (self._expiry.certainly_at <= gone_at) & ~self._count_fell_early(sightings, must_stay_until)
         return certainly, self._expiry.possibly_at <= gone_at
 
@@ -352,26 +371,35 @@ class _Queue(StoredMessages):
         return np.isin(self.values, self.history.entries.value[reads.start[last] : reads.stop[last]])
 
     def _expired_before_delivery(self, is_deleted: Mask) -> Mask:
-        """Mark the messages that a limit deleted before consumers came to them, so that these did not skip them."""
+        """Mark the messages that a retention limit deleted before their delivery, or before their redelivery. Consumers
+        are not to blame for missing these."""
         was_received = self.received_at < NEVER
+        # `_overtaken_at` is when a consumer first got a newer message. One that had expired by then was not skipped.
         is_too_late = is_deleted & ~was_received & (self._expiry.certainly_at <= self._overtaken_at)
         if self.is_acknowledged_on_delivery:  # then nothing is delivered again
             return is_too_late
         return is_too_late | (was_received & self._expired_before_redelivery(is_deleted))
 
     def _expired_before_redelivery(self, is_deleted: Mask) -> Mask:
-        """Mark the messages that a limit may have deleted before the broker would have delivered them again."""
-        redelivery_at: Int = np.maximum(self._overtaken_at, self._redelivered_by())
-        return (is_deleted & (self._expiry.possibly_at <= redelivery_at)) | self._may_be_dropped_after_requeue
+        """Mark the messages that a retention limit may have deleted before the broker could deliver them again. That
+        includes messages which a consumer returned to a work queue that was at its limit."""
+        # A redelivery is overdue only once a consumer has got a newer message and the redelivery timeout has passed.
+        overdue_at: Int = np.maximum(self._overtaken_at, self._redelivered_by())
+        return (is_deleted & (self._expiry.possibly_at <= overdue_at)) | self._may_be_dropped_after_requeue
 
     def _perhaps_expired_before_delivery(self, is_deleted: Mask) -> Mask:
-        """Mark the deleted, undelivered messages of which it is open whether consumers skipped them or came late."""
+        """Mark the deleted, undelivered messages that may have either expired in time or been skipped by consumers.
+
+        A message expired between `possibly_at` and `certainly_at`. If a consumer first got a newer message
+        (`_overtaken_at`) between these times, the order of the two events is unknown.
+        """
         is_undelivered = is_deleted & (self.received_at == NEVER)
         seems_skipped = is_undelivered & (self._overtaken_at < self._expiry.certainly_at)
-        is_open: Mask = seems_skipped & (self._expiry.possibly_at <= self._overtaken_at)
-        if not self.is_acknowledged_on_delivery:  # a message may expire while it waits for its redelivery
-            is_open[seems_skipped] |= self._in_delivery_during_fault(self.send_rows[seems_skipped])
-        return is_open
+        is_undecided: Mask = seems_skipped & (self._expiry.possibly_at <= self._overtaken_at)
+        # A fault may also have interrupted the delivery, and the message then expired while it awaited redelivery.
+        if not self.is_acknowledged_on_delivery:
+            is_undecided[seems_skipped] |= self._in_delivery_during_fault(self.send_rows[seems_skipped])
+        return is_undecided
 
     def _may_be_overwritten(self) -> Mask:
         """Mark the messages that another message at the same offset may have replaced."""
@@ -382,16 +410,17 @@ class _Queue(StoredMessages):
 
     @cached_property
     def _may_be_dropped_after_requeue(self) -> Mask:
-        """Marks the messages that a fault may have returned from a consumer to a work queue, which dropped them."""
-        if not self.history.meta.claims.consuming_removes:
+        """Marks the missing messages that a work queue may have dropped when they were requeued: a fault took them back
+        from a consumer, and the queue's age or length limit may have been reached."""
+        if not self.history.meta.claims.consuming_removes:  # not a work queue
             return np.zeros(len(self.values), dtype=bool)
         last_healing = max((fault.heal_end for fault in self.windows), default=-1)
         may_be_requeued = self.sent_at <= last_healing
         return may_be_requeued & ~self._is_in_last_read & self._may_have_reached_limit()
 
     def _may_have_reached_limit(self) -> Mask:
-        """Mark the messages of a work queue that may have expired by the final read. A length limit also needs a
-        backlog of that length."""
+        """Mark the messages of a work queue that may have hit a retention limit by the final read. A limit of N
+        messages counts only if the queue's backlog reached N after the send."""
         gone_at = self._missed_by_final_read_at()
         backlog = self._longest_later_backlog()
         is_reached = np.zeros(len(self.values), dtype=bool)
@@ -404,7 +433,7 @@ class _Queue(StoredMessages):
         """Return for each message the greatest length that the queue had from its send on."""
         send_times, backlogs = self._backlog_over_time()
         own_send = np.searchsorted(send_times, self.sent_at)
-        return suffix_maxima(backlogs)[own_send]
+        return suffix_maxima(backlogs)[own_send]  # element i is the maximum of backlogs[i:]
 
     def _backlog_over_time(self) -> tuple[Int, Int]:
         """Return the sorted times of the sends, and the queue's length after each. Only those messages count that a
@@ -429,7 +458,8 @@ class _Queue(StoredMessages):
         return caught
 
     def _redelivered_by(self) -> Int:
-        """Return by when each message would be redelivered if a fault hit the consumer that held it; 0 without one."""
+        """Return for each message the deadline for its redelivery after faults of clients: the last healing plus the
+        system's redelivery timeout. It is 0 if no such fault ended after the send."""
         meta = self.history.meta
         deadlines = np.zeros(len(self.values), dtype=np.int64)
         for fault in self.windows:

@@ -31,7 +31,8 @@ class RiskWindow(msgspec.Struct, frozen=True):
 
 
 def risk_window_in(evidence: Any) -> RiskWindow | None:
-    """Return the window in the evidence of an injection; None if it has none that this release can read."""
+    """Return the period before a fault in which the lab blocked replication or fsync, from the data recorded with the
+    injection (`evidence`); None if it is absent or malformed."""
     if not isinstance(evidence, Mapping) or "window" not in evidence:
         return None
     try:

@@ -22,5 +22,6 @@ def faults_during(steps: Iterable[Window], begin: int, end: int) -> list[Window]
 
 
 def faults_in_reach(steps: Iterable[Window], begin: int, end: int) -> list[Window]:
-    """Return the steps other than commands that can have caused something from `begin` to `end`."""
+    """Return the faults that were active from `begin` to `end`, or so shortly before that they may still have had an
+    effect. Operators' commands do not count."""
     return faults_during(steps, begin - MAX_EFFECT_DELAY_NS, end)

@@ -108,7 +108,8 @@ class Facts:
         return int(np.count_nonzero(is_acknowledged_send & is_rightly_deleted))
 
     def queue_name(self, queue: int) -> str:
-        """Return a queue's name. Queues that occur only in replica dumps have one, too."""
+        """Return a queue's name, or "*" for an unknown number. Queues that occur only in replica dumps are numbered
+        after those of the history."""
         names = self.history.queues if queue < len(self.history.queues) else self.replicas.queue_names
         return names[queue] if 0 <= queue < len(names) else "*"
 
@@ -139,13 +140,16 @@ class Facts:
         )
 
     def _first_required_offset(self, queue: int) -> int:
-        """Return 0, unless a queue may have been trimmed and its final read is not conclusive. Then return the first
-        offset of that read, or NEVER if it was empty."""
-        has_kept_beginning = self.step(DrainRule.RETAINED, queue)  # None if the lab did not check it
+        """Return the offset from which on a queue must still have its messages at the end of the run.
+
+        That is normally 0. If the log's beginning is gone and the final read (`drain`) cannot prove a loss, retention
+        may have trimmed the log, so only the offsets from the first one read are required.
+        """
+        has_kept_beginning = self.step(DrainRule.RETAINED, queue)  # True, False, or None if the lab did not check
         if has_kept_beginning is not False or self.drain.is_conclusive_by_queue[queue]:
             return 0
         final_read_offsets = self.history.entries.offset[self.drain.entries[queue]]
-        return int(final_read_offsets.min(initial=NEVER))
+        return int(final_read_offsets.min(initial=NEVER))  # an empty read requires nothing: NEVER exceeds all offsets
 
     @property
     def is_acknowledged_by_send(self) -> Mask:

@@ -26,7 +26,8 @@ def send_terms(history: History, replicas: Replicas) -> Int:
 
 
 def _look_up_terms(history: History, replicas: Replicas, is_wanted: Mask) -> Iterator[tuple[Int, Int]]:
-    """Yield rows of wanted sends with their terms in the replicas' logs: found by value, and found by offset."""
+    """Look up in the replicas' logs in which leader's term each wanted send was stored. Yield up to two batches of
+    (send rows, terms): for sends without an offset, found by their message, and for those with one."""
     sends = history.sends
     if history.meta.brokers_enqueue_later:  # delayed and transactional messages are acknowledged without an offset
         rows = np.flatnonzero(is_wanted & _answered_once_without_offset(sends))
@@ -68,7 +69,10 @@ def _terms_at_offsets(history: History, replicas: Replicas, rows: Int) -> Int:
 
 
 def _terms_in_dump(dump: Dump, positions: Int, values: Int) -> Int:
-    """Return the term (epoch) of each message in one replica's log; -1 unless its position holds its value."""
+    """Return the leader's term (`epoch`) of each message in one replica's log; -1 if the message is not where expected.
+
+    `values` identifies the messages, and `positions` has each one's (queue, offset), packed into one integer.
+    """
     message_records = np.flatnonzero((dump.queue >= 0) & (dump.queue_offset >= 0) & (dump.value >= 0))
     if not len(message_records):
         return np.full(len(positions), -1, dtype=np.int64)
@@ -77,10 +81,14 @@ def _terms_in_dump(dump: Dump, positions: Int, values: Int) -> Int:
 
 
 def _records_at(dump: Dump, positions: Int, among: Int) -> tuple[Int, Mask]:
-    """Search some records of a log for positions. Return for each the nearest record, and whether it is exact."""
+    """Look up `positions`, each a (queue, offset) packed into one integer, in a replica's log.
+
+    Only the record indices in `among` are searched. Return two arrays by position: the record's index, and whether it
+    was found. Where it was not, the index is meaningless.
+    """
     stored_positions = _packed_positions(dump.queue[among], dump.queue_offset[among])
-    nearest = _search_unsorted(stored_positions, wanted=positions)
-    return among[nearest], stored_positions[nearest] == positions
+    matches = _search_unsorted(stored_positions, wanted=positions)
+    return among[matches], stored_positions[matches] == positions
 
 
 def _search_unsorted(keys: Int, wanted: Int) -> Int:

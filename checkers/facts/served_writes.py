@@ -30,18 +30,18 @@ def rejected_writes(history: History) -> Mask:
 
 
 def served_writes(facts: Facts) -> Mask:
-    """Mark the rows of `Sends` that show service: those that succeeded, and rejections by a node that could write.
+    """Mark the writes that show a working cluster: successes, and regular rejections such as a failed compare-and-set.
 
-    An isolated node may reject from its old state. So a rejection does not count if, rejections aside, the node's
-    previous and next write have both failed.
+    An isolated node may reject from stale state. So a rejection does not count if the same node's previous and next
+    write, other rejections aside, both failed.
     """
     served = facts.is_acknowledged_by_send.copy()
     is_rejected = rejected_writes(facts.history)
-    nodes = facts.history.sends.node
-    for node in np.unique(nodes[is_rejected]):
-        rejections = np.flatnonzero(is_rejected & (nodes == node))
-        others = np.flatnonzero(~is_rejected & (nodes == node))
-        served[rejections] = _has_successful_neighbour(rejections, others, facts.is_acknowledged_by_send)
+    node_by_write = facts.history.sends.node
+    for node in np.unique(node_by_write[is_rejected]):
+        rejections = np.flatnonzero(is_rejected & (node_by_write == node))
+        other_writes = np.flatnonzero(~is_rejected & (node_by_write == node))
+        served[rejections] = _has_successful_neighbour(rejections, other_writes, facts.is_acknowledged_by_send)
     return served
 
 
@@ -68,8 +68,8 @@ def failed_beside_service(begin: Int, end: Int, is_served: Mask) -> Mask:
 
 
 def _gap_lengths_around(times: Int, served_at: Int) -> Int:
-    """Return for each time how far apart the served writes before and after it are. Where one is lacking, the first
-    or the last of the `times` takes its place."""
+    """Return for each of the `times` the length of the gap in the sorted `served_at` that contains it: with writes
+    served at 2 and 9, the time 5 gives 7. The outer gaps end at the earliest and the latest of the `times`."""
     earlier_count = np.searchsorted(served_at, times, side="right")
     previous: Int = np.append(times.min(), served_at)[earlier_count]
     following: Int = np.append(served_at, times.max())[earlier_count]

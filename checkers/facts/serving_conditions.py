@@ -56,11 +56,15 @@ def has_unknown_cut(window: Window) -> bool:
 
 
 def _has_unknown_targets(window: Window) -> bool:
-    """Tell whether it is not known which nodes a fault keeps from working."""
+    """Tell whether the record of a fault (`window`) fails to say what it hit.
+
+    A fault that stops or slows nodes must list them in `targets`. Any other fault must list the pairs of hosts that it
+    disconnected in `cut`, or else its effect counts as unknown.
+    """
     acts_on_nodes = is_process_fault(window) or window.has(*DEGRADES)
     if acts_on_nodes:
         return not window.targets
-    return not window.cut  # of any other fault, only the links that it cut can tell
+    return not window.cut
 
 
 def surely_down(facts: Facts, node: str) -> list[Span]:
@@ -83,13 +87,16 @@ def _keeps_node_down(fault: Window) -> bool:
 
 
 def _surely_down_until(facts: Facts, node: str, fault: Window, healing_times: Sequence[int]) -> int:
-    """Return until when a fault certainly kept a node down: the next healing, or an earlier poll that it answered."""
+    """Return until when a fault certainly kept a node down: the next healing, or an earlier answered status poll.
+
+    `healing_times` are those of all faults that stopped this node, since healing any of them may start it again.
+    """
     later_healings = [time for time in healing_times if time >= fault.inject_end]
     healed_at = min([fault.heal_begin, *later_healings])
-    if not facts.observed.statuses:  # only the polls of Raft members count
+    if not facts.observed.statuses:  # empty unless the nodes report Raft terms; other nodes' polls are not used
         return healed_at
-    answers = facts.answers.statuses(node, fault.inject_end, healed_at)
-    return answers[0].asked_at if answers else healed_at
+    answered_polls = facts.answers.statuses(node, fault.inject_end, healed_at)
+    return answered_polls[0].asked_at if answered_polls else healed_at
 
 
 def surely_disconnected(facts: Facts, node: str, peer: str) -> list[Span]:
@@ -151,8 +158,11 @@ def exits(facts: Facts) -> list[tuple[str, int, int]]:
 
 
 def _ready_after_exit(facts: Facts, node: str, exited_at: int) -> int:
-    """Return when a node was ready again after an exit; NEVER if it never answered again. One that answers and does not
-    get ready hangs, which excuses nothing, so it counts as ready after the time allowed for a start."""
+    """Return when a node was ready again after its process exited; NEVER if it never answered a status poll again.
+
+    A node that answers but stays unready counts as ready after the time allowed for a start (`start_s`), so that a hang
+    does not excuse an outage.
+    """
     polls = (status for status in facts.observed.statuses if status.node == node)
     answers = [poll for poll in polls if poll.answered and poll.asked_at > exited_at]
     if not answers:
@@ -188,7 +198,8 @@ def restarts(facts: Facts) -> list[tuple[str, int, int]]:
 
 
 def _nodes_started_by_healing(fault: Window) -> Sequence[str]:
-    """Return the nodes that a fault's healing started: those that the fault had stopped, or had made give up."""
+    """Return the nodes whose processes were started when a fault was healed: those that the fault had stopped, or that
+    had given up, as over a failed disk. A frozen process is only resumed."""
     if not fault.heal_seen or fault.has_only(Effect.FREEZES_PROCESS):
         return ()
     return fault.targets if is_process_fault(fault) else _nodes_that_gave_up(fault)
@@ -225,8 +236,8 @@ def _ready_after_healing(facts: Facts, fault: Window, polls: Sequence[Status], s
 
 
 def _earliest_join_time(facts: Facts, started_at: int) -> int:
-    """Return from when on a started node can get ready. One that needs a leader for that may have to wait until no
-    other node is down or cut off."""
+    """Return the earliest time at which a restarted node can be expected to rejoin. In a system where it needs a leader
+    for that, this is when no node is down or cut off any more."""
     if not facts.history.meta.claims.restarted_need_leader:
         return started_at
     for begin, end in _disrupted_spans(facts):
@@ -364,7 +375,7 @@ def _reaches_needed_roles(facts: Facts, state: FaultState, participants: Partici
 
 
 def _reachable_from(facts: Facts, state: FaultState, name: str, among: Iterable[str]) -> list[str]:
-    """Return the nodes `among` some whose hosts are certainly connected to the host of `name`."""
+    """Return those nodes of `among` that the node or host `name` certainly reaches under the faults of `state`."""
     host_of = facts.history.meta.host_of
     return [node for node in among if state.connected(host_of(name), host_of(node))]
 
@@ -384,31 +395,36 @@ def possible_leaders(facts: Facts, state: FaultState, participants: Participants
 
 
 def stuck_voters(facts: Facts, state: FaultState, participants: Participants, elects: str) -> frozenset[str]:
-    """Return the voters that would block their group as its leader: they cannot serve, and nothing replaces them.
-
-    `elects` says how the group gets a new leader.
-    """
+    """Return the voters that would block their group if they were its leader: they cannot serve, yet no failover would
+    replace them. `elects` says how the group gets a new leader."""
     voters = frozenset(participants.voters)
-    unable_to_lead = voters - set(possible_leaders(facts, state, participants))
-    if elects in ("by-hand", "never"):
+    unable_to_lead = voters - set(possible_leaders(facts, state, participants))  # down, slow or cut off
+    if elects in ("by-hand", "never"):  # no automatic failover
         return unable_to_lead
-    slow = voters & state.degraded  # their followers still hear them
-    running = unable_to_lead - state.down
-    return slow | {node for node in running if _reaches_controller(facts, state, participants, node)}
+    slow = voters & state.degraded  # followers still hear a slow leader, so they start no election
+    running_but_unable = unable_to_lead - state.down
+    # A controller does not replace a leader that it still hears from.
+    return slow | {node for node in running_but_unable if _reaches_controller(facts, state, participants, node)}
 
 
 def _reaches_controller(facts: Facts, state: FaultState, participants: Participants, node: str) -> bool:
-    """Tell whether a node reaches a running controller, which then takes it for alive. Any needed role counts."""
-    for controllers, _ in participants.needed_roles:
+    """Tell whether a node reaches at least one running controller, and so still counts as alive.
+
+    `needed_roles` lists the services besides the brokers that sends depend on. Each is treated as a set of controllers.
+    """
+    for controllers, _quorum_size in participants.needed_roles:
         if _reachable_from(facts, state, node, among=set(controllers) - state.down):
             return True
     return False
 
 
 def must_serve(facts: Facts, state: FaultState, participants: Participants, *, every_client: bool = False) -> bool:
-    """Tell whether a group must make progress under the faults of `state`: a client, or `every_client`, reaches
-    all nodes that may lead a healthy quorum. The caller has to allow for `stuck_voters`."""
-    if not _can_be_judged(state, participants):
+    """Tell whether a broker group is expected to serve despite the faults in `state`.
+
+    It is if one client (with `every_client`, each client) can reach a healthy quorum through any possible leader.
+    Whether a broken leader would be replaced is not checked here; see `stuck_voters`.
+    """
+    if not _can_be_judged(state, participants):  # unknown fault effects or quorum, or too many nodes
         return False
     clients = _servable_clients(facts, state, participants)
     if every_client and len(clients) < len(participants.clients):
@@ -424,21 +440,26 @@ def _can_be_judged(state: FaultState, participants: Participants) -> bool:
 
 
 def _servable_clients(facts: Facts, state: FaultState, participants: Participants) -> list[str]:
-    """Return the healthy clients that reach all possible leaders, a usable name server and the other needed roles."""
-    host = facts.history.meta.host_of
-    leaders = [host(name) for name in possible_leaders(facts, state, participants)]
-    if not leaders:
+    """Return the client hosts that can send to a broker group despite the faults in `state`.
+
+    Such a client is healthy, and reaches a name server, other needed services such as controllers, and every possible
+    leader, since any of these may be elected.
+    """
+    host_of = facts.history.meta.host_of
+    leader_hosts = [host_of(name) for name in possible_leaders(facts, state, participants)]
+    if not leader_hosts:
         return []
 
     def reaches_leaders(source: str) -> bool:
-        return all(state.connected(source, leader) for leader in leaders)
+        return all(state.connected(source, leader) for leader in leader_hosts)
 
-    unreliable = state.down | state.degraded
-    healthy_servers = [host(name) for name in participants.name_servers if name not in unreliable]
+    unhealthy = state.down | state.degraded
+    healthy_servers = [host_of(name) for name in participants.name_servers if name not in unhealthy]
+    # A name server knows the route only if the leader can register with it.
     usable_servers = [server for server in healthy_servers if reaches_leaders(server)]
     clients = []
     for client in participants.clients:
-        if client in unreliable or not reaches_leaders(client):
+        if client in unhealthy or not reaches_leaders(client):
             continue
         gets_routes = any(state.connected(client, server) for server in usable_servers)
         if gets_routes and _reaches_needed_roles(facts, state, participants, client):
@@ -454,17 +475,18 @@ def after_restarts(
     *,
     every_client: bool = False,
 ) -> FaultState:
-    """Return `state` with its beginning postponed until enough nodes have finished starting for the group to serve.
+    """Return the period `state`, postponed to begin when enough restarted nodes are ready for the group to serve.
 
-    `starting` has (node, started, ready) for each start. A node that the group does not need postpones nothing.
+    `starting` has (node, started at, ready at) for each restart. With `every_client`, all clients must be servable.
     """
     unready = [(node, ready_at) for node, started_at, ready_at in starting if started_at <= state.begin < ready_at]
     begin = state.begin
     for next_ready_at in sorted({ready_at for _, ready_at in unready}):
         still_starting = {node for node, ready_at in unready if ready_at > begin}
+        # Could the group serve at `begin`, with the nodes that are still starting counted as down?
         if must_serve(facts, replace(state, down=state.down | still_starting), participants, every_client=every_client):
-            break  # the other nodes suffice
-        begin = next_ready_at
+            break
+        begin = next_ready_at  # no: wait for the next node
     return replace(state, begin=min(begin, state.end))
 
 
@@ -477,7 +499,8 @@ def leadership_spans(facts: Facts, group: str, nodes: Iterable[str]) -> list[Spa
 
 
 def _certain_span(streak: Sequence[Status], term_begins: dict[int, int]) -> Span:
-    """Return when a node certainly led, given consecutive polls in which it led one term. A later term ends that."""
+    """Return (begin, end) of the time in which a node certainly was the leader. `streak` has consecutive status polls
+    in which it led one term. The span ends early if a later term began."""
     led_term = streak[0].term or 0
     later_begins = [begin for term, begin in term_begins.items() if term > led_term]
     # A status was true at some instant of its poll, so only the time from first answer to last request is certain.

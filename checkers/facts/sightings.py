@@ -76,7 +76,8 @@ def sightings_of(
 
 
 def _with_reads(sightings: Sightings, read_at: Int) -> Sightings:
-    """Return sightings in which each message is present until it was read, unless it was known to be gone by then."""
+    """Return the sightings with each message known to be present until its last read (`read_at`; -1 for none). A read
+    is ignored if a snapshot of the queue had already shown the message to be gone."""
     trusted_read_at = np.where(read_at < sightings.gone_by, read_at, -1)
     return replace(sightings, known_present_until=np.maximum(sightings.known_present_until, trusted_read_at))
 
@@ -145,16 +146,18 @@ class _Comparison:
             self._compare_content(self._queued_rows, snapshot, is_fault_free=is_fault_free)
 
     def _compare_offsets(self, snapshot: RecordedExtent, offsets: range, *, is_fault_free: bool) -> None:
-        """Note which messages are present or gone, given the range of `offsets` that a snapshot of the queue has."""
+        """Record which messages are present or gone, given the range of `offsets` in a snapshot of the queue."""
+        # Both calls record messages outside the range as gone. During a fault the snapshot may come from a lagging
+        # node, so only its first offset is trusted then, and not its end.
         candidates = (
             self._follow_ends(snapshot, offsets) if is_fault_free else self._trim_below(offsets.start, snapshot)
         )
-        rows = candidates[self._is_before_end(candidates, offsets.stop, snapshot.time)]
+        in_range = candidates[self._is_before_end(candidates, offsets.stop, snapshot.time)]
         has_holes = snapshot.count is not None and snapshot.count != offsets.stop - offsets.start
-        if has_holes:
-            self._compare_content(rows, snapshot, is_fault_free=is_fault_free)
+        if has_holes:  # messages are missing inside the range, so the offsets alone do not tell which are there
+            self._compare_content(in_range, snapshot, is_fault_free=is_fault_free)
         else:
-            self._note_present(self._proven_by_offsets(rows, snapshot), snapshot)
+            self._note_present(self._proven_by_offsets(in_range, snapshot), snapshot)
 
     def _compare_content(self, rows: Int, snapshot: RecordedExtent, *, is_fault_free: bool) -> None:
         """Compare the messages in `rows` with the values that a snapshot of the queue lists, or else with its count."""
@@ -178,9 +181,10 @@ class _Comparison:
         self._queued_rows = self._queued_rows[is_unexpired]
 
     def _proven_by_offsets(self, rows: Int, snapshot: RecordedExtent) -> Int:
-        """Of the messages between a snapshot's first and last offset (`rows`), return those that were certainly there.
+        """Of the messages within a snapshot's range of offsets (`rows`), return those that were certainly in the queue.
 
-        One that is missing in the end is left out if the log had been truncated below it, or may have had a hole there.
+        A message that is missing at the end of the run is left out if its offset may have been reused after a
+        truncation, or may have been an empty slot (a hole) in the range.
         """
         may_be_gone = self._truncated_at[rows] <= snapshot.time
         if snapshot.count is None:  # only a count rules out holes
@@ -190,20 +194,25 @@ class _Comparison:
         return present
 
     def _may_be_in_hole(self, rows: Int, time: int) -> Mask:
-        """Mark the messages whose loss by `time` would not have moved the queue's first or last offset: an older
-        message stayed to the end, or the offsets had jumped ahead during a fault."""
+        """Mark the messages that may be missing from the middle of the queue (a hole) at `time`.
+
+        The queue's first and last offset do not reveal such a loss. It is possible if an older message survived the
+        run, or if later offsets jumped ahead during a fault, which is how a loss looks where offsets are never reused.
+        """
         may_be_in_hole: Mask = self._queue.follows_survivor[rows] | (self._offsets_jumped_at[rows] <= time)
         return may_be_in_hole
 
     def _follow_ends(self, snapshot: RecordedExtent, offsets: range) -> Int:
-        """Note the messages that left either end of the queue since the previous fault-free snapshot. Return the rows
-        of the messages from the first offset on."""
+        """Record as gone the messages that left the queue's head or tail since the previous fault-free snapshot.
+
+        Remember this snapshot for the next call, and return the rows of the messages from its first offset on.
+        """
         previous = self._previous_fault_free(snapshot)
         self._fault_free_extents.append(snapshot)
-        if offsets.start < (previous.first or 0):  # older messages became visible, as after a commit: track all again
-            self._queued_rows = np.arange(self._sent_count)
+        if offsets.start < (previous.first or 0):  # the head moved back, so messages taken for trimmed may be there
+            self._queued_rows = np.arange(self._sent_count)  # makes `_trim_below` examine all sent messages again
         rows = self._trim_below(offsets.start, snapshot)
-        if offsets.stop < (previous.end or 0):  # an end that merely lags behind proves nothing
+        if offsets.stop < (previous.end or 0):  # the tail moved back, so the log was truncated
             self._note_truncated(rows, offsets.stop, snapshot)
         return rows
 
@@ -228,7 +237,7 @@ class _Comparison:
         is_trimmed = self._queue.min_position[self._queued_rows] < first_offset
         self._note_gone(self._queued_rows[is_trimmed], snapshot)
         remaining: Int = self._queued_rows[~is_trimmed]
-        if snapshot.index not in self._concurrent_snapshots:  # otherwise the next one may still count them
+        if snapshot.index not in self._concurrent_snapshots:  # an overlapping later snapshot may still include them
             self._queued_rows = remaining
         return remaining
 
@@ -247,27 +256,37 @@ class _Comparison:
             self._note_gone(rows[is_acknowledged_and_missing & ~is_listed], snapshot)
 
     def _compare_count(self, rows: Int, snapshot: RecordedExtent, count: int, *, is_fault_free: bool) -> None:
-        """Note the unconsumed messages in `rows` as present if a snapshot's message `count` has room for them all.
-        A lower count is trusted only without a fault."""
+        """Infer from a snapshot's message `count` whether the messages in `rows` were still in the queue.
+
+        If the count covers all that may have been unconsumed, they are recorded as present. Otherwise it is compared
+        with those that must have been there (`_expected_in`), to record which are gone.
+        """
         counted_since = snapshot.t_asked - ACKNOWLEDGING_NS  # a message that was just consumed may still be counted
-        unconsumed = rows[self._latest_consumed_at[rows] >= counted_since]
-        if count >= len(unconsumed):
-            self._note_present(unconsumed, snapshot)
-        elif is_fault_free:
+        maybe_unconsumed = rows[self._latest_consumed_at[rows] >= counted_since]
+        if count >= len(maybe_unconsumed):
+            self._note_present(maybe_unconsumed, snapshot)
+        elif is_fault_free:  # during a fault, a low count may come from a lagging node
             self._note_low_count(self._expected_in(snapshot, rows), snapshot, count)
 
     def _note_low_count(self, expected: Int, snapshot: RecordedExtent, count: int) -> None:
-        """Note what it proves that a snapshot's message `count` is too low for the `expected` messages."""
-        is_missing = self._is_finally_missing[expected]
+        """Record which messages are gone, given that a snapshot counted too few. `expected` has the rows of the
+        messages that it should have counted.
+
+        Suppose that 10 acknowledged messages are expected, and 3 of them are missing at the end of the run. A `count`
+        of 7 shows that all 3 were gone. A count of 8 or 9 does not show which, so only its time is kept
+        (`count_fell_at`).
+        """
+        is_missing_at_end = self._is_finally_missing[expected]
         is_acknowledged = self._queue.logs.is_acknowledged_by_value[self._queue.values[expected]]
-        if count <= np.count_nonzero(~is_missing):  # the survivors alone fill the count
-            self._note_gone(expected[is_missing], snapshot)
-        elif count < np.count_nonzero(is_acknowledged):  # some message is gone, but nothing tells which
+        if count <= np.count_nonzero(~is_missing_at_end):
+            self._note_gone(expected[is_missing_at_end], snapshot)
+        elif count < np.count_nonzero(is_acknowledged):
             np.minimum.at(self.sightings.count_fell_at, expected, snapshot.time)
 
     def _expected_in(self, snapshot: RecordedExtent, rows: Int) -> Int:
-        """Return the messages in `rows` that a snapshot of the queue should count: they were acknowledged before its
-        request, and neither consumed nor expired at a consumer by its answer."""
+        """Return the messages in `rows` that a snapshot of the queue must count. They were acknowledged before it was
+        requested, and were still unconsumed when it was answered. Those that may have expired at a consumer are left
+        out."""
         was_acknowledged = self._queue.acknowledged_at[rows] < snapshot.t_asked
         waiting = rows[was_acknowledged & (self._earliest_consumed_at[rows] > snapshot.time)]
         expected: Int = waiting[~self._may_have_expired_in_handling(waiting, snapshot.time)]

@@ -42,13 +42,16 @@ def _hinders_communication(fault: Window, nodes: set[str]) -> bool:
 
 
 def _split_span(facts: Facts, group: str, fault: Window) -> tuple[int, int] | None:
-    """Return from when to when a fault may have split a group. Return None if it did not separate the replicas, and
-    two leaders were not observed during it or shortly after."""
+    """Return (begin, end) of the time in which a fault may have given a group two leaders (split brain), or None.
+
+    Either two leaders were observed (an overlap) by `GRACE_NS` after the fault, or the fault separated the replicas.
+    The span includes `SETTLING_NS`, in which the deposed side may still answer clients.
+    """
     fault_end = last_effect(fault)
-    observed_split_ends = _ends_of_overlaps(facts, group, since=fault.inject_begin, until=fault_end + GRACE_NS)
-    if not observed_split_ends and not _separates(fault, set(facts.history.meta.groups[group].nodes)):
+    overlap_ends = _ends_of_overlaps(facts, group, since=fault.inject_begin, until=fault_end + GRACE_NS)
+    if not overlap_ends and not _separates(fault, set(facts.history.meta.groups[group].nodes)):
         return None
-    return fault.inject_begin, max([fault_end, *observed_split_ends]) + SETTLING_NS
+    return fault.inject_begin, max([fault_end, *overlap_ends]) + SETTLING_NS
 
 
 def _separates(fault: Window, nodes: set[str]) -> bool:

@@ -45,7 +45,8 @@ class StoredMessages:
         return np.flatnonzero(may_be_stored & is_confirmed), int(np.count_nonzero(may_be_stored & ~is_confirmed))
 
     def _is_confirmed_by_send(self) -> Mask:
-        """Mark the sends that have an offset in this queue; without offsets, those that were acknowledged or read."""
+        """Mark the sends whose message is known to have been stored: it has an offset in this queue. In a system
+        without offsets (positions), it must have been acknowledged or read."""
         sends = self.history.sends
         if self.has_positions:
             return self._highest_offsets()[sends.value] >= 0
@@ -141,7 +142,8 @@ class StoredMessages:
         return np.where(self.received_at == NEVER, skipped_at, NEVER)
 
     def _newer_received_at(self, group_number: int) -> Int:
-        """Return for each message when a consumer group first got a newer one; NEVER unless it subscribes to it."""
+        """Return for each message when a consumer group first got a newer message. The time is NEVER if it got none, or
+        if the group does not subscribe to this message."""
         reads = self.history.reads
         is_delivery = (reads.kind == POLL) | (reads.kind == HANDLE)
         received_at = self._first_reads(is_delivery & (reads.group == group_number))
@@ -173,14 +175,15 @@ class StoredMessages:
         return _last_read_times(self.history, is_wanted_read, reads.invoked)[self.values]
 
     def overwritten_at(self) -> Int:
-        """Return for each message when the next send began that got the same position; NEVER if none did."""
-        order = np.argsort(self.min_position, kind="stable")
+        """Return for each message when the next send began that was given the same offset (position); NEVER if none
+        was."""
+        order = np.argsort(self.min_position, kind="stable")  # equal offsets stay in the order of their sends
         shares_position_with_next = np.diff(self.min_position[order]) == 0
         overwritten = order[:-1][shares_position_with_next]
         successors = order[1:][shares_position_with_next]
-        replaced = np.full_like(self.sent_at, NEVER)
-        replaced[overwritten] = self.sent_at[successors]
-        return replaced
+        overwritten_at = np.full_like(self.sent_at, NEVER)
+        overwritten_at[overwritten] = self.sent_at[successors]
+        return overwritten_at
 
     def truncated_at(self) -> Int:
         """Return for each message when the log was seen to be truncated below it; NEVER if it was not.
@@ -194,22 +197,27 @@ class StoredMessages:
         return truncated_at
 
     def jumped_at(self, faults: Sequence[Window]) -> Int:
-        """Return for each message the beginning of the first fault during which later offsets jumped; NEVER if none.
+        """Return for each message when the first fault began during which the offsets after it jumped; NEVER if none.
 
-        Where offsets never move back, as with timestamps, a loss shows only as such a jump.
+        A jump is an unusually large step between the offsets (positions) of neighbouring messages. Where offsets are
+        never reused, as with timestamps, it is the only sign of a loss.
         """
         oldest_first = np.argsort(self.min_position, kind="stable")
         jumped_at = np.empty(len(self.values), dtype=np.int64)
-        jumped_at[oldest_first] = suffix_minima(self._jump_times(oldest_first, faults))  # NEVER for the newest
+        # There is one jump time for each pair of neighbours. `suffix_minima` gives each message the earliest from there
+        # on, and appends NEVER for the newest message.
+        jumped_at[oldest_first] = suffix_minima(self._jump_times(oldest_first, faults))
         return jumped_at
 
     def _jump_times(self, oldest_first: Int, faults: Sequence[Window]) -> Int:
-        """Return for each pair of neighbouring messages when a fault between them began, if their offsets are further
-        apart than those of any pair without a fault; otherwise NEVER."""
-        distances = np.diff(self.min_position[oldest_first])
-        fault_begin = self._first_fault_between(oldest_first[:-1], oldest_first[1:], faults)
-        usual_distance = distances[fault_begin == NEVER].max(initial=1)
-        return np.where(distances > usual_distance, fault_begin, NEVER)
+        """Return for each pair of neighbouring messages when the fault began at which their offsets jumped, or NEVER.
+
+        If offsets (positions) grow by at most 2 without faults, a step of 50 across a fault is a jump: a hint of loss.
+        """
+        offset_steps = np.diff(self.min_position[oldest_first])
+        fault_begin = self._first_fault_between(oldest_first[:-1], oldest_first[1:], faults)  # NEVER: no fault
+        largest_fault_free_step = offset_steps[fault_begin == NEVER].max(initial=1)
+        return np.where(offset_steps > largest_fault_free_step, fault_begin, NEVER)
 
     def _first_fault_between(self, older_rows: Int, newer_rows: Int, faults: Sequence[Window]) -> Int:
         """Return for each pair of messages when the first fault began that was active between the send of the older
@@ -240,12 +248,13 @@ class StoredMessages:
         return _consumed_at(self.history)[self.values]
 
     def consumption_span(self) -> tuple[Int, Int]:
-        """Return for each message the earliest and the latest time at which a consumer took it out of the queue. Both
-        are NEVER if none did, as in every log. A message that was delivered again was in the queue until then."""
-        if not self.history.meta.claims.consuming_removes:
+        """Return two arrays by message: the earliest and the latest time at which a consumer may have removed it from
+        the queue. Both are NEVER if no consumer did."""
+        if not self.history.meta.claims.consuming_removes:  # a log, as in Kafka, keeps consumed messages
             return np.full_like(self.sent_at, NEVER), np.full_like(self.sent_at, NEVER)
-        if self.is_acknowledged_on_delivery:
+        if self.is_acknowledged_on_delivery:  # the delivery itself removes the message
             return self._delivery_span()
+        # The message is removed once it is handled. If it was delivered again, it was in the queue until then.
         return self.consumed_at, np.maximum(self.consumed_at, self._last_deliveries())
 
     @property
@@ -255,11 +264,13 @@ class StoredMessages:
         return bool(missing_settings)
 
     def _delivery_span(self) -> tuple[Int, Int]:
-        """Return for each message the earliest and the latest time at which the broker handed it to a consumer."""
+        """Return two arrays by message: the earliest and the latest time at which the broker may have handed it to a
+        consumer. Both are NEVER if no consumer got it."""
         is_by_consumer = self.history.reads.group >= 0
-        received_at = self._first_reads(is_by_consumer)
-        earliest = np.where(received_at < NEVER, self.sent_at, NEVER)  # it may have waited in the consumer's library
-        return earliest, np.maximum(received_at, self._last_deliveries(kind=POLL))
+        first_received_at = self._first_reads(is_by_consumer)
+        earliest = np.where(first_received_at < NEVER, self.sent_at, NEVER)  # the client may have prefetched it at once
+        # A redelivery moves the latest time. Only a POLL receives a message; a HANDLE record is its later processing.
+        return earliest, np.maximum(first_received_at, self._last_deliveries(kind=POLL))
 
     def _last_deliveries(self, kind: int | None = None) -> Int:
         """Return for each message when a consumer last got it; -1 if none did. `kind` selects reads, such as POLL."""
@@ -334,22 +345,29 @@ def _transaction_record_count(history: History) -> int:
 
 
 def _next_at_or_below(positions: Int, search_from: Int) -> Iterator[tuple[int, int]]:
-    """Yield each row with the first row from `search_from[row]` on whose position is not higher, if there is one."""
-    rows_by_start = _successful_searches(positions, search_from)
+    """Yield (row, match), where `match` is the first index from `search_from[row]` on with `positions[match] <=
+    positions[row]`. Rows without a match are left out.
+
+    All rows are served in one sweep: a row waits in a heap from its start index until a candidate is low enough.
+    """
+    rows_by_start = _successful_searches(positions, search_from)  # {start index: rows that have a match}
     if not rows_by_start:
         return
-    searching: list[tuple[int, int]] = []  # a heap of (-position, row): the highest position is on top
+    waiting: list[tuple[int, int]] = []  # a heap of (-position, row): the highest position is on top
     for candidate in range(len(positions)):
         for row in rows_by_start.get(candidate, ()):
-            heapq.heappush(searching, (-int(positions[row]), row))
-        while searching and -searching[0][0] >= positions[candidate]:
-            _, row = heapq.heappop(searching)
+            heapq.heappush(waiting, (-int(positions[row]), row))
+        while waiting and -waiting[0][0] >= positions[candidate]:
+            _, row = heapq.heappop(waiting)
             yield row, candidate
 
 
 def _successful_searches(positions: Int, search_from: Int) -> dict[int, list[int]]:
-    """Return the rows for which the same or a lower position occurs from `search_from[row]` on, by that start."""
-    lowest_ahead = suffix_minima(positions)[search_from]
+    """Return the rows whose position is reached or undercut again later, grouped as {`search_from[row]`: rows}.
+
+    "Later" means in `positions[search_from[row]:]`. The positions [5, 6, 6] with `search_from` [1, 2, 3] give {2: [1]}.
+    """
+    lowest_ahead = suffix_minima(positions)[search_from]  # by row: min(positions[search_from[row]:])
     rows_by_start: dict[int, list[int]] = {}
     for row in np.flatnonzero(lowest_ahead <= positions).tolist():
         rows_by_start.setdefault(int(search_from[row]), []).append(row)

@@ -31,8 +31,8 @@ def named_queues(history: History) -> Int:
 
 
 def unsubscribed_values(history: History, group: str) -> Mask:
-    """Mark the values of the messages that a consumer group need not get: they were sent to another topic than its
-    own, or a filter that it has had since their sends rejects them. Nothing is marked without subscriptions."""
+    """Mark the messages (by value number) that a consumer group need not get: it does not subscribe to their topic, or
+    at least one of its filters since the send rejects them. Nothing is marked in a run without subscriptions."""
     return _rejected_values(history, group, np.any)
 
 
@@ -69,19 +69,27 @@ class _TopicMessages:
         self.values: Int = history.sends.value[self._send_rows]
 
     def rejections(self, group: str, combine: Callable[..., Mask]) -> Iterator[_Decision]:
-        """Yield messages with whether a consumer group rejects them: all without a subscription, else by label."""
+        """Yield pairs (messages, is rejected) that say which of this topic's messages a consumer group does not want.
+
+        The group's filter may change during the run. `combine` is `np.any` if one rejecting filter suffices, and
+        `np.all` if all must reject.
+        """
         subscription = self._routes.subscription_for(group, self._topic.name)
         if subscription is None:
-            yield self.values, True
-        elif subscription.labels:
+            yield self.values, True  # not subscribed to the topic, so it rejects all
+        elif subscription.labels:  # it filters by label; without a filter it rejects nothing
             yield from self._rejections_by_label(subscription, combine)
 
     def _rejections_by_label(self, subscription: Subscription, combine: Callable[..., Mask]) -> Iterator[_Decision]:
-        """Yield the messages with whether any or all (`combine`) of the filters since their sends reject them."""
+        """Yield pairs (messages, is rejected) under a subscription's label filter. Later pairs take precedence.
+
+        The filter may change during the run, and each version in force at or after a send counts. `combine` is `np.any`
+        if one rejecting version suffices, and `np.all` if all must reject.
+        """
         filters = _filters_over_time(self._history, self._routes, self._topic, subscription)
         rejects = _rejections_by_filter(self._history, self._topic, self.values, filters)  # [filter, message]
         yield self.values, combine(rejects, axis=0, where=self._sent_before_end_of(filters))
-        if self._topic.name in self._routes.bound:  # an exchange routes its messages by bindings
+        if self._topic.name in self._routes.bound:  # a queue behind an exchange, as in RabbitMQ, has exceptions
             yield from self._exchange_overrides(subscription, first_filter_rejects=rejects[0])
 
     def _sent_before_end_of(self, filters: list[FilterPeriod]) -> Mask:
@@ -90,11 +98,13 @@ class _TopicMessages:
         return np.array([sent_at < period.until for period in filters])
 
     def _exchange_overrides(self, subscription: Subscription, first_filter_rejects: Mask) -> Iterator[_Decision]:
-        """Yield (messages, is rejected) for the two special cases behind an exchange. The first filter decides on what
-        was routed before it changed. An end marker counts only for the topic to which it was sent."""
+        """Yield (messages, is rejected) for two exceptions to label filtering in a queue behind a RabbitMQ-style
+        exchange."""
+        # An exchange filters when it routes, so a later change of the filter does not affect a routed message.
         changed_at = first_filter_change(self._history, subscription.group, subscription.labels)
-        was_routed_before = _routed_by(self._history)[self._send_rows] < changed_at
+        was_routed_before = _routed_by(self._history)[self._send_rows] < changed_at  # compares times
         yield self.values[was_routed_before], first_filter_rejects[was_routed_before]
+        # The lab's end markers have no label, and reach only the subscribers of the topic that they were sent to.
         is_end_marker = self._history.sends.is_end_marker[self._send_rows]
         yield self.values[is_end_marker], subscription.topic != self._topic.name
 
@@ -102,7 +112,8 @@ class _TopicMessages:
 def _filters_over_time(
     history: History, routes: Routes, topic: LoadTopic, subscription: Subscription
 ) -> list[FilterPeriod]:
-    """Return the successive label filters of a subscription. They can change only for the load's first topics."""
+    """Return the successive label filters of a subscription, each with the time until which it applied. A plan can
+    change only the filters of `routes.first_topics`; any other topic has one filter for the whole run."""
     if topic.name in routes.first_topics:
         return filter_periods(history, subscription.group, subscription.labels)
     return [FilterPeriod(frozenset(subscription.labels), int(NEVER))]

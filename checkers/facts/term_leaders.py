@@ -103,7 +103,7 @@ def _node_numbers(history: History, names: Sequence[str]) -> Int:
 
 
 def acknowledgements(facts: Facts) -> Acks:
-    """Return all acknowledged sends to known groups, with their group, node and term."""
+    """Return a table of the sends that a known broker group answered ok, with the group, node and term of each."""
     sends = facts.history.sends
     groups = sorted(facts.history.meta.groups)
     nodes = _member_names(facts.history.meta)
@@ -111,15 +111,15 @@ def acknowledgements(facts: Facts) -> Acks:
     return Acks(
         row=rows,
         group=group_by_row,
-        node=_node_numbers(facts.history, nodes)[sends.node[rows]],
+        node=_node_numbers(facts.history, nodes)[sends.node[rows]],  # from address number to index in `nodes`
         term=facts.send_term[rows],
         # The request and the answer, as times:
         begin=facts.history.events.time[sends.invoked[rows]],
         end=facts.history.events.time[sends.returned[rows]],
-        # The same, as ranks in the order of all events:
+        # The request and the answer, as ranks in the order of all events:
         before=sends.begin[rows],
         after=sends.end[rows],
-        strong=facts.is_acknowledged_by_send[rows],  # SEND_OK, and no weaker status
+        strong=facts.is_acknowledged_by_send[rows],  # SEND_OK, as opposed to an ok like FLUSH_SLAVE_TIMEOUT
         groups=groups,
         nodes=nodes,
     )
@@ -172,7 +172,8 @@ def _ack_claim(facts: Facts, acks: Acks, rows: Int) -> Claim:
 
 
 def claims(facts: Facts, acks: Acks) -> list[Claim]:
-    """Return all claims of leadership: one for each group, term, node and kind of evidence, in that order."""
+    """Collect the evidence of which node led which term, from status polls, election logs, replica logs and
+    acknowledgements. Return it merged into one `Claim` for each (group, term, node, kind of evidence), sorted."""
     merged: dict[tuple[str, int, str, str], Claim] = {}
     sources = (
         _status_claims(facts, acks),
@@ -197,10 +198,10 @@ def _combined(old: Claim, new: Claim) -> Claim:
 
 
 def _status_claims(facts: Facts, acks: Acks) -> Iterator[Claim]:
-    """Yield a claim for each status answer in which a node says that it leads."""
+    """Yield one piece of evidence of leadership (a claim) for each status answer in which a node says that it leads."""
     for status in _statuses_as_evidence(facts, acks):
         if status.leads and status.term is not None:
-            interval = (status.asked_at, status.time)
+            interval = (status.asked_at, status.time)  # the answer was true at some instant in between
             kind = SERVING if status.serving else STATUS
             yield Claim(
                 status.group,
@@ -277,7 +278,7 @@ class Term:
 
 
 def timeline(evidence: Sequence[Claim]) -> Mapping[str, list[Term]]:
-    """Return the terms of each group in order."""
+    """Group the evidence of leadership into one `Term` for each term number. Return them by broker group, in order."""
     by_term: dict[tuple[str, int], list[Claim]] = {}
     for claim in evidence:
         by_term.setdefault((claim.group, claim.term), []).append(claim)
@@ -309,32 +310,36 @@ def _term(group: str, number: int, evidence: Sequence[Claim]) -> Term:
 
 
 def _possibly_from(evidence: Sequence[Claim]) -> int | None:
-    """Return the earliest time at which the evidence may have seen a node lead; None if it has no times."""
+    """Return the earliest time at which a node may have been observed as the leader; None without times. Each
+    `claim.first` is the (begin, end) of the interval in which a first observation was made."""
     return min((claim.first[0] for claim in evidence if claim.first), default=None)
 
 
 def _certainly_from(evidence: Sequence[Claim]) -> int | None:
-    """Return the earliest time by which a node had certainly led; None if the evidence has no times."""
+    """Return the earliest time by which a node had certainly been the leader; None without times. Each `claim.first` is
+    the (begin, end) of the interval in which a first observation was made."""
     return min((claim.first[1] for claim in evidence if claim.first), default=None)
 
 
 def _certainly_until(evidence: Sequence[Claim]) -> int | None:
-    """Return the latest time up to which a node certainly still led; None if the evidence has no times."""
+    """Return the latest time up to which a node was certainly still the leader; None without times. Each `claim.last`
+    is the (begin, end) of the interval in which a last observation was made."""
     return max((claim.last[0] for claim in evidence if claim.last), default=None)
 
 
 def prefix_maximum(end: Int, key: Int, begin: Int) -> tuple[Int, Int]:
-    """For each query time in `begin`, return the largest `key` among the rows that ended before it, and that row.
+    """For each query time in `begin`, find the row with the largest `key` among those whose `end` is earlier.
 
-    `end` and `key` have an element for each row. Where no row has ended yet, the key is -NEVER and the row is -1.
+    Return (keys, rows) by query, with -NEVER and -1 where no row has ended yet. Two rows with end=[1, 4] and key=[7, 9]
+    give ([7, 9], [0, 1]) for begin=[2, 5].
     """
     if not len(end):
         return np.full(len(begin), -NEVER), np.full(len(begin), -1)
     by_end = np.argsort(end, kind="stable")
-    best_row_so_far = by_end[_running_argmax(key[by_end])]
-    ended_count = np.searchsorted(end[by_end], begin, side="left")
-    rows = np.where(ended_count > 0, best_row_so_far[ended_count - 1], -1)
-    return np.where(rows >= 0, key[rows], -NEVER), rows
+    best_row_so_far = by_end[_running_argmax(key[by_end])]  # element i: the best of the first i + 1 to end
+    ended_count = np.searchsorted(end[by_end], begin, side="left")  # by query
+    row_by_query = np.where(ended_count > 0, best_row_so_far[ended_count - 1], -1)
+    return np.where(row_by_query >= 0, key[row_by_query], -NEVER), row_by_query
 
 
 def _running_argmax(numbers: Int) -> Int:

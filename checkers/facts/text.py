@@ -29,8 +29,8 @@ def names_text(names: Iterable[str], limit: int = 6) -> str:
 
 
 def term_text(number: int) -> str:
-    """Render a term as nodes do. Epochs of masters count promotions in their high half: `1.3` is the third start of
-    the first promoted master."""
+    """Render a leader's term as the nodes do. A master's epoch has the number of promotions in its upper 32 bits, and
+    that of starts in the lower: `1.3` is the third start of the first promoted master."""
     promotions, start = divmod(number, 2**32)
     return f"{promotions}.{start}" if promotions > 0 else str(number)
 
@@ -74,11 +74,14 @@ def _answer_text(history: History, row: int) -> str:
 
 
 def _outcome_text(history: History, row: int) -> str:
-    """Return the status in the answer to a send, or else its outcome in words. A system without a status like SEND_OK
-    has its own phrase for a success."""
+    """Return the outcome of a send for a report, in the vocabulary (`words`) of the system under test.
+
+    A history may record a success as SEND_OK even if the system has no such status. A plain phrase
+    (`an_acknowledgement`) is shown then.
+    """
     outcome = _recorded_outcome(history, row)
     words = history.meta.words
-    has_success_status = bool(words.acknowledgement)
+    has_success_status = bool(words.acknowledgement)  # the name of that status, or ""
     if outcome in (SEND_OK, "ok") and not has_success_status:
         return words.an_acknowledgement
     return outcome

@@ -41,18 +41,22 @@ def _doubts_by_queue(
 
 
 def _as_final_read(history: History, reads_by_queue: list[list[int]], doubts: dict[int, tuple[Doubt, ...]]) -> Drain:
-    """Present the readings of each queue's topic as a run's final read. A queue without doubts is decided."""
+    """Build a `Drain`, the result of a run's final read, from the reads of a user's own topics.
+
+    `doubts` says by queue why a missing message is not proven lost. A queue without doubts is `decided`.
+    """
     queues = range(len(history.queues))
     return Drain(
-        steps=read_steps(history),
+        steps=read_steps(history),  # the conditions that the lab checked for these reads
         decided=np.array([queue not in doubts for queue in queues], dtype=bool),
         doubts=doubts,
+        # By queue: the messages read, the offset of the end marker, and the event with which reading began.
         entries={queue: _entries_read_from(history, queue, reads_by_queue[queue]) for queue in queues},
         sentinel=np.full(len(queues), -1, dtype=np.int64),  # no end markers were sent
         asked=np.array([_first_invocation(history, rows) for rows in reads_by_queue], dtype=np.int64),
         unstable=(),
         excluded=frozenset(),
-        final=history.reads.kind == DRAIN,
+        final=history.reads.kind == DRAIN,  # marks the reads that are part of it
     )
 
 

@@ -87,14 +87,15 @@ def _certainly_missing_sends(facts: Facts) -> Mask:
 
 
 def _may_have_expired(facts: Facts, is_in_final_read: Mask) -> Mask:
-    """Mark the sends whose messages a retention limit may have deleted. An unacknowledged one has no known offset, so
-    in a trimmed queue it is marked unless a certainly older message survived."""
+    """Mark the sends whose messages a retention limit may have deleted."""
     sends = facts.history.sends
-    may_have_expired = ~facts.retention.beyond_limits(sends.value.astype(np.int64))
+    may_have_expired = ~facts.retention.beyond_limits(sends.value.astype(np.int64))  # "beyond": no limit deleted it
+    # An unacknowledged send has no known offset. In a queue that retention has trimmed, its message may have expired
+    # too, provided that it may be older than all surviving messages.
     for trimmed_queue in np.unique(facts.send_queue[may_have_expired]).tolist():
         in_queue = facts.send_queue == trimmed_queue
-        may_be_oldest = _began_before_first_ack(facts, among=in_queue & is_in_final_read)
-        may_have_expired |= in_queue & (sends.type != OK) & may_be_oldest
+        may_precede_survivors = _began_before_first_ack(facts, among=in_queue & is_in_final_read)
+        may_have_expired |= in_queue & (sends.type != OK) & may_precede_survivors
     return may_have_expired
 
 

@@ -37,7 +37,8 @@ def _first_single_copy_ack(facts: Facts, group: str) -> int | None:
 
 
 def _smallest_majority(facts: Facts, group: str) -> WeakerPromise | None:
-    """Return the smallest majority that removals of members have left, if it is below the first number of copies."""
+    """Return how few copies an acknowledgement came to guarantee as members left a majority-based group, and since
+    which step. Going from 5 members to 3 lowers it from 3 copies to 2. Return None if it never fell."""
     meta = facts.history.meta
     if meta.elects(group) != "majority":
         return None
@@ -57,7 +58,7 @@ def _smallest_majority(facts: Facts, group: str) -> WeakerPromise | None:
 
 
 def _steps(facts: Facts, group: str, *effects: Effect) -> list[Window]:
-    """Return the steps with one of these effects that concern a node of the group."""
+    """Return the faults and other steps of the plan that have one of these effects and target a node of the group."""
     described = facts.history.meta.groups[group]
     nodes = {*described.nodes, *described.learners}
     return [window for window in facts.windows if window.has(*effects) and not nodes.isdisjoint(window.targets)]

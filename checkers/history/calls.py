@@ -23,7 +23,7 @@ def has_call_shape(event: Event) -> bool:
 
 
 def calls_of_load(history: History) -> list[Event]:
-    """Return the invocations of all calls but the final reads."""
+    """Return the invocations of all client calls except the final reads, which are the ones with a `round`."""
     return [event for event in history.lab(CALL) if event.type == "invoke" and not event.round]
 
 

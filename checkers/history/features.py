@@ -62,7 +62,8 @@ def _reports_late_beginning(drain_step: Mapping[str, Any]) -> bool:
 
 
 def _has_new_traits(meta: Mapping[str, Any]) -> bool:
-    """Return whether a reader that knows a workload only by its name would infer other traits than the recorded."""
+    """Return whether a history's meta event records other workload properties (traits) than older releases would infer
+    from the workload's name."""
     recorded = value_at(meta, "traits")
     return recorded is not None and recorded != traits_by_name(str(value_at(meta, "workload"))).to_json()
 
@@ -155,7 +156,8 @@ class FeatureFinder:
                 self._features_by_event.setdefault(name, []).append(feature)
 
     def add(self, event: Mapping[str, Any]) -> None:
-        """Note the features that the next event uses."""
+        """Add to `found` the features of the history format that the next event uses. All events of the fault injector
+        (nemesis) go by the name `FAULT`, and the others by their field `f`."""
         process = event.get("process")
         name = FAULT if isinstance(process, str) and process.startswith(NEMESIS) else event.get("f", "")
         if name == "meta":
@@ -166,8 +168,8 @@ class FeatureFinder:
         self._seen_events.add(name)
 
     def _can_occur(self, feature: Feature) -> bool:
-        """Return whether a feature's preconditions hold: the event `after` has occurred, and the history has
-        `claim`."""
+        """Return whether the optional preconditions of a format feature hold: an event named `feature.after` has
+        occurred, and the meta event lists `feature.claim` among the system's declared properties ("claims")."""
         if feature.after and feature.after not in self._seen_events:
             return False
         return not feature.claim or value_at(self._meta, "claims", feature.claim) is not None

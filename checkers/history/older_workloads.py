@@ -15,5 +15,6 @@ _TRAITS: Final = {
 
 
 def traits_by_name(workload: str) -> Traits:
-    """Return the traits that those releases infer from a name. They take any other name for plain sends."""
+    """Return a workload's properties (traits) as releases up to 0.6.0 infer them from its name. An unknown name stands
+    for plain sends."""
     return _TRAITS.get(workload, Traits())

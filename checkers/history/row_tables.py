@@ -38,17 +38,21 @@ class RowTable:
 
 
 def event_columns(table: RowTable) -> Events:
-    """Return the columns of all events. `partner` links each invocation and its completion to each other."""
+    """Convert the table of all events to arrays, and derive two columns.
+
+    `partner` links each invocation and its completion to each other. `position` is each event's rank in time, with
+    invocations before the clients' completions at equal times.
+    """
     time = table.get("time")
-    client = table.get("process", np.int32)
+    process = table.get("process", np.int32)
     kind = table.get("type", np.int8)
     partner = table.get("partner", np.int32)
-    completions = np.flatnonzero(partner >= 0)  # so far, only they point to their partners
+    completions = np.flatnonzero(partner >= 0)  # the table links only from completion to invocation
     invocations = partner[completions]
-    partner[invocations] = completions
-    is_completion = (kind != 0) & (client >= 0)  # the type 0 is "invoke"; the lab and the nemesis are negative
-    position = _positions_in_time(time, is_completion)
-    return Events(time=time, process=client, type=kind, f=table.get("f", np.int16), partner=partner, position=position)
+    partner[invocations] = completions  # the links back
+    is_client_completion = (kind != 0) & (process >= 0)  # type 0 is "invoke"; only clients are >= 0
+    position = _positions_in_time(time, is_client_completion)
+    return Events(time=time, process=process, type=kind, f=table.get("f", np.int16), partner=partner, position=position)
 
 
 def _positions_in_time(time: npt.NDArray[np.int64], is_completion: npt.NDArray[np.bool_]) -> npt.NDArray[np.int64]:
@@ -72,7 +76,10 @@ def _needs_tie_breaking(time: npt.NDArray[np.int64], is_completion: npt.NDArray[
 
 
 def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int, int]) -> Sends:
-    """Return the columns of the sends, in the order of their invocations."""
+    """Convert the table of sends to one array for each column, sorted by invocation and then by place in the batch.
+
+    `key_of_invocation` maps the event index of an invocation to the number of its message key.
+    """
     rows = table.rows()
     rows = rows[np.lexsort((rows[:, table.column["batch"]], rows[:, table.column["invoked"]]))]
 
@@ -81,17 +88,19 @@ def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int
 
     invoked = get("invoked", np.int32)
     returned = get("returned", np.int32)
-    kind = get("type", np.int8)
-    key_of_event = np.full(len(events.time), -1, dtype=np.int32)
-    key_of_event[list(key_of_invocation)] = list(key_of_invocation.values())
-    has_unknown_outcome = (kind == INFO) | (returned < 0)
+    outcome = get("type", np.int8)
+    key_by_event = np.full(len(events.time), -1, dtype=np.int32)  # -1: no key
+    key_by_event[list(key_of_invocation)] = list(key_of_invocation.values())
+    has_unknown_outcome = (outcome == INFO) | (returned < 0)  # -1: never answered
     return Sends(
         value=get("value", np.int32),
+        # The request and the answer, as indices of events:
         invoked=invoked,
         returned=returned,
+        # The same, as ranks in time. A send with an unknown outcome never ends.
         begin=events.position[invoked],
         end=np.where(has_unknown_outcome, NEVER, events.position[returned]),
-        type=kind,
+        type=outcome,
         process=get("process", np.int32),
         requested_queue=get("requested_queue", np.int32),
         queue=get("queue", np.int32),
@@ -106,7 +115,7 @@ def send_columns(table: RowTable, events: Events, key_of_invocation: Mapping[int
         intended=get("intended"),
         error=get("error", np.int16),
         batch=get("batch", np.int32),
-        key=key_of_event[invoked],
+        key=key_by_event[invoked],
     )
 
 

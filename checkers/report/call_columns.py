@@ -27,20 +27,22 @@ class CallFate(IntEnum):
 
 
 def call_columns(history: History, place: Int, example_lines: Collection[int], late_ns: int) -> dict[str, Any]:
-    """Return the data with which the HTML report draws calls.
+    """Return the JSON data with which the HTML report draws client calls, such as reads and writes of a register.
 
-    `place` has each invocation's number on the page, or -1 if it is not shown. `example_lines` are the history lines of
-    the counter-example, and `late_ns` is the unit in which the page gets delays.
+    `place` maps an event's index to its number on the page (-1: not shown). `example_lines` are the history lines of
+    the counter-example. Delays are given in units of `late_ns`.
     """
     model = history.meta.traits.model
     read_names = model.reads if model else ()
     calls = sorted(operations_of(history, CALL), key=lambda call: call.begin)
-    outcomes = np.array([_fate(call, read_names, example_lines) for call in calls], dtype=np.int64)
-    table = _CallTable(calls, outcomes, number_by_event=place)
+    # A call's fate is the category that colours it, such as written, failed or part of the counter-example.
+    fates = np.array([_fate(call, read_names, example_lines) for call in calls], dtype=np.int64)
+    table = _CallTable(calls, fates, number_by_event=place)
     return {
         "sends": table.as_send_columns(late_ns),  # the page draws calls with its code for sends
-        "calls": [_text(call, read_names) for call in table.calls],
-        "fate_counts": np.bincount(outcomes).tolist(),
+        "calls": [_text(call, read_names) for call in table.calls],  # their captions
+        "fate_counts": np.bincount(fates).tolist(),
+        # `as_send_columns` has collected these names, and refers to them by index.
         "nodes": [clipped(name) for name in table.nodes.names],
         "errors": [clipped(name) for name in table.errors.names],
     }

@@ -55,7 +55,8 @@ class Answer:
 
 
 def answer_of(line: int, client: Any, report: Mapping[str, Any]) -> Answer | None:
-    """Return what the report of a successful request says about revisions; None if it has no linearizable one."""
+    """Extract the revisions from one successful request in etcd's test report. Return None if the request has no
+    revision, need not be linearizable, or lacks its times."""
     request = report["Input"]
     response = report["Output"]
     revision = response.get("Revision") or 0
@@ -146,7 +147,8 @@ def _against_real_time(by_call: Sequence[Answer]) -> Iterator[FileAnomaly]:
 
 
 def _stale_revision(answer: Answer, earlier: Answer) -> FileAnomaly:
-    """Describe an answer whose revision is lower than an `earlier` one, or else is the same in spite of a change."""
+    """Return the anomaly for an answer whose etcd revision is too low: below that of an `earlier` answer, or equal to
+    it although the request changed the store."""
     after = f"after process {earlier.client} had got revision {earlier.revision}"
     if answer.revision < earlier.revision:
         return _anomaly(GOES_BACK, answer, f"got revision {answer.revision} {after}", earlier)
@@ -209,19 +211,22 @@ class _Changes:
             yield _anomaly(WRONG_BRANCH, answer, text, self._by_revision[revision])
 
     def _refutation(self, name: str, answer: Answer, verb: str, key: str, revision: int) -> Iterator[FileAnomaly]:
-        """Yield an anomaly if the key cannot have had this revision when the request ran."""
-        last = self._last_change(key, answer.revision_before)
-        writer = self._by_revision.get(revision)
-        if revision > answer.revision_before:
+        """Yield an anomaly of the kind `name` if a request saw a key with an impossible ModRevision (`revision`).
+
+        `verb` says how it saw the key, such as "read". `answer.revision_before` was the store's revision then.
+        """
+        latest_key_revision = self._last_change(key, answer.revision_before)
+        cited_write = self._by_revision.get(revision)  # the write that the anomaly cites as evidence
+        if revision > answer.revision_before:  # from the future
             reason = f"the store was at revision {answer.revision_before}"
-        elif last > revision:
-            reason = f"revision {last} had changed it"
-            writer = self._by_revision[last]
-        elif writer is not None and key not in writer.put:
+        elif latest_key_revision > revision:  # stale
+            reason = f"revision {latest_key_revision} had changed it"
+            cited_write = self._by_revision[latest_key_revision]
+        elif cited_write is not None and key not in cited_write.put:
             reason = "that revision did not put it"
         else:
             return
-        yield _anomaly(name, answer, f"{verb} {value_text(key)} with revision {revision}, but {reason}", writer)
+        yield _anomaly(name, answer, f"{verb} {value_text(key)} with revision {revision}, but {reason}", cited_write)
 
     def _last_change(self, key: str, until: int) -> int:
         """Return the revision of a key's last answered change up to a revision; 0 if there is none."""
@@ -230,7 +235,8 @@ class _Changes:
         return revisions[count - 1] if count else 0
 
     def _is_unchanged(self, key: str, since: int, until: int) -> bool:
-        """Return whether revision `since` put a key, and all later ones up to `until` are known to have spared it."""
+        """Return whether a key was put at revision `since`, and certainly not changed again up to revision `until`.
+        That is certain only if every revision in between belongs to an answered request."""
         known_changes = bisect_right(self._revisions, until) - bisect_right(self._revisions, since)
         are_all_changes_known = known_changes == until - since
         is_last_put = self._last_change(key, until) == since and key in self._by_revision[since].put

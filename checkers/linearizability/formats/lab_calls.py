@@ -46,7 +46,8 @@ def recorded_calls(history: History, keys: Collection[str | None] | None = None)
 
 
 def _as_call(recorded: RecordedOperation) -> Call:
-    """Convert a run's invocation and completion events to the `Call` that the linearizability checker reads."""
+    """Convert a run's invocation and completion events to the `Call` that the linearizability checker reads. Without a
+    completion, or with one of the type "info", the call stays open: its outcome is unknown."""
     call = _open_call(recorded)
     returned = recorded.returned
     if returned is None:
@@ -54,11 +55,12 @@ def _as_call(recorded: RecordedOperation) -> Call:
     call.completed_line = returned.index + 1  # lines count from 1
     call.completed_time = returned.time
     if returned.type == "ok":
-        call.kind, call.completed = OK, recorded.end
+        call.kind, call.completed = OK, recorded.end  # `completed` is a rank in the order of events
         call.result = returned.value[1]  # the value is [name, result]
     elif returned.type == "fail":
         call.kind, call.completed = FAIL, recorded.end
-        # A failure without an error has observed the state, as a rejected compare-and-set has.
+        # The checker takes a failure without an error for a regular "no", as from a compare-and-set that did not match.
+        # Any other failure needs some error text, so that the checker infers nothing from it.
         call.error = None if is_rejection(returned) else f"not {REJECTED}"
     return call
 

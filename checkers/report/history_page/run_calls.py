@@ -77,14 +77,18 @@ def _summary_entry(record: Record, result: CallResult, example: ExamplePicture |
 
 
 def _with_interactive_view(entry: QueueResult, result: CallResult, facts: Facts) -> QueueResult:
-    """Add the interactive view of one key to a report's entry, if checking that key again gives the run's result."""
+    """Return a report's entry with an interactive view of the calls on one key.
+
+    The view needs the checker's state, so that key is checked for linearizability again. If this does not reproduce the
+    run's verdict, the entry is returned unchanged.
+    """
     calls = _calls_to_show(result, facts)
     checked = _check_again(calls, model_of_run(facts.history, facts.model))
     if checked is None or checked.decision.verdict != ("invalid" if result.anomaly else "valid"):
-        return entry  # the time may not suffice, or the user's model may relate several keys
-    example = _counter_example(result, entry.sentence, checked.history.operations)
+        return entry  # as when the check runs out of time, or the user's model relates several keys
+    example = _counter_example(result, entry.sentence, checked.history.operations)  # None for a valid run
     viewer = ViewerData(checked, example, faults_of_run(facts), tries=TRIES)
-    view_data = viewer.excerpt(OPERATIONS_IN_VIEWS).data
+    view_data = viewer.excerpt(OPERATIONS_IN_VIEWS).data  # limits the number of operations on the page
     return replace(entry, scope=_scope_text(view_data, calls[0].key), data=pack_data(view_data))
 
 
@@ -106,9 +110,11 @@ def _scope_text(view_data: Mapping[str, Any], key: object) -> str:
 
 
 def _calls_to_show(result: CallResult, facts: Facts) -> list[Call]:
-    """Return all calls on one key: that of the counter-example, or else the first one used after the first fault."""
-    events = facts.history.lab(CALL)
+    """Return all client calls on the one key that the report shows. That is the key of the linearizability
+    counter-example, or without one the first key used after the first fault (`windows[0]`)."""
+    events = facts.history.lab(CALL)  # the events of all calls
     if result.example:
+        # One operation of the example suffices to find its key. The event with index i is on line i + 1 of the history.
         candidates = (event for event in events if event.index + 1 == result.example[-1].line)
     else:
         since = facts.windows[0].inject_end if facts.windows else 0

@@ -12,8 +12,11 @@ from lab.events.added_defects import defects_phrase
 
 
 def brief_advice_lines(candidate: Candidate, width: int) -> Iterator[str]:
-    """Yield the section "What to change" with each change once: as the instructions of its patch, or else as a diff.
-    Effects are left out if the summary lines "Change" and "Cost" state them. Yield nothing without advice."""
+    """Yield the short form of the terminal section "What to change" for an assessed configuration (`candidate`).
+
+    Each step of the advice has a title, how to apply it, and remarks. Effects that the summary already states are left
+    out. Nothing is yielded without advice.
+    """
     if not advice_steps(candidate):
         return
     yield "What to change:"
@@ -86,8 +89,8 @@ def _change_lines(step: AdviceStep, width: int) -> Iterator[str]:
 
 
 def _diff_lines(changes: Sequence[Change], width: int) -> Iterator[str]:
-    """Yield changes as a diff for a terminal: those of the topology, then the lines of the settings, and then the edits
-    that no line shows."""
+    """Yield advised changes as terminal lines: first changes of the topology, then a diff of the configuration files,
+    and then the instructions (`edit`) for other changes that must be made by hand."""
     for change in changes:
         if change.kind is ChangeKind.TOPOLOGY:
             yield from wrapped(change.edit, width, INDENT, first="  + ")

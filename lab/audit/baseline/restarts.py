@@ -38,10 +38,14 @@ def _locate_change(setting: Setting, unsafe_value: str, new: Subject, old: Subje
 
 
 def _places_changed_to(value: str, setting: Setting, new: Subject, old: Subject) -> Iterator[Place]:
-    """Yield each line of a node's file that has this value in the `new` configuration, but not in the `old` one."""
+    """Yield each place in a node's configuration file where a setting changes to `value` from `old` to `new`.
+
+    Nothing is yielded if the `old` configuration has no effective value (`in_force`) for the setting.
+    """
     old_assignment = old.values.in_force(setting.name)
     if old_assignment is None:
         return
+    # `changed_values` compares the nodes' files in both versions; the assignment tells it which setting to compare.
     for change in changed_values(new, old, values=[old_assignment]):
         if setting.is_same(change.new.text, value) and not setting.is_same(change.old.text, value):
             yield replace(change.place, key=change.key)  # so that the report names the changed key

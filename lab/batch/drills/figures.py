@@ -43,8 +43,8 @@ class Column(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 def figures_of(outcome: Outcome) -> Figures:
-    """Return the figures of a run."""
-    avoided = []
+    """Extract from a run's outcome the numbers that the table of failure drills shows."""
+    avoided = []  # outages of one broker group, during which producers used the others
     for fault in outcome.faults:
         avoided += avoided_group_outages(fault.rto or {})
     return Figures(
@@ -69,11 +69,11 @@ def _detection_times(outcome: Outcome) -> tuple[float | None, ...]:
     if not check.counts:
         return ()
     intervals = [check.metrics.get(f"noticed {fault.id} after s") for fault in outcome.faults]
-    return tuple(interval[1] if interval else None for interval in intervals)
+    return tuple(interval[1] if interval else None for interval in intervals)  # an interval is (at least, at most)
 
 
 def read_columns(path: Path) -> list[Column]:
-    """Return the columns in a file; none if it is missing or damaged."""
+    """Return the drill results in a JSON file, one `Column` for each system; [] if the file is missing or damaged."""
     try:
         return msgspec.json.decode(read_regular(path, path.parent), type=list[Column])
     except (OSError, ValueError, msgspec.DecodeError):

@@ -42,7 +42,7 @@ class WorkloadCoverage(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def situation_counts(runs: Sequence[SearchRun]) -> Counter[str]:
-    """Return for each situation in how many of the runs with a verdict it occurred."""
+    """Count for each fault scenario (situation) the runs in which it occurred. Runs without a verdict are left out."""
     counts: Counter[str] = Counter()
     for run in runs:
         if run.outcome.is_decided:
@@ -51,7 +51,8 @@ def situation_counts(runs: Sequence[SearchRun]) -> Counter[str]:
 
 
 def situation_coverage(scope: Scope, runs: Sequence[SearchRun]) -> tuple[SituationCoverage, ...]:
-    """Return an entry for every situation, in the order of the catalogue."""
+    """Return for each known fault scenario (situation) in how many runs of a random search it occurred, and how many
+    runs aimed at it. `scope` has the reason why the search leaves a scenario out, or "" if it does not."""
     counts = situation_counts(runs)
     return tuple(
         SituationCoverage(
@@ -66,7 +67,8 @@ def situation_coverage(scope: Scope, runs: Sequence[SearchRun]) -> tuple[Situati
 
 
 def workload_coverage(scope: Scope, runs: Sequence[SearchRun]) -> tuple[WorkloadCoverage, ...]:
-    """Return an entry for every workload of the scope."""
+    """Count for each workload the runs of a random search that used it and reached a verdict. `scope.workloads` maps
+    each workload to the reason why the search leaves it out, or to "" if it does not."""
     entries = []
     for workload, left_out in scope.workloads.items():
         choices = [run.choice for run in runs if run.outcome.is_decided and run.choice.workload == workload]

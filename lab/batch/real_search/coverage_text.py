@@ -28,7 +28,8 @@ def coverage_rows(result: RealSearchResult) -> Iterator[tuple[str, str]]:
 
 
 def render_absence(situation: SituationCoverage) -> str:
-    """Render why a situation has not occurred."""
+    """Return the report's remark on a fault scenario (situation) that never occurred in a search: how many runs tried
+    to produce it, or else why none did."""
     if situation.aimed:
         return f"{many(situation.aimed, 'run')} aimed at it"
     return situation.left_out or "no finished run aimed at it"
